@@ -1,6 +1,6 @@
 import { altered, type FileSystem } from "../../src/storage/disk/file-system.ts";
 
-/** `beneath`, where syncs of the files that match do nothing and report success. */
+/** Wraps `beneath` so that syncs of the matching files do nothing and report success. */
 export function withoutSync(path: RegExp, beneath: FileSystem): FileSystem {
   return altered(beneath, {
     open: async (name, mode) => {
@@ -13,7 +13,7 @@ export function withoutSync(path: RegExp, beneath: FileSystem): FileSystem {
   });
 }
 
-/** `beneath`, where no change of a name is made durable. */
+/** Wraps `beneath` so that syncs of directories do nothing. */
 export function withoutDirectorySync(beneath: FileSystem): FileSystem {
   return altered(beneath, { syncDirectory: () => Promise.resolve() });
 }

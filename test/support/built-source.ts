@@ -6,8 +6,8 @@ const SOURCE = resolve(import.meta.dirname, "../../src");
 const BUILT = resolve(import.meta.dirname, "../../dist");
 
 /**
- * Imports of `src/` get what the compiler has made of it, and Node loads that itself. Vitest would
- * transform the source again for each test file, into slower code.
+ * Redirects imports of `src/` to the compiled files, which Node loads itself. Otherwise Vitest
+ * would transform the source again for each test file, and into slower code.
  */
 export const builtSource: Plugin = {
   name: "built-source",
@@ -18,7 +18,7 @@ export const builtSource: Plugin = {
     const path = relative(SOURCE, resolve(dirname(importer), specifier));
     if (path.startsWith("..")) return undefined;
     const built = join(BUILT, path.replace(/\.ts$/, ".js"));
-    // The files of the page are only bundled.
+    // The source files of the page are only bundled, so they have no compiled file.
     return existsSync(built) ? built : undefined;
   },
 };

@@ -9,14 +9,14 @@ import { TlsCredentials, type TlsFiles } from "../../src/wire/tls/tls.ts";
 
 const HOUR_MS = 3_600_000;
 
-/** Until an hour ago. */
+/** Returns a validity period that ended an hour ago. */
 export function expired(): Validity {
   return { from: new Date(Date.now() - 2 * HOUR_MS), to: new Date(Date.now() - HOUR_MS) };
 }
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 
-/** An authority that may sign others, as a company has. Without `issuer` it is a root. */
+/** Creates an authority that may sign other authorities. Without `issuer` it is a root. */
 export async function chainAuthority(
   name: string,
   { from, to }: Validity,
@@ -43,7 +43,7 @@ export async function chainAuthority(
   return { name, key: keys.privateKey, pem, signer };
 }
 
-/** An authority, and the files of whoever it signed. */
+/** A certificate authority, with the files of the certificates that it has signed. */
 export class TestAuthority implements Disposable {
   readonly directory: string;
   readonly #authority: Authority;
@@ -65,7 +65,7 @@ export class TestAuthority implements Disposable {
     return join(this.directory, "ca.crt");
   }
 
-  /** Writes a certificate and its key. `name`: such as `balsa:node:n1`. */
+  /** Writes a certificate and its key for `name`, such as `balsa:node:n1`. */
   async files(name: string, { hosts = ["localhost", "127.0.0.1"], validity = validFor(1) } = {}) {
     const subject: Subject = { name, hosts: name.includes(":node:") ? hosts : [] };
     const { certificate, key } = await this.#authority.issue(subject, validity);

@@ -5,16 +5,16 @@ import type { AppendSeen } from "./cluster-history.ts";
 import type { Library } from "./previous-release.ts";
 
 interface Load extends Pick<ClientOptions, "tls" | "token"> {
-  /** Appends of one client on their way at once. Default: enough that a dying leader holds some. */
+  /** The number of pending appends per client. By default a killed leader has some of them. */
   readonly inFlight?: number | undefined;
   /**
-   * At most so long between an answer and the next append in its place; default: 0. Without it, a
+   * The longest pause between an answer and the next append; the default is 0. Without a pause, a
    * fast machine writes more than a test can compare.
    */
   readonly pauseMs?: number | undefined;
-  /** Every second client has a named producer. */
+  /** If true, every second client has a named producer. */
   readonly named?: boolean | undefined;
-  /** The clients are those of another release. */
+  /** The client library of another release, to use instead of the current one. */
   readonly library?: Library | undefined;
   /** The named log that gets the records, instead of the default log. */
   readonly log?: string | undefined;
@@ -22,7 +22,7 @@ interface Load extends Pick<ClientOptions, "tls" | "token"> {
 
 const PADDING = "x".repeat(200);
 
-/** Several clients that append unique values until they are stopped, and remember every answer. */
+/** Several clients that append unique values until they are stopped, and record every answer. */
 export class AppendingClients {
   readonly appends: AppendSeen[] = [];
   readonly #clients: readonly Client[];
@@ -61,7 +61,7 @@ export class AppendingClients {
     return new AppendingClients(await Promise.all(connecting), load);
   }
 
-  /** Resolves when everything that was begun is answered. */
+  /** Stops appending. Resolves when all pending appends are answered. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#work;
@@ -86,7 +86,7 @@ export class AppendingClients {
     }
   }
 
-  /** All who pause go on together: many small batches would keep the nodes busy. */
+  /** All appenders share one pause, because many small batches would keep the nodes busy. */
   #pause(): Promise<void> {
     return (this.#paused ??= sleep(this.#pauseMs).then(() => (this.#paused = undefined)));
   }

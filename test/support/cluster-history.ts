@@ -1,11 +1,11 @@
 /** One append as its client saw it. Values are unique, so that a copy can be checked by value. */
 export interface AppendSeen {
   readonly value: string;
-  /** Milliseconds of one clock, shared by all clients. */
+  /** The start time, on a clock that all clients share. */
   readonly startedMs: number;
   readonly endedMs: number;
   readonly outcome: "acknowledged" | "failed" | "unknown";
-  /** Present when acknowledged. */
+  /** Undefined unless the append was acknowledged. */
   readonly offset: number | undefined;
 }
 
@@ -14,25 +14,28 @@ export interface CopiedRecord {
   readonly value: string;
 }
 
-/** What one node gives to a reader that starts at offset 0. */
+/** The records that one node serves to a reader that starts at offset 0. */
 export interface Copy {
   readonly nodeId: string;
   readonly records: readonly CopiedRecord[];
 }
 
-/** Everything that is known when the cluster is quiet again. */
+/** All appends of a run, and the records that each node has at its end. */
 export interface History {
   readonly appends: readonly AppendSeen[];
   readonly copies: readonly Copy[];
 }
 
-/** Enough to see what is wrong; a broken log would otherwise print a book. */
+/** The most violations to report. A corrupt log would otherwise fill the output. */
 const MAX_SENTENCES = 20;
 
 /**
- * What contradicts the promise; empty when it was kept. The promise: offsets are dense; every
- * acknowledged record is there once, at its acknowledged offset, in every copy; nothing is there
- * that was not appended, or whose append failed; copies are equal; real time is respected.
+ * Returns a sentence for each violation of these guarantees:
+ * - Offsets have no gaps.
+ * - Every acknowledged record is in every copy once, at its acknowledged offset.
+ * - No copy has a record that was not appended, or whose append failed.
+ * - The copies are equal.
+ * - The order of the offsets agrees with real time.
  */
 export function contradictions(history: History): readonly string[] {
   return [

@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-/** SHA-256 of every `.log` of a data directory but the last, which is still being written. */
+/** Returns the SHA-256 of every `.log` file except the last, which is still being written. */
 export function sealedHashes(dataDirectory: string): ReadonlyMap<string, string> {
   const folder = join(dataDirectory, "log");
   const logs = readdirSync(folder).filter((name) => name.endsWith(".log"));
@@ -18,7 +18,7 @@ function hashOf(path: string): string {
   return createHash("sha256").update(readFileSync(path)).digest("hex");
 }
 
-/** Where nodes disagree about a sealed segment; empty when all have the same files and bytes. */
+/** Describes where the sealed segments of the nodes differ, in their names or their bytes. */
 export function segmentDifferences(
   hashes: ReadonlyMap<string, ReadonlyMap<string, string>>,
 ): readonly string[] {

@@ -7,7 +7,7 @@ import type { WireNodeStatus } from "../../src/wire/messages/log-messages.ts";
 import type { Copy } from "./cluster-history.ts";
 import { eventually } from "./until.ts";
 
-/** Three real processes from `dist/`, in a temporary directory, on free ports. */
+/** A cluster of real processes from `dist/`, in a temporary directory and on free ports. */
 export class ProcessCluster {
   readonly #cluster: LocalCluster;
 
@@ -15,7 +15,7 @@ export class ProcessCluster {
     this.#cluster = cluster;
   }
 
-  /** Resolves when a leader takes appends. */
+  /** Creates and starts a cluster. Resolves when a leader accepts appends. */
   static async start(
     segmentBytes: string,
     settings: Readonly<Record<string, string>> = {},
@@ -27,7 +27,7 @@ export class ProcessCluster {
     return ProcessCluster.run(await LocalCluster.create(options), program);
   }
 
-  /** Starts all nodes of `cluster`. Resolves when a leader takes appends. */
+  /** Starts all nodes of `cluster`. Resolves when a leader accepts appends. */
   static async run(cluster: LocalCluster, program?: string): Promise<ProcessCluster> {
     const started = new ProcessCluster(cluster);
     try {
@@ -52,12 +52,12 @@ export class ProcessCluster {
     return new Map(this.#cluster.nodes.map(({ id, dataDirectory }) => [id, dataDirectory]));
   }
 
-  /** Where `nodeId` serves clients. */
+  /** Returns the client address of a node. */
   addressOf(nodeId: string): string {
     return this.#cluster.node(nodeId).clientAddress;
   }
 
-  /** @param program another release's `dist/cli/main.js`; default: this one's. */
+  /** @param program the `dist/cli/main.js` of another release, instead of the current one */
   start(nodeId: string, program?: string): void {
     this.#cluster.start(nodeId, program);
   }
@@ -79,28 +79,28 @@ export class ProcessCluster {
     await this.#cluster.kill(nodeId, "SIGTERM");
   }
 
-  /** Nodes that ended by themselves, with the end of what they said. */
+  /** Describes the nodes that exited by themselves, with the end of their output. */
   casualties(): readonly string[] {
     return this.#cluster.casualties();
   }
 
-  /** What `status --json` says of each node. */
+  /** Returns the status of each node, from `status --json`. */
   async statuses(): Promise<readonly WireNodeStatus[]> {
     const printed = await this.balsa("status", "--json");
     return (JSON.parse(printed) as { nodes: WireNodeStatus[] }).nodes;
   }
 
-  /** As a power cut does it: no warning, nothing flushed. Resolves when the process is gone. */
+  /** Kills a node with SIGKILL. Resolves when its process is gone. */
   async killHard(nodeId: string): Promise<void> {
     await this.#cluster.kill(nodeId, "SIGKILL");
   }
 
-  /** What a killed node had on its disk is gone. */
+  /** Deletes the data directory of a killed node. */
   wipe(nodeId: string): void {
     rmSync(this.#cluster.node(nodeId).dataDirectory, { recursive: true });
   }
 
-  /** Runs a `balsa` command against this cluster; answers its stdout. */
+  /** Runs a `balsa` command against this cluster, and returns its stdout. */
   balsa(...words: readonly string[]): Promise<string> {
     return this.#cluster.balsa(...words);
   }
@@ -110,7 +110,7 @@ export class ProcessCluster {
     await this.#cluster.feed(path);
   }
 
-  /** What the nodes say of themselves; empty while nobody answers. */
+  /** Returns the status of each member, or an empty list if no node answers. */
   async members(): Promise<readonly MemberStatus[]> {
     try {
       await using client = await connect({
@@ -124,19 +124,19 @@ export class ProcessCluster {
     }
   }
 
-  /** The standard output of `nodeId` since its first start. */
+  /** Returns the standard output of a node since its first start. */
   told(nodeId: string): string {
     return readFileSync(this.#cluster.node(nodeId).logPath, "utf8");
   }
 
-  /** Stops all gracefully. @throws when a node had ended by itself */
+  /** Stops all nodes gracefully. @throws if a node had exited by itself */
   async stop(): Promise<void> {
     const casualties = this.#cluster.casualties();
     if (casualties.length > 0) throw new Error(casualties.join("\n"));
     await this.#cluster.stop();
   }
 
-  /** The leader of the newest term. */
+  /** Waits for a leader, and returns the one with the newest term. */
   leader(): Promise<string> {
     return eventually("a leader", async () => {
       const leaders = (await this.members()).filter(({ role }) => role === "leader");
@@ -144,7 +144,7 @@ export class ProcessCluster {
     });
   }
 
-  /** Resolves when all know the same start and end, and every segment but the active is sealed. */
+  /** Resolves when all nodes have the same start and end, and all full segments are sealed. */
   async settled(): Promise<void> {
     await eventually("all nodes at the same start and end, their segments sealed", async () => {
       const nodes = await this.members();
@@ -157,7 +157,7 @@ export class ProcessCluster {
     });
   }
 
-  /** All records of a log as `nodeId` itself has them. */
+  /** Returns all records of a log, read from the node's own copy. */
   async copyOf(nodeId: string, log = "default"): Promise<Copy> {
     const where = ["-o", "start", "-e", "-f", "%o %v\\n", "--from-node", nodeId];
     const printed = await this.#cluster.balsa("tail", "--log", log, ...where);
@@ -169,7 +169,7 @@ export class ProcessCluster {
     return { nodeId, records };
   }
 
-  /** `balsa verify` on every data directory. @throws when it does not exit with 0 */
+  /** Runs `balsa verify` on every data directory. @throws if it does not exit with 0 */
   async verify(...flags: readonly string[]): Promise<void> {
     await runBalsa("verify", ...this.dataDirectories.values(), ...flags);
   }

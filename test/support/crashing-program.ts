@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
-/** A program of `dist/` that is killed without a warning, and started again with the same words. */
+/** A built program that a test kills without warning and restarts with the same arguments. */
 export class CrashingProgram implements AsyncDisposable {
   readonly #words: readonly string[];
   readonly #env: NodeJS.ProcessEnv;
@@ -21,7 +21,7 @@ export class CrashingProgram implements AsyncDisposable {
     this.#child = this.#start();
   }
 
-  /** Starts it again if it has ended with an error, as a supervisor would. */
+  /** Restarts the program if it has exited with an error, as a supervisor would. */
   revive(): void {
     if ((this.#child.exitCode ?? 0) !== 0) this.#child = this.#start();
   }

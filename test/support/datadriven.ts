@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from "node:fs";
 
-/** A stretch of prose, or commands with the output that they had. */
+/** A part of a scenario: either prose, or commands with their expected output. */
 export type Block =
   | { readonly type: "prose"; readonly lines: readonly string[] }
   | {
@@ -13,8 +13,9 @@ export type Block =
 const RULE = "----";
 
 /**
- * A scenario is prose (lines that begin with `#`, and blank ones), commands one a line, a rule of
- * four dashes, and the output up to the next blank line.
+ * Splits a scenario into blocks. Prose consists of blank lines and lines that begin with `#`. Any
+ * other block has one command per line, then four dashes, then the output up to the next blank
+ * line.
  */
 export function parseScenario(text: string): readonly Block[] {
   const lines = text.replace(/\n$/, "").split("\n");
@@ -47,7 +48,7 @@ export function printScenario(blocks: readonly Block[]): string {
   return `${lines.join("\n")}\n`;
 }
 
-/** Runs one command; what it returns, line by line, is its output. */
+/** Runs one command, and returns the lines of its output. */
 export type Interpreter = (command: string) => readonly string[];
 
 /**

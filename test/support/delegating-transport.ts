@@ -1,6 +1,6 @@
 import type { PeerTransport } from "../../src/transport/peer-transport.ts";
 
-/** `transport` with some of its calls answered otherwise. */
+/** Wraps `transport`, and replaces the methods that `otherwise` has. */
 export function delegating(
   transport: PeerTransport,
   otherwise: Partial<PeerTransport>,

@@ -1,10 +1,10 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 
-/** Often enough that nothing swells and shrinks unseen. */
+/** The sampling interval. It is short so that no brief peak is missed. */
 const EVERY_MS = 50;
 
-/** Looks again and again how much disk each node's log takes, snapshots included. */
+/** Measures repeatedly how much disk space each node's log uses, including snapshots. */
 export class DiskSampler implements Disposable {
   readonly #directories: ReadonlyMap<string, string>;
   readonly #most = new Map<string, number>();
@@ -16,7 +16,7 @@ export class DiskSampler implements Disposable {
     this.#timer = setInterval(() => this.#look(), EVERY_MS);
   }
 
-  /** The most that each node took. */
+  /** The largest number of bytes that each node has used. */
   get most(): ReadonlyMap<string, number> {
     return this.#most;
   }
@@ -32,7 +32,7 @@ export class DiskSampler implements Disposable {
   }
 }
 
-/** Bytes of a data directory's segments, checkpoints, compacted and incoming files. */
+/** Returns the size of a data directory's segments, checkpoints, compacted and incoming files. */
 export function bytesOfLog(dataDirectory: string): number {
   let sum = 0;
   for (const folder of ["log", "snapshots"])
@@ -48,7 +48,7 @@ function filesIn(folder: string): readonly string[] {
   }
 }
 
-/** A file that goes between the two looks takes nothing. */
+/** Returns 0 for a file that was deleted after it was listed. */
 function sizeOf(path: string): number {
   return statSync(path, { throwIfNoEntry: false })?.size ?? 0;
 }

@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, symlinkSync } from "node:fs";
 import { delimiter, join, resolve } from "node:path";
 
-/** The variables as the user set them. Only for tools that download, such as pip and go. */
+/** The user's own variables. Use them only for tools that download, such as pip and go. */
 export const USER_ENVIRONMENT: Readonly<NodeJS.ProcessEnv> = { ...process.env };
 
 /** Variables that change what Balsa, its libraries or Node do. */
@@ -13,13 +13,16 @@ const DROPPED: readonly RegExp[] = [
   /^NODE_(OPTIONS|DEBUG|NO_WARNINGS|PENDING_DEPRECATION|TLS_REJECT_UNAUTHORIZED|EXTRA_CA_CERTS)$/,
 ];
 
-/** Takes the user's settings out of `environment`. `folder` is empty, and replaces the user's. */
+/**
+ * Removes the user's settings from `environment`. The empty `folder` replaces the user's folders of
+ * settings.
+ */
 export function isolate(environment: NodeJS.ProcessEnv, folder: string): void {
   for (const name of Object.keys(environment))
     if (DROPPED.some((pattern) => pattern.test(name))) delete environment[name];
   Object.assign(environment, {
     PATH: pathWithoutBalsa(environment["PATH"] ?? "", folder),
-    // The contexts are here.
+    // Balsa keeps its contexts in this folder.
     XDG_CONFIG_HOME: folder,
     AWS_CONFIG_FILE: join(folder, "no-aws-config"),
     AWS_SHARED_CREDENTIALS_FILE: join(folder, "no-aws-credentials"),
@@ -30,8 +33,8 @@ export function isolate(environment: NodeJS.ProcessEnv, folder: string): void {
 }
 
 /**
- * A PATH that finds the Node of this process, no `balsa`, and all other commands as before. A
- * folder with `balsa` cannot just be left out: after `npm link` it is the one with `npm`.
+ * Returns a PATH that finds the Node of this process, no `balsa`, and all other commands as before.
+ * A folder with `balsa` cannot just be left out, because after `npm link` it also holds `npm`.
  */
 function pathWithoutBalsa(path: string, folder: string): string {
   const linksTo = (name: string, targets: readonly (readonly [string, string])[]): string => {

@@ -5,18 +5,18 @@ import { connect } from "../../src/index.ts";
 import { ProcessCluster } from "./cluster.ts";
 import { eventually } from "./until.ts";
 
-/** How to start an example; the addresses of the nodes come after it. */
+/** The command that starts an example. The addresses of the nodes are added to it. */
 interface Program {
   readonly command: string;
   readonly words?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** What it appends. */
+  /** The value that the example appends. */
   readonly value: string;
 }
 
 /** A running example, and the records that it has printed. */
 class Example implements Disposable {
-  /** By offset: after a failure a group may read records again. */
+  /** The records by offset, because a group may read a record again after a failure. */
   readonly records = new Map<number, string>();
   stderr = "";
   readonly #process;
@@ -47,9 +47,9 @@ class Example implements Disposable {
 }
 
 /**
- * What an example in another language must do: find the leader through a follower, append once,
- * read as a group, and go on when the leader is killed, or when it is killed itself. It also finds
- * the end of a named log.
+ * Checks an example in another language. The example must find the leader through a follower,
+ * append once, read as a group, and continue after the leader or the example itself is killed. It
+ * must also find the end of a named log.
  */
 export async function checkExample(program: Program): Promise<void> {
   await using cluster = await ProcessCluster.start("1MiB");

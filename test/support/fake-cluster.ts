@@ -16,7 +16,7 @@ export interface FakeCluster extends AsyncDisposable {
   addressOf(nodeId: NodeId): string;
 }
 
-/** The handlers of a fake node, without a port. */
+/** Returns the handlers of a fake node, without opening a port. */
 export function serviceOf(node: FakeNode): NodeService {
   return new NodeService({
     node,

@@ -7,13 +7,13 @@ import type {
 } from "../../src/runtime/replica/maintenance/maintenance-api.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../../src/statemachine/settings.ts";
 
-/** A log whose life is what a test says it is: every call is remembered and does nothing. */
+/** A fake of the log maintenance. It records every call, and the test sets its state. */
 export class FakeMaintenance implements MaintenanceApi {
   readonly calls: string[] = [];
   current: LogSettings = DEFAULT_LOG_SETTINGS;
   segments: readonly SegmentRetention[] = [];
   snapshot: SnapshotStatus = { index: LogIndex(0), checkpoints: [], corrupt: [], transfers: [] };
-  /** Thrown instead of any change. */
+  /** If set, every change throws this error. */
   refuse: Error | undefined;
 
   async changeSettings(changes: Partial<LogSettings>): Promise<LogSettings> {

@@ -2,7 +2,6 @@ import { LogIndex, Offset, Term } from "../../src/common/brand.ts";
 import type { NodeStatus } from "../../src/runtime/node-api.ts";
 import type { FakeNode } from "./fake-node.ts";
 
-/** The status of a fake node. */
 export function fakeStatus(node: FakeNode): NodeStatus {
   const last = LogIndex(node.frames.length);
   const commit = LogIndex(node.committed);

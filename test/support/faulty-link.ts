@@ -12,13 +12,13 @@ type Direction = (typeof DIRECTIONS)[number];
 /** A range of bytes, both ends included. */
 type Range = readonly [number, number];
 
-/** A part of a conversation. */
+/** A stage of a protocol, during which a fault can hit a connection. */
 export interface Stage {
   readonly name: string;
-  /** The stage is found in the bytes on the wire. Otherwise the link decrypts them first. */
+  /** If true, the stage is found in the raw bytes. Otherwise the link decrypts them first. */
   readonly isRaw?: boolean;
   /**
-   * How many bytes may pass before the fault; undefined until the stage is reached.
+   * Returns how many bytes may pass before the fault, or undefined until the stage is reached.
    * @param sent all bytes of one direction so far
    * @param choose draws one of `count` alternatives, the same one at each call
    */
@@ -45,7 +45,7 @@ function framesOf(sent: Buffer, direction: Direction, type?: keyof typeof FRAME_
     .map((frame) => ({ ...frame, stream: sent.readUInt32BE(frame.at + 5) }));
 }
 
-/** The complete records or frames from byte `first` on. */
+/** Returns the complete records or frames from byte `first` on. */
 function unitsOf(sent: Buffer, first: number, headBytes: number, lengthAt: (at: number) => number) {
   const units: { at: number; end: number; range: Range }[] = [];
   for (let at = first; at + headBytes <= sent.length; ) {
@@ -111,17 +111,17 @@ export const LINE_STAGES: readonly Stage[] = [
   { name: "after the line", find: (sent) => [sent.length, sent.length] },
 ];
 
-/** The stages of a protocol, after those that every connection has. */
+/** Returns the stages that every connection has, followed by `stages`. */
 export function fromAccept(stages: readonly Stage[], hasTls: boolean): readonly Stage[] {
   return [ACCEPT, ...(hasTls ? [TLS_HANDSHAKE] : []), ...stages];
 }
 
-/** One fault. It hits the first connection that reaches its stage. */
+/** A fault that hits the first connection that reaches its stage. */
 export class ConnectionFault {
   readonly stage: Stage;
   readonly direction: Direction;
   readonly kind: (typeof KINDS)[number];
-  /** Turns of the event loop between the last byte and a reset or a close. */
+  /** The number of turns of the event loop between the last byte and a reset or a close. */
   readonly delayTurns: number;
   readonly #hit = new AbortController();
   readonly #choice: number;
@@ -141,19 +141,19 @@ export class ConnectionFault {
     this.#place = random.next();
   }
 
-  /** Each kind of fault in each direction. */
+  /** Returns a fault of each kind in each direction. */
   static allAt(stage: Stage, random: Random): ConnectionFault[] {
     return DIRECTIONS.flatMap((direction) =>
       KINDS.map((kind) => new ConnectionFault(stage, direction, kind, random)),
     );
   }
 
-  /** Aborted when the fault has hit a connection. */
+  /** A signal that is aborted when the fault has hit a connection. */
   get hit(): AbortSignal {
     return this.#hit.signal;
   }
 
-  /** How many of the bytes pass, if the fault hits now. */
+  /** Returns how many of the bytes pass if the fault hits now, and otherwise undefined. */
   strike(sent: Buffer, direction: Direction): number | undefined {
     if (this.hit.aborted || direction !== this.direction) return undefined;
     const range = this.stage.find(sent, direction, (count) => Math.floor(this.#choice * count));
@@ -167,7 +167,7 @@ export class ConnectionFault {
   }
 }
 
-/** The certificates with which a link stands in for both ends, to see the stages inside TLS. */
+/** The certificates with which a link acts as both ends, to see the stages inside TLS. */
 export interface LinkIdentities {
   readonly server: SecureContext;
   readonly caller: SecureContext;
@@ -175,7 +175,7 @@ export interface LinkIdentities {
 
 /** A proxy on loopback that resets, closes or stalls a connection at a chosen stage. */
 export class FaultyLink implements AsyncDisposable {
-  /** For the connections that are made from now on. */
+  /** The fault for new connections. */
   fault: ConnectionFault | undefined;
   /** The connections that a fault has hit, as `localPort-remotePort` of their other ends. */
   readonly broken = new Set<string>();
@@ -249,7 +249,7 @@ export class FaultyLink implements AsyncDisposable {
     carry(server, caller, "to the caller");
   }
 
-  /** The sockets that carry the bytes in which the stage of `fault` is found. */
+  /** Returns the sockets that carry the bytes in which the stage of `fault` is found. */
   #carriers(near: Socket, far: Socket, fault: ConnectionFault | undefined): [Socket, Socket] {
     if (this.#identities === undefined || fault === undefined || fault.stage.isRaw === true)
       return [near, far];
@@ -261,7 +261,7 @@ export class FaultyLink implements AsyncDisposable {
     ];
   }
 
-  /** A stalled connection carries nothing, not even its end, as that of a vanished machine. */
+  /** A stalled connection carries nothing, not even its close, as if the machine had vanished. */
   async #break(
     ends: readonly Socket[],
     { delayTurns, kind }: ConnectionFault,

@@ -26,7 +26,7 @@ import { mutateBytes, mutateField, pick } from "./mutate.ts";
 
 type Wire = Method<object, object>;
 
-/** Where the log ends that it makes the node believe. */
+/** The end of the log that the client has made the node accept. */
 interface End {
   readonly index: number;
   readonly term: number;
@@ -35,12 +35,12 @@ interface End {
   readonly segment: number;
 }
 
-/** Messages on one stream before the next is opened, and calls at once. */
+/** The number of messages on one stream. `CALLS` is the number of concurrent calls. */
 const BURST = 200;
 const CALLS = 10;
-/** One message in so many is a lie: a stream ends with the first, and with it what follows. */
+/** One in this many messages is invalid. The first invalid message ends its stream. */
 const HONEST = 60;
-/** A few messages in a thousand get no answer; the others get theirs on a slow machine too. */
+/** The wait for an answer. It suits a slow machine; a few messages in a thousand get none. */
 const UNANSWERED_MS = 5000;
 const PAYLOAD = encodeRecordBatch([{ key: undefined, value: Buffer.from("v"), headers: [] }]);
 
@@ -50,20 +50,20 @@ const VOTE = { term: 1, candidateId: "", lastLogIndex: 1, lastLogTerm: 1, preVot
 const READ = { fromOffset: 0, maxBytes: 100, rawFrames: true, consistency: "CONSISTENCY_LOCAL" };
 const APPEND = { batch: PAYLOAD, recordCount: 1, producerId: 5, producerEpoch: 1 };
 
-/** Reaches both ports of one node, and speaks in the name of another member. */
+/** A client that calls both ports of one node, and pretends to be another member. */
 export class HostileClient {
   readonly #random: Random;
   readonly #peerPort: Client;
   readonly #clientPort: Client;
   #identity: PeerIdentity | undefined;
-  /** What it makes the node believe: a log of its own, in ever newer terms. */
+  /** The client makes the node accept an invented log, in ever newer terms. */
   #term = 1;
   #end: End = { index: 0, term: 0, offset: 0, chain: 0, segment: 1 };
   readonly #ends = new Map<number, End>();
-  /** A committed entry: the node has it for certain. */
+  /** A committed entry, which the node is certain to have. */
   #committed = this.#end;
   sent = 0;
-  /** How often the node took it for a leader, so that it read the messages that followed. */
+  /** How often the node accepted the client as leader, and so read the messages that followed. */
   believed = 0;
 
   constructor(
@@ -77,7 +77,7 @@ export class HostileClient {
     this.#clientPort = new Client(clientAddress, channel);
   }
 
-  /** Learns what every caller of `Meet` gets. */
+  /** Calls `Meet` to learn what the node tells every caller. */
   async meet(nodeId: string): Promise<void> {
     const question = { ...HANDSHAKE, nodeId };
     const supportedVersion = CLUSTER_VERSION;
@@ -107,7 +107,7 @@ export class HostileClient {
     this.#identity = { ...stranger, diskId, clusterId: answer.clusterId };
   }
 
-  /** Where the node's log ends: the lies go on from there, in a newer term. */
+  /** Continues from the last frame of the node's log, in a newer term. */
   follow({ header }: Frame): void {
     this.#term = header.term + 1;
     this.#believe(header);
@@ -120,7 +120,7 @@ export class HostileClient {
     this.#ends.set(index, this.#end);
   }
 
-  /** One call or stream of messages that no member would send. */
+  /** Makes one call or stream with messages that no member would send. */
   async attack(): Promise<void> {
     const choice = this.#below(10);
     if (choice < 6) return this.#lead();
@@ -134,7 +134,7 @@ export class HostileClient {
     this.#clientPort.close();
   }
 
-  /** Claims to lead, and appends: most entries are well formed, and some are not. */
+  /** Claims to lead, and appends entries. Most are well formed, and some are not. */
   async #lead(): Promise<void> {
     const before = this.#term;
     if (this.#chance(3)) this.#term += this.#chance(20) ? this.#below(2_000_000) : 1;
@@ -147,8 +147,8 @@ export class HostileClient {
     let answered = false;
     const ended = await this.#stream("AppendEntries", [probe], (response) => {
       const { conflict, term: newer } = response as AppendEntriesResponse;
-      // It acknowledges what the last stream brought. Once that was taken for an answer to a term
-      // that the node does not believe, and all later lies were in that term: nobody listened.
+      // This answer acknowledges the previous stream. If it counted as an answer to this term, the
+      // client could stay in a term that the node refuses, and the node would ignore it.
       if (newer < this.#term) return undefined;
       // The node answers any leader with the index at which the logs differ.
       answered = true;
@@ -157,7 +157,7 @@ export class HostileClient {
       this.#end = this.#ends.get((conflict?.conflictIndex ?? 0) - 1) ?? this.#end;
       return Array.from({ length: BURST }, () => this.#appendEntries());
     });
-    // A term that the node does not believe leads nowhere, nor does an entry that it never got.
+    // The client gives up a term that the node refuses, and an entry that the node never got.
     if (!answered) this.#term = before;
     if (ended.includes("another history")) this.#end = this.#committed;
   }
@@ -198,7 +198,7 @@ export class HostileClient {
     };
     const payload = type === "data" ? PAYLOAD : new Uint8Array(0);
     if (valid) return encodeFrame(stamp, payload, this.#end.chain);
-    // Its sums are right, and what it says is not.
+    // The frame has correct checksums but wrong contents.
     const lie = { ...stamp, ...mutateField(this.#random, stamp) };
     const kind = this.#chance(2)
       ? pick(this.#random, ["control", "config", "data"] as const)
@@ -280,8 +280,9 @@ export class HostileClient {
   }
 
   /**
-   * `more`: what follows an answer; undefined if the answer is to something else.
-   * @returns the reason of the end
+   * @param more returns the messages to send after an answer, or undefined if the answer belongs to
+   *   something else
+   * @returns the reason why the stream ended
    */
   async #stream(
     name: "AppendEntries" | "InstallSnapshot",
@@ -312,7 +313,7 @@ export class HostileClient {
     return over.finally(() => clearTimeout(patience));
   }
 
-  /** Most speak as a member; the others are refused before anybody listens. */
+  /** Most calls carry the identity of a member. The node refuses the others at once. */
   #metadata(): Metadata {
     const identity = this.#identity ?? { nodeId: "", diskId: "", clusterId: "", incarnation: 1 };
     if (!this.#chance(30)) return writeIdentity(identity);

@@ -2,25 +2,25 @@ import { type Client, codecs, connect, LogError, type Producer } from "../../src
 import { type Change, packageRound } from "./real-input.ts";
 import { PATIENT } from "./until.ts";
 
-/** Appends on their way at once, at most. */
+/** The limit for the bytes of pending appends. */
 const MAX_BUFFERED_BYTES = 1 << 20;
 
 /**
- * Writes rounds of a package database, in order, and keeps the map that they come to.
+ * Writes rounds of a package database in order, and keeps the map that results from them.
  *
- * The log is compacted while it writes. A node that is killed may take an acknowledgement with it,
- * and compaction may take the evidence of that append before it is looked for: the append then
- * fails with `OFFSET_TRIMMED` and the outcome `unknown`, as docs/guide/client.md says. Writing the
- * key's newest value again is right whether or not it had been written, so that is what is done,
- * once everything else is answered.
+ * The log is compacted meanwhile. An acknowledgement may be lost when a node is killed, and
+ * compaction may remove that append before the client checks for it. The append then fails with
+ * `OFFSET_TRIMMED` and the outcome `unknown`, as docs/guide/client.md says. When all other appends
+ * are answered, the writer writes the newest value of that key again, which is correct in either
+ * case.
  */
 export class KeyedWriter {
-  /** What a reader must end with. */
+  /** The map that a reader must have at the end. */
   readonly state = new Map<string, string>();
   readonly failures: string[] = [];
   written = 0;
   readonly #open = new Set<Promise<void>>();
-  /** Keys of appends whose fate was compacted away. */
+  /** The keys of appends whose outcome is unknown because of a compaction. */
   #unsettled = new Set<string>();
   readonly #client: Client;
   readonly #producer: Producer<string>;
@@ -34,7 +34,7 @@ export class KeyedWriter {
     return new KeyedWriter(await connect({ endpoints, retry: PATIENT }));
   }
 
-  /** One round; resolves when all of it is on its way. */
+  /** Writes one round. Resolves when the producer has all of its records. */
   async round(round: number): Promise<void> {
     for (const change of packageRound(round)) {
       this.#write(change);

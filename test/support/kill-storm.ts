@@ -8,9 +8,9 @@ export interface StormOptions {
 }
 
 /**
- * Kills nodes with SIGKILL, drawn at random and one at a time: the next one falls as soon as the
- * one before is back and there is a leader, so that work goes on in between.
- * @returns who fell
+ * Kills random nodes with SIGKILL, one at a time. The next node is killed as soon as the previous
+ * one is back and there is a leader, so the cluster works in between.
+ * @returns the nodes that were killed
  */
 export async function killStorm(
   cluster: ProcessCluster,

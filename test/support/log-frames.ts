@@ -3,12 +3,12 @@ import type { Frame, FrameHeader } from "../../src/common/frame.ts";
 import { type LogTail, parseBlock, stampBlock } from "../../src/storage/index.ts";
 import { logOrigin, tailBehind } from "../../src/storage/log/log-tail.ts";
 
-/** The tail of a log that has never had an entry. */
+/** Returns the tail of a log that has never had an entry. */
 export function emptyTail(chainSeed: number): LogTail {
   return tailBehind(logOrigin(chainSeed));
 }
 
-/** The tail after the entry of `header`. `rollRequested`: the entry is `control: roll`. */
+/** Returns the tail after an entry. `rollRequested` is true if the entry is `control: roll`. */
 export function nextTail(
   tail: LogTail,
   header: FrameHeader,
@@ -29,12 +29,12 @@ export function nextTail(
   };
 }
 
-/** The frames that a leader makes of its inputs. */
+/** Returns the frames that a leader makes from its inputs. */
 export function stampFrames(...stamped: Parameters<typeof stampBlock>): Frame[] {
   return stampBlock(...stamped).frames();
 }
 
-/** Verified frames, from any number of chunks. */
+/** Parses and verifies the frames in any number of chunks. */
 export function parseFrames(chunks: readonly Uint8Array[], prevChain: number): readonly Frame[] {
   return parseBlock(Buffer.concat(chunks), prevChain).frames();
 }

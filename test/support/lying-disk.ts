@@ -1,7 +1,7 @@
 import type { NodePorts } from "../../src/runtime/context.ts";
 import { withoutSync } from "./altered-file-system.ts";
 
-/** A planted bug: a disk that says it has synced, and has not. */
+/** Plants a bug: the disk reports that it has synced, although it has not. */
 export function withLyingDisk(_nodeId: string, ports: NodePorts): NodePorts {
   return { ...ports, fileSystem: withoutSync(/./, ports.fileSystem) };
 }

@@ -2,7 +2,7 @@ import { codecs, connect } from "../../src/index.ts";
 import type { ProcessCluster } from "./cluster.ts";
 import { PATIENT } from "./until.ts";
 
-/** A map as one reader of the log builds it, and what was wrong on the way. */
+/** The map that one reader has built from the log, and the errors that it noticed. */
 export interface ReadMap {
   readonly state: ReadonlyMap<string, string>;
   readonly records: number;
@@ -30,7 +30,7 @@ class Building implements ReadMap {
   }
 }
 
-/** Everything that `nodeId` itself has, from its log start on. */
+/** Builds the map from the node's own copy of the log. */
 export async function mapOf(cluster: ProcessCluster, nodeId: string): Promise<ReadMap> {
   const where = ["-o", "start", "-e", "-w", "ndjson", "--from-node", nodeId];
   const printed = await cluster.balsa("tail", ...where);
@@ -50,7 +50,7 @@ export async function followMap(endpoints: readonly string[], lastKey: string): 
   return read;
 }
 
-/** Where two maps differ, a few of the places. */
+/** Describes a few of the differences between two maps. */
 export function mapDifferences(
   found: ReadonlyMap<string, string>,
   expected: ReadonlyMap<string, string>,

@@ -1,6 +1,6 @@
 import type { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
 
-/** All samples as one object: `name{label=value}` to value. */
+/** Returns all samples as one object, with keys of the form `name{label=value}`. */
 export function valuesOf(metrics: NodeMetrics): Readonly<Record<string, number>> {
   const samples = metrics.collect().flatMap((family) => family.samples);
   return Object.fromEntries(

@@ -1,12 +1,12 @@
 import { type Random, randomInteger } from "../../src/common/ports.ts";
 
-/** Where rounding, wrapping and counting on go wrong. */
+/** Numbers at which rounding, overflow or incrementing often goes wrong. */
 const EDGES = [0, 1, 2, 255, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 52, 2 ** 52 + 1, 2 ** 53 - 1];
 const TEXTS = ["", "n1", "n2", "n9", "constructor", "../n1", "\u0000", "x".repeat(5000)];
 
 type Fields = Record<string, unknown>;
 
-/** The message with one of its fields changed, left out, or changed within. */
+/** Returns the message with one field replaced, omitted, or changed inside. */
 export function mutateField<T extends object>(random: Random, message: T): T {
   const names = Object.keys(message);
   const name = names[randomInteger(random, 0, names.length - 1)];
@@ -31,7 +31,7 @@ function mutateValue(random: Random, value: unknown): unknown {
   return value;
 }
 
-/** The bytes with some of them flipped, cut off, or there twice. */
+/** Returns the bytes with some of them flipped, cut off or repeated. */
 export function mutateBytes(random: Random, bytes: Uint8Array): Buffer {
   const at = randomInteger(random, 0, bytes.length);
   const choice = randomInteger(random, 0, 3);

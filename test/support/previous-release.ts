@@ -11,14 +11,14 @@ export const RELEASES = [
   { commit: "daa994e0", clusterVersion: 7 },
 ] as const;
 
-/** What `import "balsa"` gives. An old release has only a part of it. */
+/** The exports of the package. An old release has only some of them. */
 export type Library = typeof library;
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-/** Below `node_modules`, so that the old programs find their packages. */
+/** The builds are below `node_modules`, so that the old programs find their packages. */
 const BUILDS = join(ROOT, "node_modules/.cache/balsa-releases");
 
-/** An earlier program. It is built from this repository's history when it is first needed. */
+/** An earlier release. It is built from this repository's history when it is first needed. */
 export class PreviousRelease {
   readonly directory: string;
 
@@ -27,7 +27,7 @@ export class PreviousRelease {
     if (!existsSync(this.directory)) build(commit, this.directory);
   }
 
-  /** What `node` is given to run it. */
+  /** The script that `node` runs to start the release. */
   get program(): string {
     return join(this.directory, "dist/cli/main.js");
   }
@@ -37,7 +37,7 @@ export class PreviousRelease {
   }
 }
 
-/** `directory` appears complete or not at all, also when two test files build at once. */
+/** Builds a release. `directory` appears atomically, even if two test files build at once. */
 function build(commit: string, directory: string): void {
   mkdirSync(BUILDS, { recursive: true });
   const draft = mkdtempSync(`${directory}-`);

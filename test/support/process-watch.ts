@@ -4,7 +4,7 @@ import { vi } from "vitest";
 
 const SOCKET_CHANNELS = ["net.client.socket", "net.server.socket"];
 const FATAL_EVENTS = ["uncaughtException", "unhandledRejection"] as const;
-/** A line of a stack in the product, or in the library that it uses. */
+/** Matches a line of a stack trace that is in Balsa or in grpc-js. */
 const PRODUCT_LINE = /^(?!.*node_modules).*\/dist\/.*$|^.*\/grpc-js\/.*$/m;
 
 /**
@@ -15,7 +15,7 @@ export class ProcessWatch implements Disposable {
   /** Errors that nothing has caught. */
   readonly errors: string[] = [];
   readonly #sockets = new Map<Socket, string>();
-  /** With the place where each was set. Node lists only those that keep the process alive. */
+  /** Each timer with the place that set it. Node lists only timers that keep the process alive. */
   readonly #timers = new Map<NodeJS.Timeout, Error>();
 
   constructor() {
@@ -37,7 +37,7 @@ export class ProcessWatch implements Disposable {
     return this.#sockets;
   }
 
-  /** The connections, ports and timers that still exist. */
+  /** Describes the connections, ports and timers that still exist. */
   leaks(): readonly string[] {
     this.#forgetEndedTimers();
     const timers = [...this.#timers.values()].flatMap(
@@ -65,11 +65,11 @@ export class ProcessWatch implements Disposable {
     this.errors.push(thrown instanceof Error ? (thrown.stack ?? thrown.message) : String(thrown));
   };
 
-  /** It adds no listener for errors, which would hide a missing one. */
+  /** This adds no listener for errors, because that would hide a missing one. */
   readonly #noteSocket = (message: unknown): void => {
     const { socket } = message as { readonly socket: Socket };
     const note = () => this.#sockets.set(socket, `${socket.localPort}-${socket.remotePort}`);
-    // A socket that has not begun to connect must not be asked: it remembers having no port.
+    // A socket that is asked for its port before it connects remembers that it has none.
     if (socket.pending) this.#sockets.set(socket, "connecting");
     else note();
     socket.prependOnceListener("connect", note).once("close", () => this.#sockets.delete(socket));

@@ -4,7 +4,7 @@ import { SEED } from "./seed.ts";
 /** Without a limit, shrinking a failed schedule takes many minutes. */
 export const MAX_SHRINK_RUNS = 1_000;
 
-/** Counts runs, not time: a failure gives the same counterexample on every machine. */
+/** Limits shrinking by runs, not by time, so that every machine finds the same counterexample. */
 const boundedShrinking: fc.Plugin<unknown> = () => {
   let runsLeft = Number.POSITIVE_INFINITY;
   const note = <Outcome>(outcome: Outcome): Outcome => {

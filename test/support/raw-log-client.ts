@@ -22,14 +22,14 @@ import { fromStatus } from "../../src/wire/status.ts";
 type RequestOf<M> = M extends Method<infer Request, infer _> ? Request : never;
 type ResponseOf<M> = M extends Method<infer _, infer Response> ? Response : never;
 
-/** A stream under test: what came, and how it ended. */
+/** The messages that a stream has delivered, and how it ended. */
 export interface Observed<Message> {
   readonly messages: Message[];
   /** Resolves with the error, or undefined for a clean end. */
   readonly ended: Promise<LogError | undefined>;
 }
 
-/** The service as any gRPC client sees it: no retries, no hints followed. */
+/** A plain gRPC client of the log service. It does not retry, and it follows no hints. */
 export class RawLogClient {
   readonly client: Client;
 
@@ -41,7 +41,7 @@ export class RawLogClient {
     });
   }
 
-  /** The answer, or the LogError that the status means. */
+  /** Resolves with the answer, or with the LogError that the status stands for. */
   call<Name extends keyof LogService>(
     name: Name,
     request: RequestOf<LogService[Name]>,
@@ -63,7 +63,7 @@ export class RawLogClient {
     });
   }
 
-  /** Sends bytes that are no message. */
+  /** Sends bytes that are not a valid message. */
   garbage(name: keyof LogService, bytes: Buffer): Promise<LogError | undefined> {
     const { path, responseDeserialize } = logService()[name] as Method<object, object>;
     return new Promise((resolve) => {
@@ -98,7 +98,7 @@ export class RawLogClient {
   }
 }
 
-/** Collects what a stream says. */
+/** Collects the messages of a stream. */
 export function observe<Message>(call: ClientReadableStream<Message>): Observed<Message> {
   const messages: Message[] = [];
   call.on("data", (message: Message) => messages.push(message));
@@ -117,12 +117,12 @@ export function record(value: string, key?: string): BatchRecord {
   };
 }
 
-/** A batch of text values. */
+/** Encodes a batch of text values. */
 export function batchOf(...values: readonly string[]): Buffer {
   return encodeRecordBatch(values.map((value) => record(value)));
 }
 
-/** A single append without a producer. */
+/** Returns the request for a single append, by default without a producer. */
 export function appendRequest(
   batch: Uint8Array,
   recordCount: number,
@@ -138,13 +138,13 @@ export function appendRequest(
   };
 }
 
-/** The error, where there must be one. */
+/** Returns `answer` if it is a LogError, and throws otherwise. */
 export function errorOf(answer: unknown): LogError {
   if (answer instanceof LogError) return answer;
   throw new Error(`expected an error, got ${JSON.stringify(answer)}`);
 }
 
-/** The answer, where there must be one. */
+/** Returns `answer`, or throws it if it is a LogError. */
 export function answerOf<T>(answer: T | LogError): T {
   if (answer instanceof LogError) throw answer;
   return answer;

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 
-/** The README's program, for a node at `endpoint`. It is valid as TypeScript and as JavaScript. */
+/** Returns the README's program for `endpoint`. It is valid as TypeScript and as JavaScript. */
 export function readmeProgram(endpoint: string): string {
   const readme = readFileSync(new URL("../../README.md", import.meta.url), "utf8");
   const [, program = ""] = /```ts\n([^]*?)```/.exec(readme) ?? [];

@@ -3,15 +3,15 @@ import { repositoryPath } from "../../scripts/local-cluster/repository-path.ts";
 
 const DPKG_STATUS = "/var/lib/dpkg/status";
 
-/** The machine's package database where it has one, else this project's list of packages. */
+/** Returns the machine's package database if it has one, or else this project's lock file. */
 function realText(): string {
   const path = existsSync(DPKG_STATUS) ? DPKG_STATUS : repositoryPath("package-lock.json");
   return readFileSync(path, "utf8");
 }
 
 /**
- * Writes a file of about `bytes` bytes: real lines again and again, each behind its number.
- * @returns how many lines
+ * Writes a file of about `bytes` bytes. It repeats real lines, each with its number in front.
+ * @returns the number of lines
  */
 export function writeNumberedLines(path: string, bytes: number): number {
   const lines = realText().split("\n");
@@ -31,14 +31,14 @@ export interface Change {
   readonly value: string | null;
 }
 
-/** A share of the keys goes in each round, and comes back in the next one. */
+/** One in this many keys is deleted in each round, and comes back in the next round. */
 const DELETED_EVERY = 11;
-/** What did not change is not written again. */
+/** One in this many keys is unchanged in each round, and is not written again. */
 const UNCHANGED_EVERY = 4;
 
 /**
- * One upgrade of all packages, field by field: most keys are written again, some are deleted and
- * come back in the next round.
+ * Returns the changes of one upgrade of all packages, field by field. Most keys are written again.
+ * Some are deleted, and come back in the next round.
  */
 export function packageRound(round: number): readonly Change[] {
   fields ??= packageFields();

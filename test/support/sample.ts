@@ -4,12 +4,12 @@ import { rounds, SEED } from "./seed.ts";
 
 const ONE_IN = 4;
 
-/** Whether a costly sweep tries this one of its similar cases. `npm run fuzz` tries all. */
+/** Tells whether a costly test runs this one of its similar cases. `npm run fuzz` runs all. */
 export function isSampled(name: string | number): boolean {
   return createHash("md5").update(`${SEED} ${name}`).digest().readUInt8() % ONE_IN < rounds(1);
 }
 
-/** Every state in which whole changes are lost, and a sample of those with a torn write. */
+/** Yields every state in which whole changes are lost, and a sample of those with a torn write. */
 export function* sampledOutcomes(
   ...given: Parameters<typeof crashOutcomes>
 ): ReturnType<typeof crashOutcomes> {

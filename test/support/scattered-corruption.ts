@@ -4,10 +4,10 @@ import type { RestartedCluster } from "../../src/sim/matrix/restarted-cluster.ts
 import { INDEX_ENTRY_BYTES, INDEX_HEADER_BYTES } from "../../src/storage/log/index-entry.ts";
 
 /**
- * Corrupts frames, index entries, footers, identities and hard states on every node, each in other
- * places: nothing is corrupt on all nodes, and no node has both frame and index entry of an entry
- * corrupt. Hence all of it can be repaired.
- * @returns the places, one line each.
+ * Corrupts frames, index entries, footers, identities and hard states, in different places on each
+ * node. Everything can be repaired: nothing is corrupt on all nodes, and no node loses both the
+ * frame and the index entry of an entry.
+ * @returns one line for each place
  */
 export function scatterCorruption(cluster: RestartedCluster, random: Random): readonly string[] {
   const { image, simulation } = cluster;
@@ -39,7 +39,7 @@ export function scatterCorruption(cluster: RestartedCluster, random: Random): re
   return done;
 }
 
-/** Where an entry's index entry begins: file and position. */
+/** Returns the file and the position at which an entry's index entry begins. */
 export function indexEntryOf(
   { entries }: ClusterImage,
   { file, index }: PlacedEntry,

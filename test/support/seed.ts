@@ -1,9 +1,11 @@
-/** The same in every run, so that a verdict does not vary. `npm run fuzz` draws a new one. */
+/**
+ * The seed is the same in every run, so that results do not vary. `npm run fuzz` draws a new one.
+ */
 export const SEED = positive("FUZZ_SEED");
 
 const FACTOR = positive("FUZZ_FACTOR");
 
-/** The rounds of a random test that is costly: `few`, and a multiple in `npm run fuzz`. */
+/** Returns the number of rounds of a costly random test: `few`, or a multiple in `npm run fuzz`. */
 export function rounds(few: number): number {
   return few * FACTOR;
 }

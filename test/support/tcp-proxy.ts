@@ -3,14 +3,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 const PIECE_BYTES = 4096;
 
-/** A cable between a client and a port that can be cut, and later repaired. */
+/** A proxy between a client and a port, which a test can cut and later repair. */
 export class TcpProxy implements AsyncDisposable {
-  /** What its slow connections have carried in both directions. */
+  /** The number of bytes that the slow connections have carried in both directions. */
   bytes = 0;
   connections = 0;
-  /** Of each direction of each connection that is made from now on. */
+  /** The rate limit for each direction of each new connection. */
   bytesPerSecond = Number.POSITIVE_INFINITY;
-  /** Slow connections stay open and carry nothing, as those of a paused process do. */
+  /** If true, slow connections stay open but carry nothing, as if the process were paused. */
   isFrozen = false;
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
@@ -34,7 +34,7 @@ export class TcpProxy implements AsyncDisposable {
     return `127.0.0.1:${bound.port}`;
   }
 
-  /** Breaks every connection; new ones are accepted and broken until {@link repair}. */
+  /** Closes every connection. New ones are accepted and closed until {@link mend} is called. */
   cut(): void {
     this.#open = false;
     for (const socket of this.#sockets) socket.destroy();

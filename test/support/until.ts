@@ -1,12 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 /**
- * Ends a wait that hangs. Conditions come true within seconds, or within a minute on a machine that
- * is much slower; the limit of a test is longer, so that the error names the condition.
+ * The time after which a wait fails. Conditions come true within seconds, or within a minute on a
+ * much slower machine. The time limit of a test is longer, so that the error names the condition.
  */
 const HANGS_AFTER_MS = 4 * 60_000;
 const POLL_MS = 25;
-/** So many turns a condition of this process gets before other processes get the processor. */
+/** The number of turns in which a condition is checked before other processes get the processor. */
 const EAGER_TURNS = 2000;
 
 /** Waits for a condition of this process, checked at every turn of the event loop. */
@@ -18,7 +18,10 @@ export async function until(condition: () => boolean): Promise<void> {
   }
 }
 
-/** Waits for a condition of other processes; resolves with the first answer that is one. */
+/**
+ * Waits for a condition of other processes. Resolves with the first result other than `false` and
+ * undefined.
+ */
 export async function eventually<T>(
   what: string,
   attempt: () => Promise<T | false | undefined> | T | false | undefined,
@@ -32,14 +35,14 @@ export async function eventually<T>(
   }
 }
 
-/** Lets `turns` turns of the event loop pass: time for what must not happen. */
+/** Lets `count` turns of the event loop pass, so that an unwanted event has time to happen. */
 export async function turns(count: number): Promise<void> {
   for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
 /**
- * Checks something that gives up after a time limit, with a longer limit after each failure: what
- * has to happen within the limit does so on a slow machine as well.
+ * Runs a check that has a time limit, and repeats it with a longer limit after each failure. So the
+ * check also passes on a slow machine.
  */
 export async function withinSomeLimit(check: (limitMs: number) => Promise<void>): Promise<void> {
   for (let limitMs = 100; ; limitMs *= 4) {
@@ -51,5 +54,5 @@ export async function withinSomeLimit(check: (limitMs: number) => Promise<void>)
   }
 }
 
-/** A client among nodes that are killed, also on a slow machine: the test's limit ends a hang. */
+/** The retry options for a client whose nodes are killed. The test's own time limit ends a hang. */
 export const PATIENT = { maxElapsedMs: 1_200_000 };

@@ -102,7 +102,7 @@ const READING = [
   "leader transfer",
   "leader history",
 ];
-/** Those of a supervised cluster. */
+/** Commands for a supervised cluster. */
 const SUPERVISED = [
   "wait --for healthy --timeout 4m",
   "cluster status",
@@ -114,7 +114,7 @@ const SUPERVISED = [
   "chaos run pause.yaml --duration 1s",
   "cluster down",
 ];
-/** Their exit codes count, too. */
+/** Commands that fail. Their exit codes are part of the public surface. */
 const FAILING = ["tail -n abc", "tail --no-such-flag", "get 999999", "verify ./nothing"];
 const SCENARIO =
   "summary: A pause\ncalm: 100ms\nfaults: [{ do: pause, node: follower, for: 100ms }]\n";
@@ -135,7 +135,7 @@ const REQUESTS_NAMED = [
   "GET /logs/orders/records?from=abc",
 ];
 
-/** What three nodes of the program in `root` and its commands answer: JSON, pages and metrics. */
+/** Adds the JSON, pages and metrics that the commands and three nodes of `root` produce. */
 export async function addAnswers(surface: Surface, root: string): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), "balsa-surface-"));
   // An election would add series and keys that the next run does not have.
@@ -158,7 +158,7 @@ export async function addAnswers(surface: Surface, root: string): Promise<void> 
   await run(READING_NAMED);
 }
 
-/** What the commands answer that talk to the supervisor of the program in `root`. */
+/** Adds the answers of the commands that talk to the supervisor of the program in `root`. */
 export async function addSupervised(surface: Surface, root: string): Promise<void> {
   await using cluster = await TemporaryCluster.create();
   const program = join(root, "dist/cli/main.js");
@@ -200,14 +200,14 @@ async function addJson(
   }
 }
 
-/** These keys of a simulation or a chaos run hold what happened to occur, which may change. */
+/** Drops the keys of a simulation or a chaos run whose contents depend on chance. */
 function withoutChance(value: unknown): unknown {
   if (typeof value !== "object" || value === null || !("faults" in value)) return value;
   const ofChance = ["faults", "rareStates", "skipped"].filter((key) => key in value);
   return { ...value, ...Object.fromEntries(ofChance.map((key) => [key, null])) };
 }
 
-/** One JSON value, or the objects that have a line each. */
+/** Parses one JSON value, or one object per line. */
 function valuesIn(text: string): unknown[] {
   try {
     return [JSON.parse(text)];
@@ -238,7 +238,7 @@ async function addPages(
   }
 }
 
-/** Each metric with its type and the names of its labels. */
+/** Adds each metric with its type and the names of its labels. */
 function addMetrics(surface: Surface, page: string): void {
   let owner = "";
   for (const line of page.split("\n")) {

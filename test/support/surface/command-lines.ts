@@ -20,7 +20,7 @@ export interface Printed {
   readonly stderr: string;
 }
 
-/** Runs commands of the program in `root`, all in one process: one for each would take minutes. */
+/** Runs commands of the program in `root` in one process. A process for each would take minutes. */
 export async function runLines(
   root: string,
   lines: readonly string[],

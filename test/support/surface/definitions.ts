@@ -6,7 +6,7 @@ import type { ConfigKey } from "../../../src/runtime/config/keys.ts";
 import { runLines } from "./command-lines.ts";
 import type { Surface } from "./surface.ts";
 
-/** Commands, their other names, flags and the choices of flags, as `--help` shows them. */
+/** Adds the commands, their aliases, flags and the choices of flags, as `--help` shows them. */
 export async function addCommands(surface: Surface, root: string): Promise<void> {
   for (let paths = [""]; paths.length > 0; ) {
     const pages = await runLines(
@@ -39,7 +39,7 @@ function flagsOf(page: string): string[] {
   });
 }
 
-/** Keys of the configuration with their flags, variables, error codes and exit codes. */
+/** Adds the configuration keys with their flags, the variables, error codes and exit codes. */
 export async function addTables(surface: Surface, root: string): Promise<void> {
   const load = <T>(...paths: readonly string[]) => {
     const path = paths.find((one) => existsSync(join(root, `src/${one}.ts`)));
@@ -62,7 +62,7 @@ interface Descriptor {
   readonly value?: readonly { readonly name: string; readonly number: number }[];
 }
 
-/** Methods of services, and fields of messages with number and type. */
+/** Adds the methods of services, and the fields of messages with their numbers and types. */
 export function addProtobuf(surface: Surface, root: string): void {
   const folder = join(root, "proto");
   const files = filesIn(join(folder, "balsa"), ".proto");

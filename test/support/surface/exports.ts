@@ -12,7 +12,7 @@ import {
 } from "typescript/unstable/sync";
 import type { Surface } from "./surface.ts";
 
-/** Enough for a field of an element of a list in the result of `client.admin.status()`. */
+/** This depth reaches a field of a list element in the result of `client.admin.status()`. */
 const DEPTH = 6;
 const TYPE_ROOTS = [fileURLToPath(new URL("../../../node_modules/@types", import.meta.url))];
 
@@ -20,7 +20,7 @@ interface Package {
   readonly exports: Readonly<Record<string, { readonly types: string; readonly default: string }>>;
 }
 
-/** The values and types of each entry point of the built package in `root`, and their members. */
+/** Adds the values, types and members of each entry point of the built package in `root`. */
 export async function addExports(surface: Surface, root: string): Promise<void> {
   const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as Package;
   const folder = mkdtempSync(join(tmpdir(), "balsa-types-"));
@@ -58,12 +58,12 @@ interface Step {
   readonly type: Type | undefined;
 }
 
-/** Follows types by their structure, so that it does not matter what the inner ones are called. */
+/** Follows types by their structure, so that the names of inner types do not matter. */
 class Members {
   readonly #surface: Surface;
   readonly #checker: Checker;
   readonly #dist: string;
-  /** Each question to the compiler goes to another process. */
+  /** This cache saves calls to the compiler, which runs in another process. */
   readonly #steps = new Map<number, readonly Step[]>();
 
   constructor(surface: Surface, checker: Checker, dist: string) {
@@ -98,7 +98,7 @@ class Members {
     if (type.isStringLiteralType()) return [{ step: `"${type.value}"`, type: undefined }];
     if (!type.isObjectType() && !type.isIntersectionType()) return [];
     const symbol = type.getSymbol();
-    // Of a promise, a list or an iterable only the content is Balsa's.
+    // In a promise, a list or an iterable, only the content is a type of Balsa.
     if (symbol !== undefined && !this.#isOwn(symbol) && type.isTypeReference())
       return [{ step: "", type: checker.getTypeArguments(type)[0] }];
     const calls = checker

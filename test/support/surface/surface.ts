@@ -1,8 +1,8 @@
-/** What programs can rely on: names, such as flags or keys, by the thing that has them. */
+/** The names that programs can rely on, such as flags or keys, grouped by their owner. */
 export class Surface {
   readonly #names = new Map<string, Set<string>>();
 
-  /** Reads what {@link text} wrote. */
+  /** Parses the output of {@link text}. */
   static parse(text: string): Surface {
     const surface = new Surface();
     for (const line of text.split("\n").filter((one) => one !== "")) {
@@ -18,7 +18,7 @@ export class Surface {
       this.#names.set(owner, new Set([...(this.#names.get(owner) ?? []), ...words]));
   }
 
-  /** The keys of `value`, and of everything in it. */
+  /** Adds the keys of `value`, and of everything nested in it. */
   addKeys(owner: string, value: unknown): void {
     if (Array.isArray(value)) for (const item of value) this.addKeys(`${owner}[]`, item);
     else if (typeof value === "object" && value !== null)
@@ -28,7 +28,7 @@ export class Surface {
       }
   }
 
-  /** What this has and `later` has not. */
+  /** Returns the names that this surface has and `later` lacks. */
   missingIn(later: Surface): string[] {
     return [...this.#names].flatMap(([owner, names]) => {
       const gone = [...names].filter((name) => later.#names.get(owner)?.has(name) !== true);
@@ -36,7 +36,7 @@ export class Surface {
     });
   }
 
-  /** A line for each owner, with a tab before its names. */
+  /** Returns a line for each owner, with a tab before its names. */
   text(): string {
     return [...this.#names]
       .map(([owner, names]) => `${owner}\t${[...names].toSorted().join(" ")}\n`)

@@ -9,15 +9,15 @@ const BLOCKING = new RegExp(
 );
 
 /**
- * Commands and simulations may wait for a disk: nobody's heartbeats depend on them. What lies in
- * `/proc` is on no disk. `system-text-file.ts` defines `readTextFileSync` for commands.
+ * Commands and simulations may wait for a disk, because no heartbeats depend on them. Files in
+ * `/proc` are not on a disk. `system-text-file.ts` defines `readTextFileSync` for commands.
  */
 const MAY_BLOCK = /^src\/(cli\/|sim\/|chaos\/|common\/system-text-file)/;
 
-/** These read before the node starts, read `/proc`, or write to the standard output. */
+/** These files read before the node starts, read `/proc`, or write to the standard output. */
 const NO_DATA_DISK = /^src\/server\/(node-config|package-files|process-metrics|line-output)\.ts/;
 
-/** Calls of `node:fs` that hold the event loop of a node for as long as its disk hangs. */
+/** Finds calls of `node:fs` that block the event loop of a node while its disk hangs. */
 export function blockingFileCalls(files: readonly SourceFile[]): readonly Fault[] {
   return files
     .filter(({ path }) => !MAY_BLOCK.test(path) && !NO_DATA_DISK.test(path))

@@ -3,7 +3,7 @@ import { importsOf } from "./imports.ts";
 import { folderOf } from "./layers.ts";
 import type { SourceFile } from "./source-file.ts";
 
-/** What an import cycle may consist of. */
+/** An import cycle consists either of folders or of files. */
 const PARTS = {
   folders: (path: string) => `src/${folderOf(path)}`,
   files: (path: string) => path,
@@ -24,7 +24,7 @@ function importGraph(
   return graph;
 }
 
-/** Import cycles in `src/`, type imports included; each is named once. */
+/** Finds the import cycles in `src/`, including type imports. Each is reported once. */
 export function importCycles(
   files: readonly SourceFile[],
   parts: keyof typeof PARTS,

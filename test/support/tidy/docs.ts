@@ -5,10 +5,10 @@ import type { SourceFile } from "./source-file.ts";
 const LINK = /\[[^\]]*\]\(([^)\s]+)\)/g;
 const FENCE = /^```/;
 const CODE = /`([^`]+)`/g;
-/** Something below a folder of the repository. */
+/** Matches a path below one of the repository's top folders. */
 const REPOSITORY_PATH = /^(src|proto|test|scripts|docs|cluster|deploy|\.ci)\/[\w./-]*$/;
 
-/** The anchor that a heading gets: lower case, words joined by hyphens, punctuation gone. */
+/** Returns the anchor of a heading: lower case, with hyphens for spaces and no punctuation. */
 function anchorOf(heading: string): string {
   const words = heading.toLowerCase().replace(/[^\p{L}\p{N}\s_-]/gu, "");
   return words.trim().replace(/\s/g, "-");
@@ -27,7 +27,7 @@ function anchorsOf(text: string): ReadonlySet<string> {
   return new Set(headings.map((line) => anchorOf(line.replace(/^#+ /, ""))));
 }
 
-/** Links of Markdown files that lead nowhere. `exists` is asked for files that are not Markdown. */
+/** Finds broken links in Markdown files. `exists` is called for targets that are not Markdown. */
 export function brokenLinks(
   docs: readonly SourceFile[],
   exists: (path: string) => boolean,
@@ -58,7 +58,7 @@ function namedPaths(page: SourceFile): readonly { readonly name: string; line: n
   );
 }
 
-/** Paths of the repository that a page names in backticks and that are not there. */
+/** Finds repository paths that a page names in backticks but that do not exist. */
 export function namedButAbsent(
   pages: readonly SourceFile[],
   exists: (path: string) => boolean,
@@ -70,7 +70,7 @@ export function namedButAbsent(
   );
 }
 
-/** Pages that comments and messages name and that are not there. */
+/** Finds pages that comments and messages name but that do not exist. */
 export function absentPages(
   sources: readonly SourceFile[],
   exists: (path: string) => boolean,
@@ -86,7 +86,7 @@ export function absentPages(
   );
 }
 
-/** Folders directly in `src` that the page does not name. */
+/** Finds the folders directly in `src` that the page does not name. */
 export function unnamedFolders(page: SourceFile, sources: readonly SourceFile[]): readonly Fault[] {
   const named = new Set(namedPaths(page).map(({ name }) => name.replace(/\/$/, "")));
   const folders = new Set(sources.flatMap(({ path }) => path.match(/^src\/[^/]+(?=\/)/) ?? []));

@@ -1,4 +1,4 @@
-/** One broken rule: where, and what to do. Printed as `path:line sentence`. */
+/** A violation of a rule, with its place and its fix. It is printed as `path:line sentence`. */
 export interface Fault {
   readonly path: string;
   readonly line: number;

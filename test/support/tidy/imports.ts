@@ -1,7 +1,7 @@
 import { posix } from "node:path";
 import type { SourceFile } from "./source-file.ts";
 
-/** One import or re-export; `target` is a repository path where `specifier` is relative. */
+/** An import or re-export. If `specifier` is relative, `target` is its path in the repository. */
 export interface Import {
   readonly from: string;
   readonly line: number;
@@ -14,7 +14,7 @@ const STATIC = /^(?:import|export)\s+(type\s+)?(?:[\w*$\s{},]*?\s+from\s+)?["'](
 const DYNAMIC = /\bimport\(\s*["']([^"']+)["']\s*\)/;
 const STATEMENT = new RegExp(`${STATIC.source}|${DYNAMIC.source}`, "gm");
 
-/** Static imports, re-exports and `import()` calls of a file, in order. */
+/** Returns the static imports, re-exports and `import()` calls of a file, in order. */
 export function importsOf(file: SourceFile): readonly Import[] {
   return [...file.text.matchAll(STATEMENT)].map((match) => {
     const specifier = match[2] ?? match[3] ?? "";

@@ -2,22 +2,24 @@ import type { Fault } from "./fault.ts";
 import { type Import, importsOf } from "./imports.ts";
 import type { SourceFile } from "./source-file.ts";
 
-/** What a folder of `src/` may import: others of `src/` (`types`: `import type` only), packages. */
+/**
+ * The folders and packages that a folder of `src/` may import. `types` allows only `import type`.
+ */
 interface Layer {
   readonly folders: readonly string[];
   readonly types?: readonly string[];
-  /** Packages by prefix. `node:` built-ins are the linter's business. */
+  /** The prefixes of the allowed packages. The linter checks the `node:` built-ins. */
   readonly packages?: readonly string[];
 }
 
 const GRPC = ["@grpc/", "grpc-health-check"];
 const BELOW_RUNTIME = ["common", "raft", "storage", "statemachine", "wire", "transport"];
 
-/** The table of the house: data flows down it, imports look up it. `cli` is free. */
+/** The layers of the source, lowest first. `cli` may import anything. */
 export const LAYERS: Readonly<Record<string, Layer>> = {
   common: { folders: [] },
   raft: { folders: ["common"] },
-  // Optional packages, loaded only where a node uses them.
+  // These packages are optional, and are loaded only if a node uses them.
   storage: { folders: ["common"], types: ["raft"], packages: ["@aws-sdk/"] },
   statemachine: { folders: ["common"], types: ["raft"] },
   wire: { folders: ["common"], packages: [...GRPC, "@opentelemetry/api", "protobufjs"] },
@@ -37,16 +39,16 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     folders: [...BELOW_RUNTIME, "runtime", "server", "client", "sim"],
     packages: ["yaml", "zod"],
   },
-  // What programs import that run nodes themselves, real or simulated.
+  // Programs import this folder to run real or simulated nodes themselves.
   embedding: { folders: [...BELOW_RUNTIME, "runtime", "server", "client", "sim"] },
   "index.ts": { folders: ["client", "wire"] },
 };
 
-/** Files that touch the simulation; the simulator brings its own in their place. */
+/** The adapters for Node.js. The simulator has its own adapters in their place. */
 const NODE_ADAPTER =
   /^src\/(storage\/node-|transport\/grpc-|common\/system-|server\/|wire\/(grpc\/(grpc-|calls)|ports\/port-calls)|service\/(server|grpc-|http)|client\/(client|index))/;
 
-/** First path segment below `src/`: the folder, or the file itself at the top. */
+/** Returns the first path segment below `src/`: a folder, or a file at the top. */
 export function folderOf(path: string): string {
   return path.split("/")[1] ?? "";
 }
@@ -71,7 +73,7 @@ function refusal(found: Import): string | undefined {
   return `${folder} may not import ${target}`;
 }
 
-/** Imports that the table does not allow. */
+/** Finds the imports that {@link LAYERS} does not allow. */
 export function layerFaults(files: readonly SourceFile[]): readonly Fault[] {
   return files.flatMap(importsOf).flatMap((found) => {
     const sentence = refusal(found);

@@ -41,7 +41,7 @@ export function longFunctions(files: readonly SourceFile[]): readonly Fault[] {
   });
 }
 
-/** Lines over the limit; one that is a single unbreakable word (a URL) may stay. */
+/** Finds lines over the limit. A line with one unbreakable word, such as a URL, is allowed. */
 export function longLines(files: readonly SourceFile[]): readonly Fault[] {
   return files.flatMap(({ path, text }) =>
     text.split("\n").flatMap((line, at) => {
@@ -52,7 +52,7 @@ export function longLines(files: readonly SourceFile[]): readonly Fault[] {
   );
 }
 
-/** Fields or arguments in a literal of their own that is spread at once, to save lines. */
+/** Matches fields or arguments that are put in a literal and spread at once, just to save lines. */
 const PACKED = /\.\.\.(\{ [a-zA-Z]|\(\[.*\] as const\)[,)])/;
 
 export function packedLiterals(files: readonly SourceFile[]): readonly Fault[] {

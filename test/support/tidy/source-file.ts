@@ -10,7 +10,7 @@ export interface SourceFile {
 const TEXT = /\.(ts|mjs|json|jsonc|md|proto|yaml|yml|txt)$|^Procfile$|^LICENSE$|^run$/;
 const NOT_OURS: ReadonlySet<string> = new Set(["node_modules", "dist", "data"]);
 
-/** Every text file below `root/folder`, in path order. An absent folder has none. */
+/** Reads every text file below `root/folder`, in path order. A missing folder has none. */
 export function readTree(root: string, folder: string): readonly SourceFile[] {
   const base = join(root, folder);
   if (!existsSync(base)) return [];
@@ -24,7 +24,7 @@ export function readTree(root: string, folder: string): readonly SourceFile[] {
   return found;
 }
 
-/** The text files that lie directly in `root`. */
+/** Reads the text files that are directly in `root`. */
 export function readTop(root: string): readonly SourceFile[] {
   return readdirSync(root, { withFileTypes: true })
     .filter((entry) => entry.isFile() && TEXT.test(entry.name))

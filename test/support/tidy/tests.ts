@@ -3,7 +3,7 @@ import type { Fault } from "./fault.ts";
 import { importsOf } from "./imports.ts";
 import type { SourceFile } from "./source-file.ts";
 
-/** `src/` is what ships; tests mirror it from `test/`. */
+/** Finds tests in `src/`. That folder is shipped, so tests belong in `test/`. */
 export function testsInSource(files: readonly SourceFile[]): readonly Fault[] {
   return files
     .filter(({ path }) => path.startsWith("src/") && /[.-](test|spec)\.ts$/.test(path))
@@ -12,7 +12,7 @@ export function testsInSource(files: readonly SourceFile[]): readonly Fault[] {
 
 const NARROWED = /\b(?:describe|it|test)\.(only|skip|todo|fails)\b/;
 
-/** Tests that do not run, or that keep others from running. */
+/** Finds tests that do not run, or that keep others from running. */
 export function narrowedTests(files: readonly SourceFile[]): readonly Fault[] {
   return files.flatMap(({ path, text }) =>
     text.split("\n").flatMap((line, at) => {
@@ -22,7 +22,7 @@ export function narrowedTests(files: readonly SourceFile[]): readonly Fault[] {
   );
 }
 
-/** Folders of `src/` of which no short test imports anything: `npm test` covers every part. */
+/** Finds folders of `src/` that no short test imports. `npm test` must cover every folder. */
 export function foldersWithoutShortTest(
   sources: readonly SourceFile[],
   tests: readonly SourceFile[],

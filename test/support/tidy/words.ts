@@ -1,7 +1,7 @@
 import type { Fault } from "./fault.ts";
 import type { SourceFile } from "./source-file.ts";
 
-/** Spelled in halves, so that this file does not break the rule that it makes. */
+/** The words are spelled in halves, so that this file does not break its own rule. */
 const BANNED: readonly { readonly pattern: RegExp; readonly sentence: string }[] = [
   {
     pattern: new RegExp(

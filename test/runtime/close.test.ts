@@ -37,7 +37,7 @@ describe("a node that is closed writes nothing more", () => {
     { nodes: 1, starts: 2 },
     { nodes: 3, starts: 1 },
     { nodes: 3, starts: 2 },
-  ])("at any moment of start $starts of $nodes nodes", async ({ nodes, starts }) => {
+  ])("when closed at any moment of start $starts of $nodes nodes", async ({ nodes, starts }) => {
     for (let ms = 0; ms < 40; ms += 2) {
       const simulation = new Simulation(1, { ...sizes, nodes });
       for (const host of simulation.hosts) simulation.start(host);

@@ -24,7 +24,7 @@ const cluster = {
 };
 
 describe("the voters of a configuration file", () => {
-  it("count at the first start, and not any more when the cluster is founded", () => {
+  it("count at the first start, but not after the cluster is founded", () => {
     const members = membersOf("n1", [...FOUNDERS, ["n3", "n3:7201"]]);
     expect(members.voters).toEqual(["n1", "n2", "n3"]);
     members.joined(cluster);
@@ -53,7 +53,7 @@ describe("the voters of a configuration file", () => {
 });
 
 describe("a node that joined and has no log yet", () => {
-  it("asks those whom a member named, and answers only them", () => {
+  it("contacts the nodes that a member listed, and answers only those", () => {
     const members = new ClusterMembers({ nodeId: "n4", voters: [], clientAddresses: new Map() });
     members.joined(cluster);
     expect([members.contacts, members.isMember("n1")]).toEqual([[], false]);

@@ -46,7 +46,7 @@ describe("the disk space monitor", () => {
   });
 
   // Seed 50063: what a node was sent to catch up filled its disk between two looks.
-  it("checks often when little is left, so that it does not fill up unseen", async () => {
+  it("checks often when little space is left, so that the disk does not fill up unnoticed", async () => {
     const { monitor, disk, pauses, check } = monitored();
     monitor.start();
     await check();

@@ -64,7 +64,7 @@ function watched(beneath: FileSystem, open: Set<object>): FileSystem {
 }
 
 describe("a node with many logs", () => {
-  it("compacts one at a time, sends two snapshots at a time, and keeps few files", async () => {
+  it("compacts one log at a time, sends two snapshots at a time, and keeps few files open", async () => {
     const open = new Set<object>();
     const { cluster, simulation, append, reached, mostAtOnce } = await manyLogs(
       { cleanupPolicy: "compact", minCleanableDirtyRatio: 0, snapshotMaxRecordBytes: 1024 },
@@ -87,7 +87,7 @@ describe("a node with many logs", () => {
     expect(open.size).toBe(3);
   });
 
-  it("elects and keeps all leaders on disks that are slow for so many", async () => {
+  it("elects and keeps all leaders although the disks are slow for so many logs", async () => {
     const count = 45;
     const { cluster, simulation, append } = await manyLogs({}, { segmentBytes: 1 << 20 }, count);
     for (const { disk } of simulation.hosts)

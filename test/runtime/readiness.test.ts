@@ -65,7 +65,7 @@ describe("a node is ready", () => {
     expect(votes).toEqual([true, true, true]);
   });
 
-  it("as a learner that stays one", async () => {
+  it("when it is a permanent learner", async () => {
     const { cluster } = await withLogs(3, "orders");
     await cluster.changeMembers((present) => ({
       ...present,

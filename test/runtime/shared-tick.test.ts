@@ -36,7 +36,7 @@ describe("the shared tick", () => {
     expect(time.timers).toBe(1);
   });
 
-  it("leaves an election deadline that has not moved at its own time", () => {
+  it("keeps the exact time of an election deadline that has not moved", () => {
     const { time, core } = running();
     const { deadline, wokenMs } = core((nowMs) => (nowMs < 537 ? 537 : undefined));
     deadline.set(537);
@@ -44,7 +44,7 @@ describe("the shared tick", () => {
     expect(wokenMs).toEqual([500, 537]);
   });
 
-  it("lets events that have arrived go before it", () => {
+  it("runs after the events that have already arrived", () => {
     const { time, tick } = running();
     const order: string[] = [];
     tick.before(150, () => order.push("tick"));

@@ -9,8 +9,7 @@ function tracer(): Tracer {
 }
 
 describe("the flight recorder", () => {
-  // Place 0 of the ring is a hole at first: sorted, it came out as `undefined`, and the call that
-  // asks a young node for its trace failed.
+  // Slot 0 of the ring is empty at first, and must not be returned as `undefined`.
   it("holds only recorded events while it is not full", () => {
     const young = tracer();
     expect(young.recorded()).toEqual([]);

@@ -25,7 +25,7 @@ function problemsOf(sources: ConfigSources): readonly string[] {
   return [];
 }
 
-describe("the shipped files", () => {
+describe("the shipped configuration file", () => {
   it.each(["n1", "n2", "n3"])("%s.yaml is valid", (name) => {
     const path = `cluster/${name}.yaml`;
     const { config } = resolveConfig({
@@ -44,8 +44,8 @@ describe("the shipped files", () => {
   });
 });
 
-describe("a data directory alone", () => {
-  it("makes a cluster of one on loopback", () => {
+describe("a configuration with only a data directory", () => {
+  it("creates a one-node cluster on loopback", () => {
     const { config } = resolveConfig({ ...NOTHING, flags: { "data-dir": "d" } });
     expect(config).toMatchObject({ listenClient: "127.0.0.1:7101", listenPeer: "127.0.0.1:0" });
     expect(config.listenHttp).toBeUndefined();
@@ -60,7 +60,7 @@ describe("a node that joins", () => {
   const configOf = (flags: Readonly<Record<string, string>>) =>
     resolveConfig({ ...NOTHING, flags }).config;
 
-  it("names members by their addresses, and listens at the ports that follow from its name", () => {
+  it("finds members by address, and derives its own ports from its name", () => {
     const { listenClient, listenPeer, node } = configOf(join);
     expect([listenClient, listenPeer]).toEqual(["127.0.0.1:7104", "127.0.0.1:7204"]);
     expect(node).toMatchObject({ voters: [], peerAddress: "127.0.0.1:7204" });
@@ -69,7 +69,7 @@ describe("a node that joins", () => {
     expect(resolveConfig(listed).config.node.join).toEqual(["a:1", "b:2"]);
   });
 
-  it("must say where others find it if it listens everywhere, or at any port", () => {
+  it("must advertise an address if it listens on all interfaces or on a free port", () => {
     const everywhere = { "listen-peer": "0.0.0.0:7201", "listen-client": "[::]:7101" };
     const flags = { ...join, ...everywhere, insecure: "true" };
     expect(problemsOf({ ...NOTHING, flags })).toEqual([
@@ -277,7 +277,7 @@ describe("a mistake", () => {
     ]);
   });
 
-  it("in a variable's name is found; those of Kubernetes are ignored", () => {
+  it("in a variable's name is reported, but Kubernetes' variables are ignored", () => {
     const flags = { "data-dir": "d" };
     const typo = { BALSA_SEGMENT_BYTE: "1MiB" };
     const kubernetes = { BALSA_SERVICE_HOST: "10.0.0.1", BALSA_PORT: "tcp://10.0.0.1:1" };
@@ -292,13 +292,13 @@ describe("a mistake", () => {
     expect(problemsOf(fileOf(...lines))).toHaveLength(3);
   });
 
-  it("of a public address is none with certificates", () => {
+  it("is not reported for a public address with certificates", () => {
     const tls = "tls: { cert: n1.crt, key: n1.key, ca: ca.crt }";
     const sources = fileOf("node: { data-dir: d }", "listen: { client: 0.0.0.0:7101 }", tls);
     expect(problemsOf(sources)).toEqual([]);
   });
 
-  it("of a public address is accepted with --insecure", () => {
+  it("is not reported for a public address with --insecure", () => {
     const sources = fileOf("node: { data-dir: d }", "listen: { client: 0.0.0.0:7101 }");
     expect(problemsOf({ ...sources, flags: { insecure: "true" } })).toEqual([]);
   });

@@ -19,8 +19,8 @@ beforeAll(async () => {
 });
 afterAll(() => rm(directory, { recursive: true }));
 
-describe("the file of the keys", () => {
-  it("has a key in each line, the newest last, and comments", () => {
+describe("the key file", () => {
+  it("has one key per line, the newest last, and may have comments", () => {
     const text = `# since 2025\n${OLD}\n\n  ${NEW.toUpperCase()}  # since 2026\r\n`;
     expect(parseEncryptionKeys("keys", text).keyIds).toEqual([idOf(OLD), idOf(NEW)]);
   });
@@ -38,12 +38,12 @@ describe("the file of the keys", () => {
     expect(() => parseEncryptionKeys("keys", keys.join("\n"))).toThrowError("33 keys; the limit");
   });
 
-  it("does not appear in an error, because a key with a mistake is nearly a key", () => {
+  it("is never quoted in an error, because a mistyped key is nearly a key", () => {
     const text = `${OLD}x`;
     expect(() => parseEncryptionKeys("keys", text)).toThrowError(/^(?!.*0a0a)/);
   });
 
-  it("is read at the start, or the error says that it is not there", async () => {
+  it("is read at startup, and is reported if it is missing", async () => {
     const file = join(directory, "keys");
     await writeFile(file, NEW);
     expect((await readEncryptionKeys({ file })).keyIds).toEqual([idOf(NEW)]);
@@ -52,13 +52,13 @@ describe("the file of the keys", () => {
   });
 });
 
-describe("the command for the keys", () => {
-  it("prints what the file would have", async () => {
+describe("the key command", () => {
+  it("prints the keys in the format of the key file", async () => {
     const { keyIds } = await readEncryptionKeys({ command: `echo ${OLD}; echo ${NEW}` });
     expect(keyIds).toEqual([idOf(OLD), idOf(NEW)]);
   });
 
-  it("ends the start with its own words when it fails", async () => {
+  it("stops the start with its own error message when it fails", async () => {
     const command = `echo ${OLD}; echo no such secret >&2; exit 4`;
     const message = "encryption.key.command failed with exit code 4: no such secret";
     await expect(readEncryptionKeys({ command })).rejects.toThrowError(message);

@@ -30,7 +30,7 @@ describe("a duration", () => {
     expect(() => parseDurationMs("604800000")).toThrow('"604800000" is not a duration');
   });
 
-  it.each([0, 1, 250, 1_000, 1_500, 60_000, 90_000, 86_400_000])("of %i ms comes back", (ms) =>
+  it.each([0, 1, 250, 1_000, 1_500, 60_000, 90_000, 86_400_000])("of %i ms is unchanged after formatting and parsing", (ms) =>
     expect(parseDurationMs(formatDuration(ms))).toBe(ms),
   );
 });
@@ -54,7 +54,7 @@ describe("a size", () => {
     (text) => expect(() => parseSizeBytes(text)).toThrow("is not a size such as"),
   );
 
-  it.each([0, 100, 1_024, 1_500, 8_388_608, 2 ** 30])("of %i bytes comes back", (bytes) =>
+  it.each([0, 100, 1_024, 1_500, 8_388_608, 2 ** 30])("of %i bytes is unchanged after formatting and parsing", (bytes) =>
     expect(parseSizeBytes(formatSize(bytes))).toBe(bytes),
   );
 });
@@ -66,12 +66,12 @@ describe("a whole number", () => {
       expect(() => parseInteger(text)).toThrow("is not a whole number");
   });
 
-  it("is refused when it is not safe", () => {
+  it("is refused when it is not a safe integer", () => {
     expect(() => parseInteger("9007199254740993")).toThrow("too large");
   });
 });
 
-describe("a share", () => {
+describe("a ratio", () => {
   it("lies between 0 and 1", () => {
     for (const text of ["0", "0.5", "1", "1.0"]) expect(parseRatio(text)).toBe(Number(text));
     for (const text of ["", "1.1", "-0.5", "50%", "1e-1", "NaN"])

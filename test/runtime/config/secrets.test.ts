@@ -88,7 +88,7 @@ describe("a secret", () => {
     }
   });
 
-  it("is not shown when the command for the keys repeats it", async () => {
+  it("is not shown when the key command prints it in an error", async () => {
     const error = await errorOf(() => readEncryptionKeys({ command: `echo no ${KEY} >&2; false` }));
     expect(error).toContain("failed with exit code 1: no …");
     expect(error).not.toContain("5e5e");
@@ -103,14 +103,14 @@ describe("a secret", () => {
 
 describe("a token file", () => {
   it.each(["@", "# of the build server\n@\n", "\n @ # old\n\n", "Bearer @\n"])(
-    "has its token in %j",
+    "yields its token when it contains %j",
     (form) => expect(parseToken("f", form.replace("@", SECRET))).toBe(SECRET),
   );
 
   it.each([
     ["a\nb\n", "f:2: a second line that is not a comment"],
     ["# only a comment\n", "f: there is no token in it"],
-  ])("%j is refused", (text, message) => expect(() => parseToken("f", text)).toThrow(message));
+  ])("is refused when it contains %j", (text, message) => expect(() => parseToken("f", text)).toThrow(message));
 });
 
 describe("a text file", () => {
@@ -121,14 +121,14 @@ describe("a text file", () => {
     return readTextFile(join(directory, "f"));
   };
 
-  it("is the same with a byte order mark, in UTF-16, and with any ends of lines", async () => {
+  it("reads the same with a byte order mark, in UTF-16, and with any line endings", async () => {
     const text = "\uFEFFä\r\nb\rc\n";
     const utf16 = () => Buffer.from(text, "utf16le");
     for (const bytes of [Buffer.from(text), utf16(), utf16().swap16()])
       expect(await read(bytes)).toBe("ä\nb\nc\n");
   });
 
-  it("has at most 1 MiB, as the output of the command for the keys", async () => {
+  it("is limited to 1 MiB, like the output of the key command", async () => {
     expect(await read(Buffer.alloc(1 << 20, "a"))).toHaveLength(1 << 20);
     await expect(read(Buffer.alloc((1 << 20) + 1, "a"))).rejects.toThrow("is larger than 1 MiB");
     await expect(readEncryptionKeys({ command: "yes" })).rejects.toThrow("more than 1 MiB");

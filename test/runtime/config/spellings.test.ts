@@ -13,8 +13,8 @@ function resolve(text: string, environment: Texts = {}, flags: Texts = {}) {
 
 const settingsOf = (...given: Parameters<typeof resolve>) => resolve(...given).config.node.settings;
 
-describe("a file with the names of other logs", () => {
-  it("loads with their meaning, and gets one notice for each key without effect", () => {
+describe("a file with the keys of other log systems", () => {
+  it("is translated, and gets one notice for each key that has no effect", () => {
     const { config, notices } = resolve(`log:
   segment: { bytes: 4096, ms: 1000 }
   retention: { bytes: -1, ms: 5000, check_interval_ms: 10 }
@@ -38,7 +38,7 @@ describe("a file with the names of other logs", () => {
     ]);
   });
 
-  it("gets Balsa's spelling of every key in one error when its section is another", () => {
+  it("gets one error with Balsa's name for every key when its section is unknown", () => {
     const text = `segmented_log:
   segments: { size_bytes: 1, time_ms: 1, index_interval: 1 }
   retention: { size_bytes: 1, time_ms: 1, check_interval: 1 }
@@ -104,7 +104,7 @@ describe("a value", () => {
     expect(settingsOf("log.retention.ms: 1h", {}, flags).retentionMs).toBeUndefined();
   });
 
-  it("may be a list, an alias, or any number of YAML, beside empty sections", () => {
+  it("may be a list, an alias or any YAML number, and sections may be empty", () => {
     const text = `tls:\nraft:\n# none\nlog:
   cleanup.policy: [delete, compact]\n  segment.bytes: &size 1e6\n  retention.bytes: *size`;
     expect(settingsOf(text)).toMatchObject({
@@ -113,7 +113,7 @@ describe("a value", () => {
     });
   });
 
-  it("has ~/ expanded in a path, and a notice for what a shell would expand besides", () => {
+  it("has ~/ expanded in a path, and gets a notice for other shell syntax", () => {
     const flags = { "data-dir": "~/balsa" };
     const { config, notices } = resolve("access.file: $HOME/a", { HOME: "/h" }, flags);
     expect([config.node.dataDirectory, config.accessFile]).toEqual(["/h/balsa", "$HOME/a"]);
@@ -129,7 +129,7 @@ describe("a variable", () => {
     }
   });
 
-  it("is refused when the other one of its setting differs, or when it is mistyped", () => {
+  it("is refused when it is mistyped, or contradicts its setting's other variable", () => {
     expect(() => resolve("", { BALSA_SEGMENT_MS: "1h", BALSA_LOG_SEGMENT_MS: "2h" })).toThrow(
       "BALSA_LOG_SEGMENT_MS: BALSA_SEGMENT_MS sets log.segment.ms too; keep one",
     );

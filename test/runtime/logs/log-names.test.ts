@@ -20,7 +20,7 @@ async function withSealedSegments() {
 }
 
 describe("a fault of a named log", () => {
-  it("names the log and its folder when corrupt checkpoints end the node", async () => {
+  it("names the log and its folder when corrupt checkpoints halt the node", async () => {
     const { cluster, files, host, maintenance } = await withSealedSegments();
     await cluster.result(maintenance.trim(Offset(2)));
     await cluster.until("segments are deleted", () => files(".log").length <= 2);
@@ -43,7 +43,7 @@ describe("a fault of a named log", () => {
     expect(host.halted?.message).toMatch(/^log orders: /);
   });
 
-  it("advises no step on the default log for a corrupt entry", async () => {
+  it("suggests no command on the default log when an entry is corrupt", async () => {
     const { cluster, files, host, id } = await withSealedSegments();
     cluster.simulation.kill(host);
     const [path = ""] = files(".log").toSorted();

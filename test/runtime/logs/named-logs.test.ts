@@ -42,7 +42,7 @@ describe("a named log", () => {
     expect((await cluster.leaderOf(map)).nodeId).toBe("n2");
   });
 
-  it("shares nothing with an earlier one of its name, also on a node that was down", async () => {
+  it("shares nothing with an earlier log of its name, even on a node that was down", async () => {
     const cluster = await LogsCluster.withLogs(2);
     const first = await cluster.create("orders");
     await cluster.appendTo(first, "old");
@@ -100,7 +100,7 @@ describe("a power loss at each step on disk", () => {
     return true;
   }
 
-  it("of a creation leaves a working log, or none", async () => {
+  it("during a creation leaves a working log or no log", async () => {
     let step = 1;
     for (; ; step++) {
       const cluster = await LogsCluster.withLogs(4, { nodes: 1 });
@@ -112,7 +112,7 @@ describe("a power loss at each step on disk", () => {
     expect(step).toBeGreaterThan(20);
   });
 
-  it("of a deletion leaves the whole log, or no file", async () => {
+  it("during a deletion leaves the whole log or none of its files", async () => {
     let step = 1;
     for (; ; step++) {
       const cluster = await LogsCluster.withLogs(5, { nodes: 1 });

@@ -13,7 +13,7 @@ import { REMOTE } from "../replica/maintenance/remote-cluster.ts";
 import { gathered, ManyLogsCluster } from "../rescue/many-logs-cluster.ts";
 
 describe("the encryption of a named log", () => {
-  it("depends on its id, also after a compaction", async () => {
+  it("depends on the log's id, even after a compaction", async () => {
     const encryption = aesCipher([testKey(1)]);
     const cluster = await new ManyLogsCluster(
       1,
@@ -41,7 +41,7 @@ describe("the encryption of a named log", () => {
 });
 
 describe("the remote objects of a named log", () => {
-  it("are in a folder of its own, and go with it, late ones included", async () => {
+  it("have their own folder, and are deleted with the log, including late uploads", async () => {
     let skippedMs = 0;
     const cluster = new ManyLogsCluster(2, REMOTE, {
       nodes: 1,
@@ -85,7 +85,7 @@ describe("the remote objects of a named log", () => {
 });
 
 describe("verify and repair", () => {
-  it("go through every log, and through the list of the logs", async () => {
+  it("cover every log and the list of logs", async () => {
     const cluster = await new ManyLogsCluster(3, {}, { nodes: 1 }).start();
     const [orders, bills] = [await cluster.create("orders"), await cluster.create("bills")];
     await cluster.counts(bills);

@@ -46,7 +46,7 @@ describe("the gauges of a replica", () => {
     });
   });
 
-  it("show how far groups are, with their names unless these are encrypted", () => {
+  it("show the progress of groups, with their names unless those are encrypted", () => {
     const groups = [
       { id: 7, name: "billing", encrypted: false, lag: 12 },
       { id: 8, name: "c2VjcmV0", encrypted: true, lag: 3 },
@@ -64,7 +64,7 @@ describe("the gauges of a replica", () => {
     ["lacks part of a sealed segment: it counts from its start", 13, 100, 100],
     ["lacks more than the log holds: all of it", 4, 100, 100],
     ["has told nothing yet", 0, 100, 100],
-  ])("tell in records that a follower %s, without a look at the disk", (_, match, offset, lag) => {
+  ])("show in records that a follower %s, without reading the disk", (_, match, offset, lag) => {
     const told = gauges({ peers: [{ peer: "n2", matchIndex: LogIndex(match) }] });
     expect(told["balsa_peer_match_offset{peer=n2}"]).toBe(offset);
     expect(told["balsa_peer_lag_records{peer=n2}"]).toBe(lag);
@@ -100,7 +100,7 @@ function proposals() {
 }
 
 describe("the commit latency", () => {
-  it("is that of a group: from its stamping until its last entry is committed", () => {
+  it("runs from the proposal of a group until its last entry is committed", () => {
     const { metrics, time, seen } = proposals();
     metrics.proposed(LogIndex(10));
     time.nowMs = 2;
@@ -124,7 +124,7 @@ describe("the commit latency", () => {
 });
 
 describe("the apply latency", () => {
-  it("is that of a commit, from learning of it until all of it is applied", () => {
+  it("runs from learning of a commit until all its entries are applied", () => {
     const { metrics, time, values } = proposals();
     const seen = () => values()["balsa_apply_latency_seconds_count"];
     metrics.committed(LogIndex(10));

@@ -37,7 +37,7 @@ describe("the measured file system", () => {
     expect(values()["balsa_wal_fsync_duration_seconds_sum"]).toBeCloseTo(0.00006);
   });
 
-  it("counts a sync of its own for no write", async () => {
+  it("does not count a separate sync as a write", async () => {
     const { disk, values } = await measured();
     const file = await disk.open(SEGMENT, "create");
     await file.writeAndSync([new Uint8Array(8)], 0);

@@ -72,7 +72,7 @@ describe("traffic between peers", () => {
     expect(of("peer_round_trip_seconds_count{peer=n2}")).toBe(1);
   });
 
-  it("is not timed across a stream that broke, nor across leaderships", () => {
+  it("is not timed across a closed stream or a change of leader", () => {
     const { peers, of } = peerMetrics();
     peers.sent(N2, entries(300, 3));
     peers.streamClosed(N2);

@@ -32,21 +32,21 @@ const decideFor = (ours: DiskIdentity, others: readonly DiskIdentity[], voters =
   decide(voters, ours, others.map(reply), seededRandom(1));
 
 describe("the cluster bootstrap of empty nodes", () => {
-  it("founds a cluster when every voter is there and empty, at the one with the first name", () => {
+  it("lets the voter with the first name found a cluster when all are present and empty", () => {
     const founded = decideFor(node("n1"), [node("n2"), node("n3")]);
     expect(founded).toMatchObject({ voters: CLUSTER.voters, formed: false });
     expect(decideFor(node("n2"), [node("n1"), node("n3")])).toMatch(/waiting for n1 to found/);
   });
 
-  it("waits for a voter that is not there: it may know a cluster", () => {
+  it("waits for a missing voter, which may already belong to a cluster", () => {
     expect(decideFor(node("n1"), [node("n3")])).toBe("waiting to meet n2 for the first time");
   });
 
-  it("takes over the cluster that a voter belongs to", () => {
+  it("adopts the cluster that a voter belongs to", () => {
     expect(decideFor(node("n2"), [node("n1", CLUSTER)])).toEqual(CLUSTER);
   });
 
-  it("begins elections only once every voter was seen with the cluster", () => {
+  it("begins elections only after every voter has reported the cluster id", () => {
     const n1 = node("n1", CLUSTER);
     expect(decideFor(n1, [node("n2", CLUSTER), node("n3")])).toMatch(/waiting for 1 more/);
     const formed = { ...CLUSTER, formed: true };
@@ -62,14 +62,14 @@ describe("the cluster bootstrap of empty nodes", () => {
     expect(decideFor(node("n1"), [], ["n1"])).toMatchObject({ formed: true });
   });
 
-  it("never founds a second cluster with a wiped disk: the others know an older one", () => {
+  it("never founds a second cluster from a wiped disk while the others know the first", () => {
     const formed = { ...CLUSTER, formed: true };
     const wiped = node("n1", undefined, "a new disk");
     // It joins, but its disk is not among the voters: it will not vote.
     expect(decideFor(wiped, [node("n2", formed), node("n3", formed)])).toEqual(formed);
   });
 
-  it("stops with both lists when configuration and cluster name different voters", () => {
+  it("stops and prints both lists when configuration and cluster name different voters", () => {
     const meet = () => decideFor(node("n4"), [node("n1", CLUSTER)], ["n1", "n4", "n5"]);
     expect(meet).toThrow(/cluster of n1, n2, n3, but this node is configured with n1, n4, n5/);
   });
@@ -93,7 +93,7 @@ describe("a node that joins", () => {
     },
   });
 
-  it("takes over the cluster of a member that has reached it at its address in the log", () => {
+  it("adopts the cluster of a member that has reached it at its address in the log", () => {
     const silent = { address: "10.0.0.2:7201", error: "connection refused" };
     expect(joinCluster(n4, [silent, contact("member")])).toEqual({ ...CLUSTER, formed: true });
   });

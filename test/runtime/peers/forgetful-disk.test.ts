@@ -72,7 +72,7 @@ describe("a voter that has joined later, and alone has the entry that removes it
     expect(hasForgotten(cluster)).toBe(false);
   });
 
-  it("does not stand on an older copy of its disk", async () => {
+  it("does not stand for election on an older copy of its disk", async () => {
     const { cluster, leaves, stays } = await halfRemoved();
     const copy = copyOf(leaves);
     for (const host of [stays, leaves]) cluster.simulation.start(host);
@@ -93,7 +93,7 @@ describe("a voter that has joined later, and alone has the entry that removes it
 
 describe("a disk that forgot what it had acknowledged", () => {
   // Until its log is recovered, a node knows only the disks of the founders.
-  it("is found out while the node still recovers its log, also if it is a new one", async () => {
+  it("is detected while the node still recovers its log, even on a newly added node", async () => {
     const cluster = await SmallCluster.started(6, {});
     const host = await cluster.follower();
     cluster.simulation.kill(host);
@@ -148,7 +148,7 @@ describe("a disk that forgot what it had acknowledged", () => {
   });
 
   // Its own log named it once, and later the newer one: it voted for itself and led.
-  it("does not count after it was put back in the place of a newer one", async () => {
+  it("does not count after it was put back in place of a newer disk", async () => {
     const cluster = await SmallCluster.started(3, {});
     await cluster.fill(5);
     const host = await cluster.follower();

@@ -72,7 +72,7 @@ async function expectAllOnN2(cluster: SmallCluster): Promise<void> {
 }
 
 describe("a cluster at another address", () => {
-  it("takes a new member after a rescue", async () => {
+  it("accepts a new member after a rescue", async () => {
     const cluster = await moved();
     await rescue(cluster);
     cluster.simulation.start(cluster.host("n2"));
@@ -80,7 +80,7 @@ describe("a cluster at another address", () => {
     await expectAllOnN2(cluster);
   });
 
-  it("takes a member that restarts while its log still has the old address", async () => {
+  it("accepts a member that restarts while its log still has the old address", async () => {
     const cluster = await moved();
     await rescue(cluster);
     const host = cluster.host("n2");

@@ -188,7 +188,7 @@ describe("two voters that start", () => {
     expect([one.counts(other), other.counts(one)]).toEqual([true, true]);
   });
 
-  it("store a disk's term before they count what it answered in it", async () => {
+  it("store a disk's term before they count its answers from that term", async () => {
     n2.reachTerm(7);
     const delivered: (number | undefined)[] = [];
     const marked = () => n1.disk.disks.marks.get("n2")?.term;
@@ -228,7 +228,7 @@ describe("two voters that start", () => {
   });
 
   // Seed 25 of the mix `forgetting`: both are its second start, and only one was compared.
-  it("do not take an older copy for the process whose start has the same number", async () => {
+  it("do not mistake an older copy for the process with the same start number", async () => {
     const backup = n2.disk;
     n2 = new Node("n2", n2.disk);
     await n2.meets(n1);
@@ -249,7 +249,7 @@ describe("two voters that start", () => {
 });
 
 describe("a member that this node's log does not name yet", () => {
-  it("is accepted once another member has named it at its own address", async () => {
+  it("is accepted once another member, asked at its address, has listed it", async () => {
     const [n1, n2] = [new Node("n1"), new Node("n2")];
     n2.follows("n1", "n2", "n4");
     // Anybody can call and name members.
@@ -291,7 +291,7 @@ describe("a voter that was added later", () => {
     expect(twice.accused).toMatch(/n4 knows this disk from term 9/);
   });
 
-  it("detects it also if the copy is from before that voter was added", async () => {
+  it("detects an older copy even if it dates from before that voter was added", async () => {
     let n1 = new Node("n1");
     const n4 = new Node("n4");
     const backup = n1.disk;
@@ -307,7 +307,7 @@ describe("a voter that was added later", () => {
     expect(restored.accused).toMatch(/n4 knows this disk from term 9/);
   });
 
-  it("is forgotten once its removal is committed, and a founder is not", async () => {
+  it("loses its mark once its removal is committed, unlike a founder", async () => {
     const [n1, n4] = [new Node("n1"), new Node("n4")];
     for (const node of [n1, n4]) node.follows(...now);
     await compareAll(n1, n4);
@@ -318,7 +318,7 @@ describe("a voter that was added later", () => {
   });
 
   // The node waited for the mark in an endless loop, and did nothing else any more.
-  it("must show its disk again when it was removed and added", async () => {
+  it("must have its disk compared again after it was removed and added", async () => {
     const [n1, n4] = [new Node("n1"), new Node("n4")];
     for (const node of [n1, n4]) node.follows(...now);
     await compareAll(n1, n4);
@@ -342,7 +342,7 @@ describe("a voter that was added later", () => {
   });
 });
 
-describe("in a cluster that has not reached version 2", () => {
+describe("a node in a cluster that has not reached version 2", () => {
   const first = { ...NEW_DISK, disks: { ...NEW_DISK.disks, clusterVersion: 1 } };
 
   it("counts the disk of a voter at once, and accuses no older copy", async () => {

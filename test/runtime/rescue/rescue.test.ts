@@ -118,7 +118,7 @@ async function startOf(disk: SimDisk, path: string): Promise<Start> {
 }
 
 describe("a rescue", () => {
-  it("goes on with the disk that is left, refuses the others, and takes new nodes", async () => {
+  it("continues with the surviving disk, refuses the others, and accepts new nodes", async () => {
     const cluster = await SmallCluster.started(11, {});
     await cluster.fill(30);
     await cluster.agreed();
@@ -229,7 +229,7 @@ describe("a rescue", () => {
     });
   });
 
-  it("helps if all disks lost their hard state, and so none of them votes", async () => {
+  it("works when all disks have lost their hard state, so that none of them votes", async () => {
     const cluster = await SmallCluster.started(5, {});
     await cluster.fill(12);
     await cluster.agreed();
@@ -306,7 +306,7 @@ describe("a rescue", () => {
     expect(await cluster.append("k", "after")).toMatchObject({ offset: 31 });
   });
 
-  it("keeps it without checkpoints too, if the state does not depend on the entry", async () => {
+  it("keeps what follows without checkpoints too, if the state does not need the entry", async () => {
     const { cluster, ahead, disk } = await twoLogs(16);
     corrupt(disk, ahead.nodeId, "11|xx");
     for (const path of disk.files()) if (path.endsWith(".checkpoint")) disk.remove(path);
@@ -316,7 +316,7 @@ describe("a rescue", () => {
     expect(await cluster.append("k", "after")).toMatchObject({ offset: 31 });
   });
 
-  it("is refused where the log could never take an append, and changes nothing", async () => {
+  it("is refused, and changes nothing, if the log could never accept an append", async () => {
     const { ahead, behind, disk } = await twoLogs(16);
     corrupt(disk, ahead.nodeId, '"segmentBytes"');
     for (const path of disk.files()) if (path.endsWith(".checkpoint")) disk.remove(path);
@@ -330,7 +330,7 @@ describe("a rescue", () => {
     expect(log).toMatchObject({ nextOffset: 31, repaired: [{}], unreadable: [] });
   });
 
-  it("counts a disk that once forgot only if the log names it", async () => {
+  it("counts a disk that once lost data only if the log names it", async () => {
     const { ahead, behind, disk } = await twoLogs(16);
     const majorityWith = async (changed: object) => {
       const fileSystem = disk.mount();
@@ -378,7 +378,7 @@ describe("a rescue", () => {
     for (const name of common) expect(checkpoints[1]?.get(name)).toBe(checkpoints[0]?.get(name));
   });
 
-  it("passes over a directory in which no node could start, and names the reason", async () => {
+  it("skips a directory in which no node could start, and gives the reason", async () => {
     const { ahead, behind, disk } = await twoLogs(19);
     const segment = `${ahead.nodeId}/log/00000000000000000000.log`;
     disk.remove(segment);

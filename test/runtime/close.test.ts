@@ -31,13 +31,13 @@ async function changeAfterClose(simulation: Simulation, host: SimHost) {
 describe("a node that is closed writes nothing more", () => {
   const sizes = drawSimulationOptions(seededRandom(1), 3);
 
-  // It once went on to open its log.
+  // A node that is closed while it starts must not go on to open its log.
   it.each([
     { nodes: 1, starts: 1 },
     { nodes: 1, starts: 2 },
     { nodes: 3, starts: 1 },
     { nodes: 3, starts: 2 },
-  ])("when closed at any moment of start $starts of $nodes nodes", async ({ nodes, starts }) => {
+  ])("at any moment of start number $starts with $nodes nodes", async ({ nodes, starts }) => {
     for (let ms = 0; ms < 40; ms += 2) {
       const simulation = new Simulation(1, { ...sizes, nodes });
       for (const host of simulation.hosts) simulation.start(host);
@@ -53,7 +53,7 @@ describe("a node that is closed writes nothing more", () => {
     }
   });
 
-  // Blocks that came late from the remote store were once still written to the cache.
+  // Blocks that arrive late from the remote store must not be written to the cache.
   it.each([
     { work: "deletes or compacts segments", draw: drawMaintenance },
     { work: "moves segments to a remote store", draw: drawRemoteStorage },

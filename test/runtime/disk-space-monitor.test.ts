@@ -45,7 +45,7 @@ describe("the disk space monitor", () => {
     expect(reported).toEqual([true, false]);
   });
 
-  // Seed 50063: what a node was sent to catch up filled its disk between two looks.
+  // In seed 50063, the entries sent to a lagging node filled its disk between two checks.
   it("checks often when little space is left, so that the disk does not fill up unnoticed", async () => {
     const { monitor, disk, pauses, check } = monitored();
     monitor.start();

@@ -39,7 +39,7 @@ export function parseEncryptionKeys(where: string, text: string): PayloadCipher 
     if (key === "") continue;
     const place = `${where}:${at + 1}`;
     if (!KEY.test(key))
-      throw invalid(`${place}: a key has ${2 * KEY_BYTES} hex digits, this one not; ${MAKE_ONE}`);
+      throw invalid(`${place}: a key must have ${2 * KEY_BYTES} hex digits; ${MAKE_ONE}`);
     const other = keys.get(key);
     if (other !== undefined) throw invalid(`${place}: the key of line ${other} again`);
     keys.set(key, at + 1);

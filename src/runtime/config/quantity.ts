@@ -156,7 +156,7 @@ export function parseStoreLocation(text: string): string {
 export function parseName(text: string): string {
   if (/^[A-Za-z][A-Za-z0-9-]{0,31}$/.test(text)) return text;
   throw new InvalidValue(
-    `${quoted(text)} is no name such as n1: a letter, then letters and digits`,
+    `${quoted(text)} is not a name such as n1: a letter, then letters and digits`,
   );
 }
 

@@ -99,7 +99,7 @@ function syntaxMistake(text: string, line: number, code: ErrorCode): YamlMistake
   if (written.includes("\u00A0"))
     return new YamlMistake(line, "has a no-break space; YAML needs a plain one");
   if (written.startsWith("```")) return new YamlMistake(line, "remove the ``` of Markdown");
-  return new YamlMistake(line, SYNTAX_MISTAKES[code] ?? "is no valid YAML");
+  return new YamlMistake(line, SYNTAX_MISTAKES[code] ?? "is not valid YAML");
 }
 
 function* tokensOf(text: string, lines: LineCounter): Generator<CST.Token> {

@@ -27,7 +27,7 @@ describe("the key file", () => {
 
   it.each([
     ["an empty file", "# nothing\n", "keys: there is no key in it; `openssl rand"],
-    ["a short key", `${OLD}\n${NEW.slice(1)}`, "keys:2: a key has 64 hex digits, this one not"],
+    ["a short key", `${OLD}\n${NEW.slice(1)}`, "keys:2: a key must have 64 hex digits"],
     ["a key twice", `${OLD}\n${NEW}\n${OLD}`, "keys:3: the key of line 1 again"],
   ])("is refused with its line: %s", (_name, text, message) => {
     expect(() => parseEncryptionKeys("keys", text)).toThrowError(message);

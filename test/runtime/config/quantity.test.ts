@@ -30,8 +30,9 @@ describe("a duration", () => {
     expect(() => parseDurationMs("604800000")).toThrow('"604800000" is not a duration');
   });
 
-  it.each([0, 1, 250, 1_000, 1_500, 60_000, 90_000, 86_400_000])("of %i ms is unchanged after formatting and parsing", (ms) =>
-    expect(parseDurationMs(formatDuration(ms))).toBe(ms),
+  it.each([0, 1, 250, 1_000, 1_500, 60_000, 90_000, 86_400_000])(
+    "of %i ms is unchanged after formatting and parsing",
+    (ms) => expect(parseDurationMs(formatDuration(ms))).toBe(ms),
   );
 });
 
@@ -54,8 +55,9 @@ describe("a size", () => {
     (text) => expect(() => parseSizeBytes(text)).toThrow("is not a size such as"),
   );
 
-  it.each([0, 100, 1_024, 1_500, 8_388_608, 2 ** 30])("of %i bytes is unchanged after formatting and parsing", (bytes) =>
-    expect(parseSizeBytes(formatSize(bytes))).toBe(bytes),
+  it.each([0, 100, 1_024, 1_500, 8_388_608, 2 ** 30])(
+    "of %i bytes is unchanged after formatting and parsing",
+    (bytes) => expect(parseSizeBytes(formatSize(bytes))).toBe(bytes),
   );
 });
 

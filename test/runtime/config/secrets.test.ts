@@ -29,7 +29,7 @@ const PARSERS: Readonly<Record<string, (text: string) => unknown>> = {
   "token file": (text) => parseToken("f", text),
 };
 
-/** All that a log or a terminal could show of the error; empty if there is none. */
+/** Returns everything that a log or a terminal could show of the error, or "" without an error. */
 async function errorOf(run: () => unknown): Promise<string> {
   try {
     await run();
@@ -110,7 +110,9 @@ describe("a token file", () => {
   it.each([
     ["a\nb\n", "f:2: a second line that is not a comment"],
     ["# only a comment\n", "f: there is no token in it"],
-  ])("is refused when it contains %j", (text, message) => expect(() => parseToken("f", text)).toThrow(message));
+  ])("is refused when it contains %j", (text, message) =>
+    expect(() => parseToken("f", text)).toThrow(message),
+  );
 });
 
 describe("a text file", () => {

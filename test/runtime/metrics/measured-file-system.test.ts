@@ -7,7 +7,7 @@ import { valuesOf } from "../../support/metric-values.ts";
 
 const SEGMENT = "/d/00000000000000000000.log";
 
-/** Every look at the clock is 30 µs after the one before. */
+/** Each reading of the clock is 30 µs later than the previous one. */
 function tickingClock() {
   let looks = 0;
   return { nowMs: () => 0.03 * looks++, wallMs: () => 0 };

@@ -7,7 +7,9 @@ import { valuesOf } from "../../support/metric-values.ts";
 
 const [N2, N3] = ["n2" as NodeId, "n3" as NodeId];
 
-/** As a node sends and receives them: `entries` is empty, and the frames are beside the message. */
+/**
+ * Builds AppendEntries as nodes exchange it: `entries` is empty, and the frames travel beside it.
+ */
 function entries(bytes = 0, firstIndex = 1): PeerMessage {
   const message = {
     type: "AppendEntries" as const,

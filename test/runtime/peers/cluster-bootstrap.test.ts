@@ -116,7 +116,7 @@ describe("a node that joins", () => {
     expect(joinCluster(n4, [found])).toContain(expected);
   });
 
-  // Only a repeated reason is reported. This one had a time in it, so the node never said anything.
+  // Only a repeated reason is reported, so a reason that contains a time would never be shown.
   it("gives the same reason each time for a cluster that uses TLS", () => {
     const waits = ["17:55:33.114Z", "17:55:33.658Z"].map((time) =>
       joinCluster(n4, [{ address: "a:1", error: `Failed to connect (2026-12-23T${time})` }]),

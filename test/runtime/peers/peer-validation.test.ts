@@ -16,7 +16,7 @@ const CLUSTER = {
   formed: true,
 };
 
-/** What lies on one node's disk, as far as peer validation reads it. */
+/** The contents of one node's disk that peer validation reads. */
 interface Disk {
   readonly progress: DiskProgress;
   readonly disks: KnownDisks;
@@ -29,7 +29,7 @@ const NEW_DISK: Disk = {
 
 let boots = 0;
 
-/** A node as far as peer validation goes: it starts on a disk, and asks others. */
+/** The part of a node that peer validation needs: it starts on a disk, and asks other nodes. */
 class Node {
   readonly validation: PeerValidation;
   readonly soon: NodeId[] = [];
@@ -205,7 +205,7 @@ describe("two voters that start", () => {
       n2.reachTerm(start + 2);
       n1.validation.marks.whenMarked("n2", Term(start + 2), () => undefined);
       n2 = new Node("n2", n2.disk);
-      // Every second life ends before the other has heard that it compared its disk.
+      // Every second process ends before the peer has heard that it compared its disk.
       await n2.meets(n1);
       if (start % 2 === 1) await n1.meets(n2);
     }
@@ -317,7 +317,7 @@ describe("a voter that was added later", () => {
     expect([...n1.disk.disks.before.keys()]).toEqual(["n2", "n3"]);
   });
 
-  // The node waited for the mark in an endless loop, and did nothing else any more.
+  // This guards against an endless loop in which the node waits for the mark.
   it("must have its disk compared again after it was removed and added", async () => {
     const [n1, n4] = [new Node("n1"), new Node("n4")];
     for (const node of [n1, n4]) node.follows(...now);
@@ -332,7 +332,8 @@ describe("a voter that was added later", () => {
     expect(delivered).toBe(true);
   });
 
-  // Such a voter never got the log: its leader waited for the comparison before it counted answers.
+  // Otherwise that voter would never get the log, because the leader counts its answers only after
+  // the comparison.
   it("counts a voter that was away when it was added, and does not know it yet", async () => {
     const [n1, n4] = [new Node("n1"), new Node("n4")];
     n4.follows(...now);

@@ -98,11 +98,11 @@ interface Start {
   readonly clusterId?: string | undefined;
   readonly trusted?: boolean;
   readonly nextOffset?: number;
-  /** Why no node starts there. */
+  /** Returns why no node can start in the directory. */
   readonly refused?: string;
 }
 
-/** What a node finds that starts in a directory. */
+/** Returns what a node finds when it starts in a directory. */
 async function startOf(disk: SimDisk, path: string): Promise<Start> {
   const options = { nodeId: path, random: seededRandom(3) };
   try {

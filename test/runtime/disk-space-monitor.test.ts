@@ -46,7 +46,7 @@ describe("the disk space monitor", () => {
   });
 
   // In seed 50063, the entries sent to a lagging node filled its disk between two checks.
-  it("checks often when little space is left, so that the disk does not fill up unnoticed", async () => {
+  it("checks often when little space is left, so that it notices a full disk", async () => {
     const { monitor, disk, pauses, check } = monitored();
     monitor.start();
     await check();

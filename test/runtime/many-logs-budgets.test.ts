@@ -64,7 +64,7 @@ function watched(beneath: FileSystem, open: Set<object>): FileSystem {
 }
 
 describe("a node with many logs", () => {
-  it("compacts one log at a time, sends two snapshots at a time, and keeps few files open", async () => {
+  it("runs one compaction and two snapshot transfers at once, with few open files", async () => {
     const open = new Set<object>();
     const { cluster, simulation, append, reached, mostAtOnce } = await manyLogs(
       { cleanupPolicy: "compact", minCleanableDirtyRatio: 0, snapshotMaxRecordBytes: 1024 },

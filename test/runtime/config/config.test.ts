@@ -50,7 +50,7 @@ describe("a configuration with only a data directory", () => {
     expect(config).toMatchObject({ listenClient: "127.0.0.1:7101", listenPeer: "127.0.0.1:0" });
     expect(config.listenHttp).toBeUndefined();
     expect(config.node).toMatchObject({ nodeId: "n1", dataDirectory: "d", voters: ["n1"] });
-    // Without a fixed address, the other nodes would not find a joining node after a restart.
+    // The port is not fixed, so other nodes would not find this node after a restart.
     expect(config.node.peerAddress).toBeUndefined();
   });
 });

@@ -98,7 +98,7 @@ interface Start {
   readonly clusterId?: string | undefined;
   readonly trusted?: boolean;
   readonly nextOffset?: number;
-  /** Returns why no node can start in the directory. */
+  /** The reason why no node can start in the directory. */
   readonly refused?: string;
 }
 
@@ -306,7 +306,7 @@ describe("a rescue", () => {
     expect(await cluster.append("k", "after")).toMatchObject({ offset: 31 });
   });
 
-  it("keeps what follows without checkpoints too, if the state does not need the entry", async () => {
+  it("keeps what follows without checkpoints too, if no state needs the entry", async () => {
     const { cluster, ahead, disk } = await twoLogs(16);
     corrupt(disk, ahead.nodeId, "11|xx");
     for (const path of disk.files()) if (path.endsWith(".checkpoint")) disk.remove(path);

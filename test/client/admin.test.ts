@@ -6,7 +6,7 @@ import { startFakeCluster } from "../support/fake-cluster.ts";
 import { withinSomeLimit } from "../support/until.ts";
 
 describe("settings", () => {
-  it("are the leader's, unlimited ones null", async () => {
+  it("are read from the leader, with null for an unlimited one", async () => {
     await using cluster = await startFakeCluster(2);
     cluster.node("n1").maintenance.current = {
       ...cluster.node("n1").maintenance.current,
@@ -79,7 +79,7 @@ describe("settings", () => {
 });
 
 describe("a change that only the leader makes", () => {
-  it("goes to the leader that a hint names, which is remembered", async () => {
+  it("goes to the leader that a hint names, and the client remembers it", async () => {
     await using cluster = await startFakeCluster(2);
     const [n1, n2] = cluster.nodes;
     const leader = cluster.addressOf("n1");
@@ -105,7 +105,7 @@ describe("a change that only the leader makes", () => {
     expect(refusals).toBe(4);
   });
 
-  it("fails with the last error when its time is over", async () => {
+  it("fails with the last error when it times out", async () => {
     await using cluster = await startFakeCluster(1);
     cluster.node("n1").maintenance.refuse = new LogError("NO_QUORUM", "no leader is known");
     await using client = await connect(cluster.addressOf("n1"));
@@ -117,7 +117,7 @@ describe("a change that only the leader makes", () => {
     );
   });
 
-  it("has an unknown outcome when its time is over before the answer", async () => {
+  it("has an unknown outcome when it times out before the answer", async () => {
     await using cluster = await startFakeCluster(1);
     cluster.node("n1").maintenance.roll = () => new Promise(() => undefined);
     await using client = await connect(cluster.addressOf("n1"));
@@ -128,7 +128,7 @@ describe("a change that only the leader makes", () => {
     });
   });
 
-  it("is tried once without retries, or after an error that will not pass", async () => {
+  it("is tried once if retries are off or the error is permanent", async () => {
     await using cluster = await startFakeCluster(1);
     const { maintenance } = cluster.node("n1");
     let asked = 0;

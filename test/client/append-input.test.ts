@@ -22,7 +22,7 @@ function untyped(codec?: unknown): Untyped {
   return client.producer<unknown>({ codec } as never) as Untyped;
 }
 
-/** Key, value and headers of the records that `append` writes. */
+/** Returns the key, value and headers of the records that `append` writes. */
 async function stored(append: () => Promise<unknown>): Promise<unknown[]> {
   const from = { offset: cluster.node("n1").nextOffset };
   await append();
@@ -78,7 +78,7 @@ describe("An append from plain JavaScript", () => {
     expect(copies).toEqual([[key, "v", { trace: "1" }]]);
   });
 
-  it("stores what a buffer held at the call, also that of a codec", async () => {
+  it("stores what a buffer held at the time of the call, even a codec's buffer", async () => {
     const buffer = Buffer.alloc(1);
     const reusing = untyped({ encode: (letter: string) => buffer.fill(letter) });
     const records = await stored(async () => {
@@ -140,7 +140,7 @@ describe("An append from plain JavaScript", () => {
     await expect(untyped().appendBatch(batch)).rejects.toThrow(message);
   });
 
-  it("is refused as view.put of undefined, and with a sequence as text", async () => {
+  it("is refused for view.put of undefined, and for a sequence given as text", async () => {
     await expect(client.view({ codec: json }).put("k", undefined)).rejects.toThrow("is undefined");
     const append = client.producer({ name: "n" }).append("v", { sequence: "5" as never });
     await expect(append).rejects.toThrow("the sequence is a string");

@@ -62,7 +62,7 @@ describe("An append whose leader is silent", () => {
     n1.autoCommit = false;
     const second = producer.append({ value: "b" });
     await until(() => n1.nextOffset === 2);
-    // A leader of the past that does not know it yet.
+    // This is a former leader that does not yet know that it was replaced.
     n2.leaderId = "n2";
     await until(() => asked > 1);
     n1.commitAll();
@@ -72,7 +72,7 @@ describe("An append whose leader is silent", () => {
 });
 
 describe("LeaderLivenessCheck", () => {
-  it("asks another node only after half a second in which an answer was owed", () => {
+  it("asks another node only after waiting half a second for an answer", () => {
     vi.useFakeTimers();
     onTestFinished(() => void vi.useRealTimers());
     let asked = 0;

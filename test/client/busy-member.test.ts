@@ -42,7 +42,7 @@ describe("Two members with default options", () => {
     expect(await handled("busy", () => 5)).toEqual(all);
   });
 
-  it("handle each record once when their process stands still for two seconds", async () => {
+  it("handle each record once when their process pauses for two seconds", async () => {
     expect(await handled("paused", (offset) => (offset === 100 ? 2000 : 0))).toEqual(all);
   });
 });

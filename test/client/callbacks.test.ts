@@ -5,7 +5,7 @@ import { ClientConnections } from "../../src/wire/grpc/client-connections.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
 import { PATIENT, turns } from "../support/until.ts";
 
-/** The process warnings during `action`. It fails if a rejected promise finds no handler. */
+/** Returns the process warnings during `action`, and fails on an unhandled rejection. */
 async function survive(action: () => Promise<unknown>): Promise<string[]> {
   using emit = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   const unhandled: unknown[] = [];
@@ -24,11 +24,11 @@ async function survive(action: () => Promise<unknown>): Promise<string[]> {
 const throwing = (message: string) => (): never => {
   throw new Error(message);
 };
-/** Typed as a plain function: in JavaScript nothing refuses an async one. */
+/** An async callback typed as a plain function, because JavaScript callers can pass one. */
 const rejecting = (message: string) => (() => Promise.reject(new Error(message))) as () => never;
 
-describe("A function of the program that fails", () => {
-  it("becomes a warning if it listens to leaders, and disturbs no append", async () => {
+describe("A callback that fails", () => {
+  it("becomes a warning if it is a leader listener, and disturbs no append", async () => {
     await using cluster = await startFakeCluster(1);
     await using client = await connect({ endpoints: cluster.addresses, retry: false });
     const later = vi.fn<() => void>();
@@ -51,7 +51,7 @@ describe("A function of the program that fails", () => {
     await survive(() => expect(records[Symbol.asyncIterator]().next()).rejects.toThrow("no pager"));
   });
 
-  it("becomes a warning if it is an async function for the token", async () => {
+  it("becomes a warning if it is an async token function", async () => {
     await using cluster = await startFakeCluster(1);
     const options = { endpoints: cluster.addresses, token: rejecting("no vault") };
     expect(await survive(async () => (await connect(options)).close())).toEqual([
@@ -59,7 +59,7 @@ describe("A function of the program that fails", () => {
     ]);
   });
 
-  it("does not use up the streams of the client if it gives the token", async () => {
+  it("does not use up the client's streams if it is the token function", async () => {
     await using cluster = await startFakeCluster(1);
     const connections = new ClientConnections({ token: throwing("no vault") });
     const channel = connections.channel(cluster.addressOf("n1"));

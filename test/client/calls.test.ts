@@ -14,7 +14,7 @@ describe("Endpoints", () => {
     expect(endpoints.addresses).toEqual(["a:1", "b:1"]);
   });
 
-  it("knows the members that one of them named, and stays with the one that it reads from", () => {
+  it("learns the members from one of them, and keeps reading from the same one", () => {
     const endpoints = new Endpoints(["a:1", "b:1"], 1);
     endpoints.learned(["b:1", "c:1", "d:1"]);
     expect([endpoints.anyMember(), endpoints.addresses]).toEqual([
@@ -22,7 +22,7 @@ describe("Endpoints", () => {
       ["a:1", "b:1", "c:1", "d:1"],
     ]);
     endpoints.avoid("b:1");
-    // `c` is a member no more.
+    // `c` has been removed from the cluster.
     endpoints.learned(["b:1", "d:1"]);
     expect(endpoints.addresses).toEqual(["a:1", "b:1", "d:1"]);
     expect(endpoints.addresses).toContain(endpoints.anyMember());
@@ -38,7 +38,7 @@ describe("Endpoints", () => {
     expect(asked).toEqual(["b:1", "c:1", "a:1", "b:1"]);
   });
 
-  it("ignores a hint of a node that names itself and refuses", () => {
+  it("ignores the hint of a node that refuses but names itself as the leader", () => {
     const endpoints = new Endpoints(["a:1", "b:1"], 0);
     expect(endpoints.leaderFailed("a:1", error("a:1"))).toBe(false);
   });
@@ -65,7 +65,7 @@ describe("Endpoints", () => {
 });
 
 describe("Backoff", () => {
-  it("draws from 0 to a ceiling that doubles up to its limit, and starts again when reset", () => {
+  it("draws from 0 to a ceiling that doubles up to a limit, and can be reset", () => {
     const highest = new Backoff(retryPolicy({ initialMs: 20, maxMs: 500 }), { next: () => 0.9999 });
     expect([1, 2, 3, 4, 5, 6, 7].map(() => highest.next())).toEqual([
       19, 39, 79, 159, 319, 499, 499,

@@ -60,8 +60,8 @@ describe("A proxy in the environment", () => {
   );
 });
 
-describe("The question whether the cluster is up", () => {
-  it("is asked when nothing listens, and not when a connection breaks", async () => {
+describe("The hint that asks whether the cluster is up", () => {
+  it("is given when nothing listens, but not when a connection breaks", async () => {
     const asks = expect.stringContaining("is the cluster up");
     const asksNot = expect.not.stringContaining("is the cluster up");
     await expect(connect(await closedPort())).rejects.toMatchObject({ hint: asks });

@@ -12,7 +12,7 @@ let client: Client;
 let view: View<string>;
 let leader: FakeNode;
 let follower: FakeNode;
-/** The client's timers in the background, which run only when a test says so. */
+/** The client's background timers, which fire only when a test runs them. */
 const timers = new Map<() => void, number>();
 
 function passPeriod(): void {
@@ -41,22 +41,22 @@ afterEach(async () => {
   vi.restoreAllMocks();
 });
 
-/** Which nodes a get reads at. */
+/** The nodes at which a get reads. */
 async function readersOf(get: () => Promise<unknown>): Promise<readonly string[]> {
   follower.reads.length = leader.reads.length = 0;
   await get();
   return cluster.nodes.filter(({ reads }) => reads.length > 0).map(({ nodeId }) => nodeId);
 }
 
-describe("linearizable gets that follow each other", () => {
-  it("go to the leader, but local ones and those beside them do not", async () => {
+describe("consecutive linearizable gets", () => {
+  it("go to the leader, but local gets and concurrent gets do not", async () => {
     expect(await readersOf(() => view.get("k"))).toEqual(["n1"]);
     expect(await readersOf(() => view.get("k", { consistency: "local" }))).toEqual(["n2"]);
     const both = () => Promise.all([view.get("k"), view.get("k")]);
     expect(await readersOf(both)).toEqual(["n1", "n2"]);
   });
 
-  it("are answered by another node when the leader fails, which is then left alone", async () => {
+  it("go to another node when the leader fails, and then avoid that leader", async () => {
     leader.refuseReads = new LogError("CORRUPT", "a bad block");
     expect(await view.get("k")).toBe("v");
     leader.refuseReads = undefined;
@@ -72,7 +72,7 @@ describe("linearizable gets that follow each other", () => {
     expect(await value).toBe("v");
   });
 
-  it("end with the caller's signal and with its time", async () => {
+  it("end when the caller's signal aborts or they time out", async () => {
     leader.keysAsked = follower.keysAsked = () => deferred<void>().promise;
     const caller = new AbortController();
     const aborted = view.get("k", { signal: caller.signal });
@@ -82,7 +82,7 @@ describe("linearizable gets that follow each other", () => {
     await expect(view.get("k", { timeoutMs: 5 })).rejects.toMatchObject({ code: "TIMEOUT" });
   });
 
-  it("leave a node that leads no more", async () => {
+  it("leave a node that has stopped leading", async () => {
     follower.lead(2);
     leader.follow("n2", 2);
     expect(await readersOf(() => view.get("k"))).toEqual(["n1"]);

@@ -16,7 +16,7 @@ async function start(options: GroupOptions<string> = {}) {
   await client.producer().appendBatch(VALUES.map((value) => ({ key: "in", value })));
   const join = (by = client) => by.group("g", { codec: codecs.text, keyPrefix: "in", ...options });
   const group = join();
-  /** Leaves the loop in its first turn. */
+  /** Leaves the loop in its first iteration. */
   const take = async (maxRecords: number, from = group) => {
     for await (const records of from.batches({ maxRecords })) return records;
     throw new Error("the loop has ended");
@@ -48,7 +48,7 @@ describe("A group's loop over arrays", () => {
     ]);
   });
 
-  it("gets in one array what arrived while it was busy", async () => {
+  it("receives in one array all records that arrived while it was busy", async () => {
     const { client, cluster, group } = await start();
     const producer = client.producer();
     const lengths = [];
@@ -60,7 +60,7 @@ describe("A group's loop over arrays", () => {
     expect(lengths).toEqual([6, 40]);
   });
 
-  it("commits by itself only finished arrays, whatever the body does to them", async () => {
+  it("auto-commits only finished arrays, even if the loop body modifies them", async () => {
     const { finish, group, join } = await start();
     for await (const records of group.batches({ maxRecords: 2 })) {
       if (records[0]?.value === "2") break;
@@ -83,7 +83,7 @@ describe("A group's loop over arrays", () => {
     expect(await finish()).toEqual(VALUES);
   });
 
-  it("appends what the program has gathered in two loops", async () => {
+  it("appends the results that the program has collected in two loops", async () => {
     const { finish, group, take } = await start({ autoCommit: false });
     const gathered = [];
     for await (const record of group) {
@@ -95,7 +95,7 @@ describe("A group's loop over arrays", () => {
     expect(await finish()).toEqual(VALUES);
   });
 
-  it("does not give the records of an append on its way to the next loop", async () => {
+  it("does not give the next loop the records whose append is in flight", async () => {
     const { finish, group, take } = await start();
     const records = await take(2);
     const appending = group.append(resultsOf(records), { commit: records });
@@ -103,19 +103,22 @@ describe("A group's loop over arrays", () => {
     expect(await appending).toHaveLength(2);
   });
 
-  it.each([true, false])("cuts other arrays after a timeout; written: %s", async (isWritten) => {
-    const { cluster, finish, group, take } = await start();
-    const records = await take(4);
-    if (!isWritten) cluster.kill(await cluster.leader());
-    const lost = group.append(resultsOf(records), { commit: records, ...TOO_SHORT });
-    await expect(lost).rejects.toMatchObject({ outcome: "unknown" });
-    const half = records.slice(0, 2);
-    const inHalves = group.append(resultsOf(half), { commit: half });
-    await expect(inHalves).rejects.toMatchObject({ code: "ABORTED", outcome: "failed" });
-    expect(await finish()).toEqual(VALUES);
-  });
+  it.each([true, false])(
+    "refuses part of an array after a timeout (written: %s)",
+    async (isWritten) => {
+      const { cluster, finish, group, take } = await start();
+      const records = await take(4);
+      if (!isWritten) cluster.kill(await cluster.leader());
+      const lost = group.append(resultsOf(records), { commit: records, ...TOO_SHORT });
+      await expect(lost).rejects.toMatchObject({ outcome: "unknown" });
+      const half = records.slice(0, 2);
+      const inHalves = group.append(resultsOf(half), { commit: half });
+      await expect(inHalves).rejects.toMatchObject({ code: "ABORTED", outcome: "failed" });
+      expect(await finish()).toEqual(VALUES);
+    },
+  );
 
-  it("refuses the array of an earlier turn, of which another member has done a part", async () => {
+  it("refuses an earlier array that another member has partly processed", async () => {
     const { client, finish, group, take } = await start();
     const stale = await take(4);
     await client.admin.seekGroup("g", { offset: 2 });
@@ -125,7 +128,7 @@ describe("A group's loop over arrays", () => {
     expect(await finish()).toEqual(VALUES.slice(2));
   });
 
-  it("refuses an array of which a part is appended", async () => {
+  it("refuses an array that is already partly appended", async () => {
     const { group, take } = await start();
     const records = await take(4);
     await group.append(resultsOf(records.slice(0, 2)), { commit: records.slice(0, 2) });
@@ -148,7 +151,7 @@ describe("A group's loop over arrays", () => {
     expect(await finish()).toEqual(VALUES);
   });
 
-  it("names the mistakes of plain JavaScript", async () => {
+  it("explains the mistakes that plain JavaScript allows", async () => {
     const { finish, group, take } = await start();
     const records = await take(2);
     const results = resultsOf(records);

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { createTestCluster } from "../../src/embedding/test-cluster.ts";
 import { codecs, type GroupOptions, type LogRecord } from "../../src/index.ts";
 
-/** The request is sent, and the caller gives up before any answer can be back. */
+/** Sends the request, and gives up before any answer can arrive. */
 const TOO_SHORT = { timeoutMs: 0.01 };
 
 /** A member of the group `g`, in a log with the records 0 to 5. */
@@ -24,7 +24,7 @@ async function start(options: GroupOptions<string> = {}) {
 }
 
 describe("A commit", () => {
-  it("whose answer did not come has an unknown outcome, and a seek undoes it", async () => {
+  it("has an unknown outcome if no answer came, and a seek undoes it", async () => {
     const { group, next, position } = await start();
     const outcome = await group.commit(await next(), TOO_SHORT).catch((error) => error.outcome);
     expect(await position()).toBe(1);
@@ -44,7 +44,7 @@ describe("A commit", () => {
 });
 
 describe("A seek whose answer did not come", () => {
-  it("lets the loop continue where the log has the group", async () => {
+  it("lets the loop continue at the position that the log stores", async () => {
     const { cluster, group, next } = await start();
     await next();
     const outcome = await group.seek({ offset: 4 }, TOO_SHORT).catch((error) => error.outcome);
@@ -54,7 +54,7 @@ describe("A seek whose answer did not come", () => {
   });
 });
 
-describe("An append of a group that ran out of time", () => {
+describe("A group's append that timed out", () => {
   const pairsOnce = async (isWritten: boolean, endsLoop: boolean) => {
     const { cluster, group, results } = await start({ keyPrefix: "in" });
     let hasFailed = false;
@@ -84,11 +84,11 @@ describe("An append of a group that ran out of time", () => {
     { isWritten: false, endsLoop: false },
     { isWritten: true, endsLoop: true },
     { isWritten: true, endsLoop: false },
-  ])("loses and repeats no result: %j", async ({ endsLoop, isWritten }) => {
+  ])("neither loses nor repeats a result: %j", async ({ endsLoop, isWritten }) => {
     expect(await pairsOnce(isWritten, endsLoop)).toEqual(["0", "1", "2", "3", "4", "5"]);
   });
 
-  it("is not passed by the automatic commit", async () => {
+  it("is not overtaken by the automatic commit", async () => {
     const { cluster, group, next } = await start({ autoCommit: true });
     const commit = await next();
     cluster.kill(await cluster.leader());
@@ -98,7 +98,7 @@ describe("An append of a group that ran out of time", () => {
     expect((await next()).offset).toBe(0);
   });
 
-  it("is not passed by an append that was made before its end", async () => {
+  it("is not overtaken by an append that was made before it ended", async () => {
     const { cluster, group, next, results } = await start();
     const [first, second] = [await next(), await next()];
     cluster.kill(await cluster.leader());

@@ -43,7 +43,7 @@ describe("A group with a source", () => {
     expect((await client.log("orders").admin.names()).groups).toEqual([]);
   });
 
-  it("takes its beginning, its seeks and its lag from the source", async () => {
+  it("uses the source's offsets for its start, its seeks and its lag", async () => {
     const { bills, join, listed } = await start();
     await bills.producer().appendBatch(Array(20).fill("other"));
     const billing = join({ from: { last: 4 } });
@@ -56,14 +56,14 @@ describe("A group with a source", () => {
     expect(await bills.admin.seekGroup("new", { last: 2 }, { source: "orders" })).toBe(4);
   });
 
-  it("may read the default log, or be in it", async () => {
+  it("can have the default log as its source or as its own log", async () => {
     const { client, join } = await start();
     await client.producer().append("default");
     expect(await firstValue(join({ source: "default" }))).toBe("default");
     expect(await firstValue(client.group("g", { source: "orders", codec: codecs.text }))).toBe("0");
   });
 
-  it("refuses members and seeks with another source, and an unknown one", async () => {
+  it("refuses members and seeks that name a different or unknown source", async () => {
     const { bills, join, listed } = await start();
     await expect(take(join({ source: "ordres" }))).rejects.toMatchObject({
       code: "LOG_NOT_FOUND",
@@ -99,7 +99,7 @@ describe("A group with a source", () => {
     expect((await take(join()))[0]).toMatchObject({ offset: 0, value: "later" });
   });
 
-  it("ends its loop when its own log is deleted, although the source goes on", async () => {
+  it("ends its loop when its own log is deleted, although the source remains", async () => {
     const { client, join } = await start();
     const loop = async () => {
       for await (const { offset } of join()) if (offset === 5) await client.logs.delete("bills");

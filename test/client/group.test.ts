@@ -13,7 +13,7 @@ import { eventually, turns } from "../support/until.ts";
 
 let cluster: ProcessCluster;
 let client: Client;
-/** Where the records of the present test begin. */
+/** The offset at which the records of the current test begin. */
 let from: number;
 
 beforeAll(async () => {
@@ -40,7 +40,7 @@ function join(
   return by.group(name, { codec: codecs.text, from: where, autoCommit: false, ...options });
 }
 
-/** The next records of a group. */
+/** Reads the next records of a group. */
 async function take(group: GroupConsumer<string>, count: number): Promise<LogRecord<string>[]> {
   const records: LogRecord<string>[] = [];
   for await (const record of group) if (records.push(record) === count) break;
@@ -82,7 +82,7 @@ describe("A group", () => {
     expect(values(await rest)).toEqual(["b"]);
   });
 
-  it("commits by itself what the loop has finished, and on close", async () => {
+  it("auto-commits what the loop has finished, and commits on close", async () => {
     await append("a", "b", "c");
     const often = join("often", { autoCommit: { everyMs: 10 } });
     await take(often, 3);
@@ -93,7 +93,7 @@ describe("A group", () => {
     expect(await positionOf("seldom")).toBe(from + 2);
   });
 
-  it("gives a record again whose processing threw", async () => {
+  it("delivers a record again if processing it threw", async () => {
     await append("a", "b", "c");
     const group = join("throws", { autoCommit: true });
     const process = async () => {
@@ -103,7 +103,7 @@ describe("A group", () => {
     expect(values(await take(group, 2))).toEqual(["b", "c"]);
   });
 
-  it("goes on where it is set to", async () => {
+  it("continues at the position of a seek", async () => {
     await append("a", "b", "c");
     const group = join("seeks");
     await take(group, 3);
@@ -153,7 +153,7 @@ describe("A group", () => {
     expect(replaced.generation).toBeGreaterThan(generation);
   });
 
-  it("goes on without repetitions when only the connection was lost", async () => {
+  it("continues without duplicates when only the connection was lost", async () => {
     await append("a", "b", "c", "d");
     await using proxy = await TcpProxy.start(cluster.endpoints[0] as string);
     await using far = await connect({ endpoints: proxy.address });
@@ -188,7 +188,7 @@ describe("A group", () => {
     expect(skipping.skipped).toBe(logStartOffset - from);
   });
 
-  it("ends its loop without an error when the signal says so, also while it waits", async () => {
+  it("ends its loop without an error when its signal aborts, even while waiting", async () => {
     await append("a");
     const stop = new AbortController();
     const active = join("stopped");
@@ -249,22 +249,25 @@ describe("A group on a log with records of other kinds", () => {
     from = acks[0]?.offset ?? 0;
   }
 
-  it.each([true, false])("moves over other keys, with autoCommit %s", async (autoCommit) => {
-    await appendKeyed(["x", "{"], ["in/1", '"one"'], ["x", "{"], ["x", "{"]);
-    const name = `prefix ${autoCommit}`;
-    await using group = join(name, { codec, keyPrefix: "in/", autoCommit });
-    const got: unknown[] = [];
-    void (async () => {
-      for await (const record of group) {
-        got.push(record.value);
-        if (!autoCommit) await group.commit(record);
-      }
-    })();
-    await eventually("it is at the end", () => group.committed === from + 4);
-    expect(got).toEqual(["one"]);
-  });
+  it.each([true, false])(
+    "advances past records with other keys, with autoCommit %s",
+    async (autoCommit) => {
+      await appendKeyed(["x", "{"], ["in/1", '"one"'], ["x", "{"], ["x", "{"]);
+      const name = `prefix ${autoCommit}`;
+      await using group = join(name, { codec, keyPrefix: "in/", autoCommit });
+      const got: unknown[] = [];
+      void (async () => {
+        for await (const record of group) {
+          got.push(record.value);
+          if (!autoCommit) await group.commit(record);
+        }
+      })();
+      await eventually("it is at the end", () => group.committed === from + 4);
+      expect(got).toEqual(["one"]);
+    },
+  );
 
-  it("does not move over a record that the program has not committed", async () => {
+  it("does not advance past a record that the program has not committed", async () => {
     await appendKeyed(["in/1", '"one"'], ["x", "{"], ["in/2", '"two"']);
     const group = join("uncommitted", { codec, keyPrefix: "in/" });
     await take(group, 2);
@@ -272,7 +275,7 @@ describe("A group on a log with records of other kinds", () => {
     expect(await positionOf("uncommitted")).toBe(from);
   });
 
-  it("names the way past a record that it cannot decode", async () => {
+  it("explains how to skip a record that it cannot decode", async () => {
     await append('"a"', "{", '"c"');
     const group = join("stuck", { codec });
     await expect(take(group, 2)).rejects.toMatchObject({
@@ -284,7 +287,7 @@ describe("A group on a log with records of other kinds", () => {
     expect(values(await take(group, 1))).toEqual(["c"]);
   });
 
-  it("reports such records in their order and goes on, with onUndecodable", async () => {
+  it("reports undecodable records in order to onUndecodable, and continues", async () => {
     await append('"a"', "{", '"c"');
     const seen: unknown[] = [];
     const group: GroupConsumer<string> = join("skips", {

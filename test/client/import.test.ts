@@ -41,14 +41,14 @@ function run(input: AsyncIterable<Batch> | Batch[], options: Partial<ImportOptio
   return importRecords(client, input, { ...ports, ...options });
 }
 
-/** The batches, and then silence for ever. */
+/** Yields the batches, and then waits forever. */
 async function* open(batches: readonly Batch[]): AsyncGenerator<Batch> {
   yield* batches;
   await deferred().promise;
 }
 
 describe("An import", () => {
-  it("lets the event loop turn while the input always has more", async () => {
+  it("yields to the event loop even if the input always has more", async () => {
     let turned = false;
     function* input(): Generator<Batch> {
       setImmediate(() => (turned = true));
@@ -88,7 +88,7 @@ describe("An import", () => {
     },
   );
 
-  it("sends nothing to the next leader after a batch whose fate cannot be read", async () => {
+  it("sends nothing to the next leader after a batch with an unknown outcome", async () => {
     n1.autoCommit = false;
     const refused = deferred<void>();
     async function* input() {
@@ -113,7 +113,7 @@ describe("An import", () => {
     expect(n2.nextOffset).toBe(1);
   });
 
-  it("appends what is before a batch that is too large, and nothing after it", async () => {
+  it("appends everything before an oversized batch, and nothing after it", async () => {
     const result = await run([...numbers(2), [{ value: "9".padEnd(2 << 20) }], ...numbers(2)]);
     expect(result).toMatchObject({
       error: { code: "RECORD_TOO_LARGE" },
@@ -155,7 +155,7 @@ describe("An import", () => {
     expect(await result).toMatchObject({ end: "interrupted", acknowledged: 0, unknown: 2 });
   });
 
-  it("begins its time again with every acknowledgement, and fails when none comes", async () => {
+  it("restarts its timeout with every acknowledgement, and fails when none comes", async () => {
     const timers = new Set<() => void>();
     const after = (_: number, due: () => void) => {
       timers.add(due);
@@ -187,7 +187,7 @@ describe("An import", () => {
     expect(await result).toMatchObject({ error: { code: "TIMEOUT" }, acknowledged: 1, unknown: 1 });
   });
 
-  it("skips what the log knows, and counts what it knows beyond the input", async () => {
+  it("skips the records that the log has, and counts those beyond the input", async () => {
     for (const { cursors } of cluster.nodes) await cursors.open("producer", "imp", { next: 3 });
     const named = { name: "imp", sequence: 0 };
     expect(await run(numbers(2), named)).toMatchObject({ skipped: 2, beyondInput: 1 });

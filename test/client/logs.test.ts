@@ -53,7 +53,7 @@ describe("A named log", () => {
     expect((await client.logs.describe("prices")).bytes).toBeGreaterThan(10_000);
   });
 
-  it("is refused with the source of the settings that do not fit together", async () => {
+  it("is refused if its settings conflict, with a hint at their source", async () => {
     const { client } = await started(1, 1);
     const { hint } = await failure(client.logs.create("orders", { retentionBytes: 1 }));
     expect(hint).toContain("the nodes' configuration");
@@ -95,7 +95,7 @@ describe("A named log", () => {
     await expect(createNode({ stateMachine, ...options })).rejects.toThrow('log is "orders"');
   });
 
-  it("is not chosen by a string in the place of the options", async () => {
+  it("is not chosen by a string passed instead of the options", async () => {
     const { cluster, client } = await started(1, 1);
     const { id } = await client.logs.create("orders");
     expect(() => client.log("orders", id as never)).toThrow("are a string");
@@ -136,7 +136,7 @@ describe("A named log", () => {
     expect(await client.offsets()).toEqual({ logStartOffset: 0, highWatermark: 1 });
   });
 
-  it("is not chosen by a property of a record, nor as a source that is misspelt", async () => {
+  it("is not chosen by a property of a record or by a misspelt source option", async () => {
     const { client } = await started(1, 1);
     const record = { value: "x", log: "orders" };
     await expect(client.producer().append(record)).rejects.toThrow('a record has no "log"');
@@ -184,7 +184,7 @@ describe("A named log", () => {
     expect(message).toContain(`at most ${MAX_LOGS} logs`);
   });
 
-  it("ends its readers and writers when it is deleted: they never meet its successor", async () => {
+  it("ends its readers and writers when deleted, so they never reach its successor", async () => {
     const { cluster, client, valuesOf } = await started();
     const orders = await client.logs.create("orders");
     const producer = orders.producer();
@@ -221,11 +221,12 @@ describe("A named log", () => {
     expect(await valuesOf("orders")).toEqual(["new"]);
   });
 
-  it("leaves the outcome of an append unknown that its deletion overtakes", async () => {
+  it("gives an append an unknown outcome if the log's deletion overtakes it", async () => {
     const { cluster, client } = await started();
     const orders = await client.logs.create("orders");
     const first = await cluster.leader();
-    // Not n1, which a client asks first: isolated, it would hold up the deletion for an election.
+    // The node is not n1. A client asks n1 first, so isolating it would delay the deletion by an
+    // election.
     const other = cluster.nodes.findLast((node) => node !== first) as string;
     await orders.admin.transferLeadership(other);
     expect(await cluster.leader({ log: "orders" })).toBe(other);
@@ -249,7 +250,7 @@ describe("A named log", () => {
     expect(records).toHaveLength(1);
   });
 
-  it("is not denied by a node that has missed its creation", async () => {
+  it("is not reported as missing by a node that has missed its creation", async () => {
     const { cluster, client } = await started();
     cluster.kill("n3");
     await client.logs.create("orders");

@@ -10,7 +10,7 @@ const first = (records: AsyncIterable<{ offset: number }>) =>
   records[Symbol.asyncIterator]().next();
 
 describe("one client", () => {
-  it("serves 600 groups, and still appends and asks", async () => {
+  it("serves 600 groups, and can still append and make other calls", async () => {
     await using cluster = await startFakeCluster(1);
     await using client = await connect({ endpoints: cluster.addresses, retry: PATIENT });
     await client.producer().append({ value: "a" });

@@ -48,7 +48,7 @@ async function start(nodes: Map<string, Node>) {
     },
   };
   const client = await openClient(ports, ["a"], { retry: { maxElapsedMs: 2000, maxMs: 1 } });
-  /** Lets the client ask for the members so often. */
+  /** Lets the client ask for the members the given number of times. */
   const rounds = async (count: number) => {
     for (let round = 0; round < count; round++) {
       timer();
@@ -58,8 +58,8 @@ async function start(nodes: Map<string, Node>) {
   return { announce, called, client, rounds };
 }
 
-describe("A client that follows the members", () => {
-  it("keeps them although a removed node answers with an old list", async () => {
+describe("A client that tracks the members", () => {
+  it("keeps its list when a removed node answers with an old one", async () => {
     const nodes = new Map<string, Node>([["a", { role: "follower", members: ["a", "b"] }]]);
     const { client, rounds } = await start(nodes);
     await rounds(1);
@@ -70,7 +70,7 @@ describe("A client that follows the members", () => {
     expect(await client.offsets()).toMatchObject({ highWatermark: 0 });
   });
 
-  it("learns of those that a removed node does not know", async () => {
+  it("learns of members that a removed node does not know", async () => {
     const nodes = new Map<string, Node>([
       ["a", { role: "follower", members: ["a", "b"] }],
       ["b", { role: "follower", members: ["b", "c"] }],
@@ -82,7 +82,7 @@ describe("A client that follows the members", () => {
     expect(await client.offsets()).toMatchObject({ highWatermark: 0 });
   });
 
-  it("asks a node at once that announces a change, also while it asks already", async () => {
+  it("asks at once when a node announces a change, even during another request", async () => {
     const nodes = new Map<string, Node>([["a", { role: "leader", members: ["a"] }]]);
     const { announce, client, rounds } = await start(nodes);
     await rounds(1);
@@ -96,7 +96,7 @@ describe("A client that follows the members", () => {
     expect(await client.offsets()).toMatchObject({ highWatermark: 0 });
   });
 
-  it("forgets one that the leader has removed, and ends when the others are replaced", async () => {
+  it("forgets a removed member, and fails when another cluster replaces the rest", async () => {
     const nodes = new Map<string, Node>([
       ["a", { role: "leader", members: ["a", "b"] }],
       ["b", { role: "follower", members: ["a", "b"] }],
@@ -112,7 +112,7 @@ describe("A client that follows the members", () => {
 });
 
 describe("A connection without calls", () => {
-  it("hears from its node that a member has another address", async () => {
+  it("is notified by its node when a member has a new address", async () => {
     await using cluster = await startFakeCluster(1);
     const [node, address] = [cluster.node("n1"), cluster.addressOf("n1")];
     const connections = new ClientConnections({});

@@ -7,7 +7,9 @@ import { type Client, codecs, connect } from "../../src/index.ts";
 /** Plain JavaScript has no compiler that would refuse the options. */
 const js = (given: unknown) => given as never;
 
-/** The warnings of the process during `action`. It gives each only once, so tests use new names. */
+/**
+ * Returns the process warnings during `action`. Each is emitted only once, so tests use new names.
+ */
 async function warningsOf(action: () => unknown): Promise<string[]> {
   using emit = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   await action();
@@ -37,7 +39,7 @@ const FAILED = { code: "EXPECTATION_FAILED" };
 const counter = () => ({ apply: () => 1, snapshot: () => new Uint8Array(), restore: () => {} });
 
 describe("A condition", () => {
-  it("is enforced as ifOffset of an append with a key", async () => {
+  it("is enforced when given as ifOffset of an append with a key", async () => {
     const { client, cluster } = await start(true);
     const producer = client.producer();
     const { offset } = await producer.append({ key: "k", value: "1" }, { ifOffset: null });
@@ -51,7 +53,7 @@ describe("A condition", () => {
     expect((await cluster.read({ key: "k" })).map(({ value }) => value)).toEqual(["1", "2"]);
   });
 
-  it("is the next offset as ifOffset of an append without a key", async () => {
+  it("means the next offset when given as ifOffset of an append without a key", async () => {
     const producer = (await start()).client.producer();
     await producer.append("a", { ifOffset: 0 });
     await expect(producer.append("b", { ifOffset: 0 })).rejects.toMatchObject(FAILED);
@@ -69,7 +71,7 @@ describe("A condition", () => {
     expect(await cluster.read()).toEqual([]);
   });
 
-  it("is enforced as expect of put and del", async () => {
+  it("is enforced when given as expect of put and del", async () => {
     const view = (await start(true)).client.view({ codec: codecs.text });
     const { offset } = await view.put("k", "1", { expect: { lastKeyOffset: null } });
     const stale = { expect: { lastKeyOffset: offset + 1 } };
@@ -103,7 +105,7 @@ describe("A condition", () => {
     await expect(cluster.append({ value: "a" }, stale)).rejects.toMatchObject(FAILED);
   });
 
-  it("that is undefined gives one warning, and the record is written", async () => {
+  it("gives one warning if it is undefined, and the record is written", async () => {
     const { client, cluster } = await start(true);
     const [producer, view] = [client.producer(), client.view({ codec: codecs.text })];
     const warnings = await warningsOf(async () => {
@@ -154,7 +156,7 @@ describe("The option key", () => {
   });
 });
 
-describe("A dry run in the place of a member", () => {
+describe("A dry run option passed instead of a member", () => {
   it("changes nothing", async () => {
     const { admin } = (await start()).client;
     await admin.addMember(js({ nodeId: "n2", peerAddress: "n2:7202", dryRun: true }));
@@ -162,7 +164,7 @@ describe("A dry run in the place of a member", () => {
   });
 });
 
-describe("A dry run of a call that has none", () => {
+describe("A dry run of a call that does not support one", () => {
   it("is refused, and deletes nothing", async () => {
     const { client } = await start();
     const orders = await client.logs.create("orders");
@@ -196,7 +198,7 @@ describe("A field of a record that is not stored", () => {
     expect((await cluster.read()).map(({ value }) => value)).toEqual(["3", "3", "3"]);
   });
 
-  it("is no mistake in a record that was read, but a timestamp of the program is", async () => {
+  it("is accepted in a record that was read, but the program's own timestamp is not", async () => {
     const { client, cluster } = await start();
     await cluster.append({ value: "a" });
     const producer = client.producer();
@@ -249,7 +251,7 @@ describe("An unknown option", () => {
       ]);
   });
 
-  it("gives one for a second position in from, which does not count", async () => {
+  it("gives a warning for a second position in from, which is ignored", async () => {
     const { client } = await start();
     await client.producer().appendBatch(["a", "b", "c"]);
     const read = (from: unknown) => all(client.tail(js({ from, to: "end" })));
@@ -267,7 +269,7 @@ describe("An unknown option", () => {
     ]);
   });
 
-  it("gives none for what a program may rightly pass", async () => {
+  it("gives no warning for anything that a program may validly pass", async () => {
     const { client } = await start(true);
     const warnings = await warningsOf(async () => {
       const ack = await client.view({ codec: codecs.text }).put("k", "v", { timeoutMs: 900 });
@@ -325,7 +327,7 @@ describe("The warning about an option", () => {
     expect(warnings.at(-1)).toContain("Further mistakes");
   });
 
-  it("has lists of names that the compiler keeps complete", () => {
+  it("uses lists of names that the compiler keeps complete", () => {
     // @ts-expect-error A name is missing.
     const flat: Names<Pick<Options, "keyPrefix" | "session">> = { keyPrefix: true };
     // @ts-expect-error A nested name is missing.

@@ -33,7 +33,7 @@ async function end(): Promise<number> {
 }
 
 describe("A named producer", () => {
-  it("says where the program continues, also to one that numbers its records", async () => {
+  it("tells the program where to continue, even if it numbers its own records", async () => {
     const first = named("importer");
     expect(await first.lastSequence).toBeUndefined();
     await first.appendBatch([{ value: "a" }, { value: "b" }, { value: "c" }]);
@@ -45,7 +45,7 @@ describe("A named producer", () => {
     expect(await named("importer").lastSequence).toBe(90);
   });
 
-  it("gets the first offset for a repetition, and writes nothing", async () => {
+  it("returns the original offset for a duplicate, and writes nothing", async () => {
     const from = await end();
     const lines = ["a", "b", "c"];
     const write = async (count: number) => {
@@ -62,7 +62,7 @@ describe("A named producer", () => {
     expect(await valuesFrom(from)).toEqual(lines);
   });
 
-  it("gets -1 for a repetition that is older than its latest five appends", async () => {
+  it("returns -1 for a duplicate that is older than its latest five appends", async () => {
     const first = named("old");
     for (let sequence = 0; sequence < 6; sequence++)
       await first.append({ value: `${sequence}` }, { sequence });
@@ -164,7 +164,7 @@ describe("A named producer", () => {
     expect(await valuesFrom(from)).toEqual(["old", "next", "still there"]);
   });
 
-  it("ends when its name was deleted: its appends could be written twice", async () => {
+  it("ends when its name is deleted, because its appends could be written twice", async () => {
     const producer = named("deleted");
     await producer.append({ value: "a" });
     await using other = await connect({ endpoints: cluster.endpoints });
@@ -204,7 +204,7 @@ describe("A named producer", () => {
     await expect(append(4)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
   });
 
-  it("gets one record for an append that it gave up, and repeated", async () => {
+  it("writes one record for an append that was abandoned and then repeated", async () => {
     const from = await end();
     await using proxy = await TcpProxy.start(cluster.endpoints[0] as string);
     await using far = await connect({ endpoints: proxy.address });
@@ -226,7 +226,7 @@ describe("A named producer", () => {
     expect(await valuesFrom(from)).toEqual(Array.from({ length: 21 }, (_, at) => `${at}`));
   });
 
-  it("refuses sequences that do not rise, or that only some appends have", async () => {
+  it("refuses sequences that do not increase, or that only some appends have", async () => {
     const producer = named("checked");
     const invalid = { code: "INVALID_ARGUMENT" };
     await producer.append({ value: "a" }, { sequence: 5 });

@@ -63,7 +63,7 @@ describe("An append whose leader was lost", () => {
     expect(logOf(n2)).toEqual(["0:a", "1:b"]);
   });
 
-  it("keeps the order of many when only the first reached the next leader", async () => {
+  it("keeps the order of many appends when only the first reached the next leader", async () => {
     n1.autoCommit = false;
     const appends = ["a", "b", "c", "d"].map((value) => producer.append({ value }));
     await until(() => n1.nextOffset === 4);
@@ -149,10 +149,9 @@ describe("An append whose leader was lost", () => {
     expect(logOf(n3)).toEqual(["0:a", "1:b"]);
   });
 
-  it("is not looked up at a deposed leader that does not know it yet", async () => {
-    // Found by simulator seed 33850. The deposed leader's log ended before the record, so its
-    // barrier left nothing to look through, and it refused the append; the record was written
-    // twice.
+  it("is not looked up at a leader that does not know that it was deposed", async () => {
+    // Simulator seed 33850 found this case. The deposed leader's log ended before the record, so
+    // its barrier left nothing to search, and it refused the append. The record was written twice.
     await producer.append({ value: "a" });
     const n3 = cluster.node("n3");
     n2.copyLog(n1);
@@ -174,7 +173,7 @@ describe("An append whose leader was lost", () => {
     expect(logOf(n3)).toEqual(["0:a", "1:b"]);
   });
 
-  it("is found below the first stream's barrier when that leader's log was cut", async () => {
+  it("is found below the first stream's barrier if that leader's log was truncated", async () => {
     // A search from the first barrier would miss it, and it would be written twice.
     n1.autoCommit = false;
     for (let i = 0; i < 3; i++)
@@ -184,7 +183,7 @@ describe("An append whose leader was lost", () => {
       );
     const append = producer.append({ value: "x" });
     await until(() => n1.nextOffset === 4);
-    // The next leader has none of it: its log is shorter than the barrier was.
+    // The next leader has none of these entries: its log ends below the earlier barrier.
     n2.copyLog(n1, 1);
     n2.autoCommit = false;
     n2.lead(2);
@@ -221,11 +220,11 @@ describe("An append whose leader was lost", () => {
     n2.lead(2);
     n1.follow("n2", 2);
     await expect(lost).rejects.toMatchObject({ code: "OFFSET_TRIMMED", outcome: "unknown" });
-    // Thousands of appends that were never sent once failed here.
+    // This guards against a bug in which thousands of unsent appends failed here.
     expect(await waiting).toMatchObject({ offset: 1, term: 2 });
   });
 
-  it("has an unknown outcome when its time is over, and may be written later", async () => {
+  it("has an unknown outcome when it times out, and may be written later", async () => {
     n1.autoCommit = false;
     const time = new AbortController();
     const append = producer.append({ value: "a" }, { signal: time.signal });
@@ -315,7 +314,7 @@ describe("An append whose connection broke while the leader stayed", () => {
   });
 });
 
-describe("An append that the leader refuses for now", () => {
+describe("An append that the leader refuses temporarily", () => {
   it("is tried again, and later appends do not overtake it", async () => {
     await producer.append({ value: "a" });
     n1.refuseAppends = new Refusal("BACKPRESSURE", "too many bytes wait");
@@ -326,18 +325,19 @@ describe("An append that the leader refuses for now", () => {
     expect(logOf(n1)).toEqual(["0:a", "1:b", "2:c", "3:d"]);
   });
 
-  it("is not written when it is refused until its time is over", async () => {
+  it("is not written if it is refused until it times out", async () => {
     n1.refuseAppends = new Refusal("STORAGE_FULL", "the disk is full");
     const append = producer.append({ value: "a" }, { timeoutMs: 200 });
     const error = (await append.catch((thrown: unknown) => thrown)) as LogError;
     n1.refuseAppends = undefined;
     const { offset } = await producer.append({ value: "b" });
-    // Between two attempts it is certain that it was not written. In the midst of one it is not:
-    // what is on its way then may meet a leader that refuses no more.
+    // Between two attempts, the append is certainly not written. During an attempt that is not
+    // certain, because the request in flight may reach a leader that has stopped refusing.
     if (error.outcome === "unknown" && offset === 1)
       return expect(logOf(n1)).toEqual(["0:a", "1:b"]);
     expect(["failed", "unknown"]).toContain(error.outcome);
-    // The batch of the failed append once stayed in the queue and was sent again.
+    // This guards against a bug in which the failed append's batch stayed queued and was sent
+    // again.
     expect(offset).toBe(0);
     expect(logOf(n1)).toEqual(["1:b"]);
   });
@@ -351,14 +351,14 @@ describe("An append that the leader refuses for now", () => {
     expect(error).toBeInstanceOf(LogError);
     n1.refuseAppends = undefined;
     expect(await patient).toMatchObject({ offset: 0 });
-    // In the midst of an attempt it is unknown, and may go with its neighbours after all.
+    // During an attempt the outcome is unknown, and the append may still be written with its batch.
     if (error.outcome === "failed") expect(logOf(n1)).toEqual(["0:stays"]);
   });
 });
 
-describe("A producer that may append and not read", () => {
-  // The search for lost appends read the log: without the right to it, each change of the leader
-  // left appends with an unknown outcome.
+describe("A producer with the right to append but not to read", () => {
+  // The search for lost appends must not need the right to read. Otherwise every leader change
+  // would leave appends with an unknown outcome.
   it("also learns which of its appends the next leader has", async () => {
     const anonymous = ["append" as const];
     const rules = { clients: new Map(), tokens: [], anonymous, revoked: new Set<string>() };

@@ -46,13 +46,13 @@ describe("Producer.append", () => {
     expect(dataFrames()).toEqual([1000]);
   });
 
-  it("makes an entry of every append with batchRecords 1", async () => {
+  it("writes one entry per append with batchRecords 1", async () => {
     const producer = text({ batchRecords: 1, maxInFlight: 100 });
     await Promise.all(Array.from({ length: 100 }, (_, i) => producer.append({ value: `${i}` })));
     expect(dataFrames()).toEqual(Array.from({ length: 100 }, () => 1));
   });
 
-  it("never has more than maxInFlight batches under way", async () => {
+  it("never has more than maxInFlight batches in flight", async () => {
     const producer = text({ batchRecords: 1, maxInFlight: 3 });
     node.autoCommit = false;
     const appends = Array.from({ length: 10 }, (_, i) => producer.append({ value: `${i}` }));
@@ -65,7 +65,7 @@ describe("Producer.append", () => {
     expect(node.nextOffset).toBe(10);
   });
 
-  it("waits for other appends until a batch is full or lingerMs are over", async () => {
+  it("waits for other appends until a batch is full or lingerMs has passed", async () => {
     const patient = text({ lingerMs: 60_000, batchRecords: 4 });
     const first = patient.append({ value: "a" });
     await turns(3);
@@ -146,7 +146,7 @@ describe("Producer.appendBatch", () => {
 });
 
 describe("A caller that gives up", () => {
-  it("gets failed for an append that was never sent", async () => {
+  it("gets the outcome failed for an append that was never sent", async () => {
     const producer = text({ batchRecords: 1, maxInFlight: 1 });
     node.autoCommit = false;
     const first = producer.append({ value: "a" });
@@ -161,7 +161,7 @@ describe("A caller that gives up", () => {
     expect(await producer.append({ value: "c" })).toMatchObject({ offset: 1 });
   });
 
-  it("gets unknown for an append that was sent", async () => {
+  it("gets the outcome unknown for an append that was sent", async () => {
     const producer = text();
     node.autoCommit = false;
     const stop = new AbortController();
@@ -264,7 +264,7 @@ describe("The buffer", () => {
     await expect(producer.append({ value: "b" })).rejects.toMatchObject({ code: "CLOSED" });
   });
 
-  it("is flushed when the client closes, by await using too", async () => {
+  it("is flushed when the client closes, also through await using", async () => {
     let append: Promise<unknown> | undefined;
     {
       await using other = await connect({ endpoints: cluster.addresses });
@@ -282,7 +282,7 @@ describe("Options", () => {
     ["maxMessageBytes", 0],
     ["maxInFlight", 0],
     ["maxBufferedBytes", -5],
-  ])("refuse %s: %d by name", (name, value) => {
+  ])("with %s: %d are refused, and the error names the option", (name, value) => {
     expect(() => client.producer({ [name]: value })).toThrow(`${name} is ${value}`);
   });
 });

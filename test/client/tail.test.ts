@@ -38,7 +38,7 @@ async function collect(options: Parameters<Client["tail"]>[0]): Promise<readonly
   return seen;
 }
 
-/** One record of the log in a frame as compaction makes them. */
+/** Encodes one record of the log in a frame, as compaction does. */
 function compacted(offset: number, value: string): Frame {
   return encodeFrame(
     {
@@ -57,7 +57,7 @@ function compacted(offset: number, value: string): Frame {
   );
 }
 
-/** Offsets 0 to 9 of the log are compacted: of them, 2 and 5 are left. */
+/** Compacts the offsets 0 to 9 of the log, so that only 2 and 5 remain. */
 function compactToTen(node: FakeNode): void {
   const tail = node.frames.filter(({ header }) => header.baseOffset >= 10);
   node.frames = [compacted(2, "c"), compacted(5, "f"), ...tail];
@@ -66,7 +66,7 @@ function compactToTen(node: FakeNode): void {
 }
 
 describe("Tail and the program's code", () => {
-  /** Synchronous work, longer than a time slice. */
+  /** Does synchronous work for longer than a time slice. */
   const work = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 6);
 
   it.each(["body", "codec"])("lets timers run while a slow %s handles one batch", async (slow) => {
@@ -178,10 +178,10 @@ describe("Tail", () => {
     expect(await collect({ from, to: "end" })).toEqual(expected);
   });
 
-  it("skips nodes that are behind its client's session, if it is set", async () => {
+  it("skips nodes that are behind the client's session, if there is one", async () => {
     await append("a");
     await using producer = client.producer<string>({ codec: codecs.text });
-    // Its acknowledgement is all that the client knows of: the followers have not got it.
+    // The client knows of the record only from its acknowledgement. The followers do not have it.
     await producer.append({ value: "b" });
     const local = { to: "end", consistency: "local" } as const;
     for (const follower of ["n2", "n3"]) expect(cluster.node(follower).highWatermark).toBe(1);
@@ -189,7 +189,7 @@ describe("Tail", () => {
       expect(await collect({ ...local, session: true })).toEqual(["0:a", "1:b"]);
   });
 
-  it("ends before an offset, inside a batch too", async () => {
+  it("ends before a given offset, even inside a batch", async () => {
     await append("a", "b", "c");
     expect(await collect({ from: "start", to: 2 })).toEqual(["0:a", "1:b"]);
   });
@@ -248,7 +248,7 @@ describe("Tail", () => {
     expect(sizes.reduce((sum, size) => sum + size, 0)).toBe(3);
   });
 
-  it("ends without an error at its signal, and with TIMEOUT when its time is over", async () => {
+  it("ends without an error when aborted, and with TIMEOUT when it times out", async () => {
     const stop = new AbortController();
     const quiet = collect({ from: "end", signal: stop.signal });
     await until(() => cluster.nodes.some(({ waiting }) => waiting > 0));
@@ -290,7 +290,7 @@ describe("Tail", () => {
     expect(await collect({ from: "start", to: 2 })).toEqual(["1:b"]);
   });
 
-  /** Reads slowly at n1, which has sent everything when the log is trimmed behind its back. */
+  /** Reads slowly from n1, which has already sent everything when the log is trimmed. */
   async function overtaken(onTrimmed: "error" | "skip-to-start") {
     for (let i = 0; i < 100; i++) await append(`${i}`);
     await using alone = await connect(cluster.addressOf("n1"));
@@ -344,13 +344,15 @@ describe("Tail", () => {
     expect(seen).toEqual(["0:a", "1:b", "2:c"]);
   });
 
-  /** Found by pausing processes at random: the tail waited as long as the node was paused. */
+  /**
+   * Pausing processes at random found this case: the tail waited as long as the node was paused.
+   */
   it("continues on another node when one accepts connections and says nothing", async () => {
     await append("a");
     const silent = createServer(() => undefined).listen(0, "127.0.0.1");
     await until(() => silent.listening);
     const { port } = silent.address() as { port: number };
-    // Each begins at a random node.
+    // Each tail begins at a random node.
     const readers = Array.from({ length: 5 }, async () => {
       const endpoints = [`127.0.0.1:${port}`, cluster.addressOf("n1")];
       await using reader = await connect({ endpoints });
@@ -376,7 +378,7 @@ describe("Tail", () => {
     expect(offsets).toEqual(Array.from({ length: 100 }, (_, i) => i));
   });
 
-  it("can read what one node has", async () => {
+  it("can read the local copy of one node", async () => {
     await append("a");
     n1.frames = n1.frames.slice();
     const batch = { payload: batchOf("b"), recordCount: 1, producer: undefined };

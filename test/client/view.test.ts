@@ -25,7 +25,7 @@ afterEach(async () => {
   await cluster[Symbol.asyncDispose]();
 });
 
-/** Appends `key=value` and `key`, which deletes it, in one batch. */
+/** Appends one batch, in which `key=value` sets a key and `key` alone deletes it. */
 function append(...changes: readonly string[]): Promise<unknown> {
   const records = changes.map((text) => {
     const [key, value] = text.split("=");
@@ -60,7 +60,7 @@ describe("a view", () => {
     expect(node.reads).toEqual(["linearizable", "local"]);
   });
 
-  it("lists the newest value of each key, also of a batch where others are older", async () => {
+  it("lists the newest value of each key, even from a batch with outdated records", async () => {
     await append("a=1", "b=1", "c=1");
     await append("b=2", "c", "ab=1");
     expect(await entries(view)).toEqual(["0 a=1", "3 b=2", "5 ab=1"]);
@@ -69,7 +69,7 @@ describe("a view", () => {
   });
 
   // The newer record is past the end that the log had when the loop began.
-  it("lists a key that changes while the loop comes to it", async () => {
+  it("lists a key that changes before the loop reaches it", async () => {
     await append("a=1", "b=1");
     node.keysAsked = async () => {
       node.keysAsked = async () => undefined;
@@ -78,7 +78,7 @@ describe("a view", () => {
     expect(await entries(view)).toEqual(["0 a=1", "2 b=2"]);
   });
 
-  // Compaction had dropped the old record, and the new one was past the end: the key was missing.
+  // Compaction drops the old record and the new one is past the end, so the key could be missed.
   it("lists a key that changes and is compacted before the loop comes to it", async () => {
     await append("a=1");
     await append("b=1");
@@ -127,7 +127,7 @@ describe("a view", () => {
     expect(seen).toEqual(["put a/1", "del a/1", "put a/2"]);
   });
 
-  it("with a prefix is about the keys that begin with it", async () => {
+  it("covers only the keys that begin with its prefix, if it has one", async () => {
     const services = client.view({ codec: codecs.text, prefix: "svc/" });
     await append("svc/a=1", "other=1");
     expect(await entries(services)).toEqual(["0 svc/a=1"]);
@@ -137,7 +137,7 @@ describe("a view", () => {
     await expect(entries(services, "other")).rejects.toMatchObject(refusal);
   });
 
-  it("does not show records without a key, or with one that is no text", async () => {
+  it("does not show records without a key, or with a key that is not text", async () => {
     const binary = { key: Buffer.from([0xff]), value: Buffer.from("1"), headers: [] };
     const payload = encodeRecordBatch([record("no key"), binary, record("1", "a")]);
     const batch = { payload, recordCount: 3, producer: undefined };
@@ -145,7 +145,7 @@ describe("a view", () => {
     expect(await entries(view)).toEqual(["2 a=1"]);
   });
 
-  it("does not decode the value of a key that is no text", async () => {
+  it("does not decode the value of a key that is not text", async () => {
     const binary = { key: Buffer.from([0xff]), value: Buffer.from("{"), headers: [] };
     const payload = encodeRecordBatch([binary, record("1", "a")]);
     const batch = { payload, recordCount: 2, producer: undefined };
@@ -162,13 +162,13 @@ describe("a view", () => {
     expect(numbers.position).toBe(1);
   });
 
-  it("refuses a key that is no string", async () => {
+  it("refuses a key that is not a string", async () => {
     const key = 42 as unknown as string;
     await expect(view.put(key, "1")).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
     await expect(view.get(key)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
   });
 
-  it("ends a list that is stopped with an error: it is not whole", async () => {
+  it("ends a stopped list with an error, because the list is incomplete", async () => {
     await append("a=1", "b=1");
     const stop = new AbortController();
     const loop = async () => {
@@ -177,7 +177,7 @@ describe("a view", () => {
     await expect(loop()).rejects.toMatchObject({ code: "ABORTED" });
   });
 
-  it("says why where the log is not compacted by key", async () => {
+  it("explains the error if the log is not compacted by key", async () => {
     const refusal = new LogError("INVALID_ARGUMENT", "the log is not compacted by key");
     node.keysAsked = () => Promise.reject(refusal);
     await append("a=1");
@@ -204,7 +204,7 @@ describe("a watch on a log whose compaction has dropped a deletion", () => {
     await expect(watching(1).next()).rejects.toMatchObject(listAgain);
   });
 
-  it.each([0, 2, 3])("goes on from offset %i", async (from) => {
+  it.each([0, 2, 3])("continues from offset %i", async (from) => {
     expect((await watching(from).next()).value).toMatchObject({ offset: from });
   });
 

@@ -47,7 +47,7 @@ const alone = (settings: Readonly<Record<string, string>> = {}) => ({
 });
 
 describe("A node inside a program", () => {
-  it("keeps its state over a restart when the log that made it is deleted", async () => {
+  it("keeps its state over a restart after the records behind it are deleted", async () => {
     const settings = alone({ "segment-bytes": "4KiB" });
     const options = { settings, snapshotEveryBytes: 8192 };
     const first = new Sum();

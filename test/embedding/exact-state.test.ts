@@ -104,7 +104,7 @@ describe("a state of several pieces", () => {
 });
 
 describe("the bytes of a state machine", () => {
-  it("are its own: neither apply nor restore changes what others read", async () => {
+  it("are private: neither apply nor restore changes what others read", async () => {
     class Wiping extends Counter {
       override apply(record: LogRecord): number {
         record.value?.fill(0);
@@ -127,7 +127,7 @@ describe("the bytes of a state machine", () => {
     expect([counter.state.length, counter.count]).toEqual([4, 2]);
   });
 
-  it("must be bytes: a snapshot that is a text ends the node", async () => {
+  it("must be bytes: a snapshot that is a string stops the node", async () => {
     let fatal: Error | undefined;
     const machine = Object.assign(new Counter(), { snapshot: () => "1" as never });
     const onFatal = (error: Error) => (fatal = error);
@@ -154,7 +154,7 @@ describe("an operator", () => {
   });
 });
 
-describe("a log that a node without the program has changed", () => {
+describe("a log that was changed by a node without the program", () => {
   /** Runs commands at `balsa start` on a log of 40 records, and then starts the program on it. */
   async function startAfter(counter: Counter, ...commands: readonly string[]) {
     const plain = await SingleNode.start("--segment-bytes", "1KiB");
@@ -206,7 +206,7 @@ describe("three nodes in one process", () => {
 });
 
 describe("a state machine that works for 5 ms on each record", () => {
-  it("lets the event loop run between any two of them", async () => {
+  it("lets the event loop run between any two records", async () => {
     const machine = new Counter();
     let isTurnDue = false;
     let withoutTurn = 0;

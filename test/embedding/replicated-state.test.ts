@@ -32,7 +32,7 @@ const journals = (seed: number, snapshotEveryBytes = 1500) =>
   createTestCluster(3, { seed, snapshotEveryBytes, stateMachine: () => new Journal() });
 type Journals = Awaited<ReturnType<typeof journals>>;
 
-/** `SEEDS=1000 npx vitest run test/embedding/replicated-state.test.ts` looks further. */
+/** `SEEDS=1000 npx vitest run test/embedding/replicated-state.test.ts` tries more seeds. */
 const SEEDS = Number(process.env["SEEDS"] ?? 8);
 const VALUE = "x".repeat(60);
 
@@ -45,7 +45,7 @@ async function keepAppending(cluster: Journals, name: string, results: Map<strin
     try {
       results.set(value, await cluster.node(node).append({ value }, { timeoutMs: 4000 }));
     } catch (thrown) {
-      // The node is down, or ends meanwhile.
+      // The node is down, or stops during the append.
       if (!(thrown instanceof LogError)) throw thrown;
       await cluster.sleep(100);
     }
@@ -93,7 +93,7 @@ describe("A replicated state machine", () => {
     expect(restored).toBeGreaterThan(0);
   });
 
-  it("reaches a node with an empty disk after the log that made it is trimmed", async () => {
+  it("reaches a node with an empty disk after its records are trimmed", async () => {
     const cluster = await journals(5);
     const leader = await cluster.leader();
     const lost = cluster.nodes.find((node) => node !== leader) as string;
@@ -110,9 +110,9 @@ describe("A replicated state machine", () => {
     expect(await node.append({ value: "one more" })).toBe(count + 1);
   });
 
-  it("continues from another leader's snapshot when one ends in the middle of it", async () => {
+  it("uses the next leader's snapshot when a leader stops in the middle of one", async () => {
     let restored = 0;
-    // Two large records make a snapshot of many pieces due.
+    // Two large records trigger a snapshot of many pieces.
     for (let seed = 1; seed <= 5; seed++) {
       const cluster = await journals(seed, 20_000);
       const leader = await cluster.leader();
@@ -132,11 +132,11 @@ describe("A replicated state machine", () => {
     expect(restored).toBeGreaterThan(0);
   });
 
-  it("takes no snapshot for complete that another one interrupts", async () => {
+  it("does not treat a snapshot as complete if another one interrupts it", async () => {
     const cluster = await journals(6);
     const [one, two] = ["1".repeat(16), "2".repeat(16)];
     for (const value of ["a", "b", "c"]) await cluster.append({ value });
-    // As two leaders write them that lose the leadership to each other.
+    // Two leaders that take the leadership from each other write the pieces in this order.
     for (const [place, value] of [
       [`3 ${one} 0/2`, '["from'],
       [`3 ${two} 0/2`, '["x","y"'],
@@ -155,7 +155,7 @@ describe("A replicated state machine", () => {
     expect(cluster.node(lost).stateMachine.values).toEqual(["x", "y", "z", "d"]);
   });
 
-  it("takes no snapshot that needs records which are trimmed", async () => {
+  it("does not use a snapshot that needs trimmed records", async () => {
     const cluster = await journals(7);
     for (const value of ["a", "b", "c"]) await cluster.append({ value });
     // The second one was made by a node that had applied less than was in the log.

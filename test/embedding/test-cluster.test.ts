@@ -13,7 +13,8 @@ async function lifeOf(seed: number) {
   for (let round = 0; round < 3; round++) {
     const leader = await cluster.leader();
     const appends = ["a", "b", "c"].map((name) => cluster.append({ value: `${name}${round}` }));
-    // From seed to seed later: before the first record is written, until all are acknowledged.
+    // The fault comes later with each seed: from before the first write until after the last
+    // acknowledgement.
     if (round > 0) await cluster.sleep(seed);
     if (round > 0) cluster.kill(leader);
     offsets.push(...(await Promise.all(appends)).map(({ offset }) => offset));
@@ -31,7 +32,7 @@ describe("A test cluster", () => {
     }
   });
 
-  it("repeats a run exactly with the same seed, and has another one with another", async () => {
+  it("repeats a run exactly with the same seed, and differs with another seed", async () => {
     const first = await lifeOf(7);
     expect(await lifeOf(7)).toEqual(first);
     expect((await lifeOf(8)).trace).not.toEqual(first.trace);
@@ -63,7 +64,7 @@ describe("A test cluster", () => {
     expect(records.at(-1)).toMatchObject({ offset: 1, term, value: "after" });
   });
 
-  it("says whether a record may have been written when no majority is there", async () => {
+  it("says whether a record may have been written when there is no majority", async () => {
     const cluster = await createTestCluster(3, { seed: 4 });
     const [one, two] = cluster.nodes.filter((node) => node !== "n1") as [string, string];
     cluster.kill(one);
@@ -87,7 +88,7 @@ describe("A test cluster", () => {
     expect(await valuesOf(cluster)).toEqual(["new"]);
   });
 
-  it("names the mistake when it is used in the wrong way", async () => {
+  it("explains the mistake when it is used incorrectly", async () => {
     await expect(createTestCluster(0, { seed: 1 })).rejects.toThrow("a cluster of 0 nodes");
     await expect(createTestCluster(3, { seed: 0.5 })).rejects.toThrow("the seed is 0.5");
     const cluster = await createTestCluster(3, { seed: 1 });

@@ -38,7 +38,7 @@ describe("A client of a test cluster", () => {
     expect((await Promise.all(loops)).flat()).toEqual(["a", "b", "a", "b"]);
   });
 
-  it("has views where the settings compact the log", async () => {
+  it("has views if the settings make the log compacted", async () => {
     const cluster = await createTestCluster(3, { seed: 1, settings: { cleanupPolicy: "compact" } });
     const client = await cluster.connect();
     const view = client.view(text);
@@ -127,7 +127,7 @@ describe("A program in a test cluster", () => {
     expect(steps).toEqual(["got a", "got a", "finally"]);
   });
 
-  it("loses the clients that it has connected itself when it crashes", async () => {
+  it("loses the clients that it connected when it crashes", async () => {
     const cluster = await createTestCluster(1, { seed: 2 });
     await cluster.append({ value: "a" });
     let isActive = false;
@@ -210,7 +210,7 @@ describe("Random faults of a test cluster", () => {
     "program-crash",
     "program-pause",
     "program-cut",
-  ])("of the kind %s happen, and end on request", async (fault) => {
+  ])("of the kind %s occur, and stop on request", async (fault) => {
     const { cluster, bills } = await billUnderFaults(3, [fault]);
     const faults = () => cluster.trace.filter((line) => line.includes(" - fault "));
     const before = faults();
@@ -239,7 +239,7 @@ describe("Random faults of a test cluster", () => {
 });
 
 describe("A process with a test cluster", () => {
-  it("ends by itself, without a warning, when clients, programs and faults are left", async () => {
+  it("exits without a warning even if clients, programs and faults remain", async () => {
     const output = await runScript(`
       const cluster = await createTestCluster(3, { seed: 1 });
       cluster.start("reader", async (client) => { for await (const _ of client.group("g")); });
@@ -250,7 +250,7 @@ describe("A process with a test cluster", () => {
     expect(output).toEqual({ stdout: "0\n", stderr: "" });
   });
 
-  it("ends with the seed when the test catches every error and tries again for ever", async () => {
+  it("exits and names the seed if the test catches every error and retries forever", async () => {
     const script = runScript(`
       const cluster = await createTestCluster(1, { seed: 6, maxSimulatedMs: 1000 });
       const client = await cluster.connect();

@@ -12,17 +12,18 @@ let descriptor: number;
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), "balsa-output-"));
 });
-// Descriptors stay open: an output that still waits must not write to what gets the number next.
+// The descriptors stay open, so that a waiting output cannot write to a file that reuses the
+// number.
 afterEach(() => rmSync(directory, { recursive: true }));
 
-/** A pipe that refuses what it has no room for; the test is its reader. */
+/** A pipe that refuses writes when it is full. The test is its reader. */
 function openPipe(): void {
   const path = join(directory, "pipe");
   execFileSync("mkfifo", [path]);
   descriptor = openSync(path, constants.O_RDWR | constants.O_NONBLOCK);
 }
 
-/** All that the pipe holds; empty when there is nothing. */
+/** Reads everything that the pipe holds, which may be nothing. */
 function readPipe(): string {
   const bytes = Buffer.alloc(1 << 20);
   try {
@@ -47,7 +48,7 @@ describe("an output that never blocks", () => {
     expect(text).toBe(lines(0, 300).join(""));
   });
 
-  it("drops lines beyond its limit, and reports in their place how many", async () => {
+  it("drops lines beyond its limit, and reports their number in their place", async () => {
     openPipe();
     const output = new LineOutput(descriptor, gap, 100_000);
     for (const line of lines(0, 1000)) output.write(line);

@@ -35,7 +35,7 @@ describe("a line of a node's log", () => {
       expect(text(event, {}), event).toBeDefined();
   });
 
-  it("has a message in the JSON log, also when people do not see it", () => {
+  it("has a message in the JSON log, even if it is hidden from the text log", () => {
     expect(messageOf({ event: "election.won", term: 3 })).toBe("won the election of term 3");
     expect(messageOf({ event: "leader.noopApplied" })).toBe("leader noop applied");
   });
@@ -51,12 +51,12 @@ describe("a line of a node's log", () => {
     expect([...INFO_EVENTS].filter((event) => !names.includes(event))).toEqual([]);
   });
 
-  it("tells a leader that takes appends from one that has only committed its no-op", () => {
+  it("distinguishes a leader that takes appends from one that only committed its no-op", () => {
     expect(isLeaderReady({ event: "leader.noopApplied", noopIndex: 1 })).toBe(false);
     expect(isLeaderReady({ event: "leader.ready", highWatermark: 0 })).toBe(true);
   });
 
-  it("is printed as it is when it is no JSON", () => {
+  it("is printed unchanged if it is not JSON", () => {
     expect(describeLine(parseLogLine("(node:1) Warning: odd"))).toBe("(node:1) Warning: odd");
     expect(describeLine(parseLogLine('{"msg":"serves clients"}'))).toBe("serves clients");
   });

@@ -17,7 +17,7 @@ let authority: TestAuthority;
 beforeEach(async () => (authority = await TestAuthority.create()));
 afterEach(() => authority[Symbol.dispose]());
 
-/** The access of n1, and the warnings in its log. */
+/** Creates the access control of n1, and collects the warnings that it logs. */
 async function open(days: number, accessFile?: string) {
   const { ca, cert, key } = await authority.files("balsa:node:n1", { validity: validFor(days) });
   const tls = { "tls-ca": ca, "tls-cert": cert, "tls-key": key, "access-file": accessFile };
@@ -29,10 +29,10 @@ async function open(days: number, accessFile?: string) {
   return { access: await NodeAccess.open(config, logger), warnings };
 }
 
-/** Follows the files, and returns a function that does what the timer does every second. */
+/** Watches the files, and returns a function that does what the timer does every second. */
 function watch(access: NodeAccess): () => void {
   let check: (() => void) | undefined;
-  // Only during the call: other tests of this process may have left timers that are set again.
+  // This applies only during the call, because timers left by other tests may be set again.
   const keepingTimer = <T>(call: () => T): T => {
     using _timer = vi.spyOn(systemScheduler, "after").mockImplementation((_delayMs, run) => {
       check = run;
@@ -64,7 +64,7 @@ describe("a node's certificate", () => {
     expect(Math.ceil((ofNode?.value ?? 0) / 86_400)).toBe(29);
   });
 
-  it("is no reason for a warning before", async () => {
+  it("causes no warning before its last 30 days", async () => {
     const { warnings } = await open(31);
     expect(warnings.filter((warning) => warning.includes("n1.crt"))).toEqual([]);
   });
@@ -93,7 +93,7 @@ it("has the same hash for access files that differ only in order and comments", 
 });
 
 describe("an access file with a mistake", () => {
-  it("ends the start of a node, and is reported once while it runs", async () => {
+  it("stops a node from starting, and is reported once by a running node", async () => {
     const path = join(authority.directory, "access.yaml");
     writeFileSync(path, "clients: { alice: [reed] }");
     await expect(open(90, path)).rejects.toThrow("a right is one of read, append, admin");
@@ -113,7 +113,7 @@ describe("an access file with a mistake", () => {
 });
 
 describe("an access file that is a pipe", () => {
-  it("is read once, and the certificates are still followed", async () => {
+  it("is read once, and the certificates are still watched", async () => {
     const path = join(authority.directory, "pipe");
     execFileSync("mkfifo", [path]);
     const [{ access }] = await Promise.all([open(90, path), writeFile(path, "revoked: [1A]")]);
@@ -129,8 +129,8 @@ describe("an access file that is a pipe", () => {
 });
 
 describe("an access file that is being written", () => {
-  // A node once read it while it was empty: nobody had a right, and a mistake in the next version
-  // of the file kept it so.
+  // If a node read the file while it was empty, nobody would have any right, and a mistake in the
+  // next version of the file would keep it that way.
   it("takes no rights away", async () => {
     const path = join(authority.directory, "access.yaml");
     const rules = (name: string) => `clients: { ${name}: [read] }`;

@@ -16,7 +16,7 @@ import {
 } from "../storage/compaction/support/compacted-log-bench.ts";
 import { LOG, SourceLog } from "../storage/compaction/support/source-log.ts";
 
-/** Worker threads run what the build made. */
+/** Worker threads run the built code. */
 const BUILT = new URL("../../dist/server/system-compaction-workers.js", import.meta.url);
 
 let data: string;
@@ -76,7 +76,7 @@ describe("compaction on worker threads", () => {
     expect(later.counters.recordsDropped).toBe(230);
   });
 
-  it("compresses on them as well, several files at once", async () => {
+  it("also compresses on the threads, several files at once", async () => {
     const names = ["a", "b", "c"];
     for (const name of names) await open(name);
     const [segment] = source.segments;

@@ -17,7 +17,7 @@ const SCRIPT = `
 async function youngMebibytes(...nodeFlags: readonly string[]): Promise<number> {
   const words = [...nodeFlags, "--input-type=module", "--eval", SCRIPT];
   const { stdout, stderr } = await promisify(execFile)(process.execPath, words);
-  // V8 names a flag that it does not know there.
+  // V8 would report an unknown flag on stderr.
   expect(stderr).toBe("");
   return Number(stdout);
 }
@@ -27,7 +27,7 @@ describe("the flags of V8", () => {
     expect(await youngMebibytes()).toBeLessThanOrEqual(2);
   });
 
-  it("leave it to a user who has set its size", async () => {
+  it("leave the young generation alone if the user has set its size", async () => {
     expect(await youngMebibytes("--max-semi-space-size=8")).toBeGreaterThan(2);
   });
 });

@@ -79,7 +79,7 @@ describe("Append", () => {
     expect(cluster.node("n1").nextOffset).toBe(0);
   });
 
-  it("refuses a record over the limit by name", async () => {
+  it("refuses a record over the limit, and names it", async () => {
     await using cluster = await startFakeCluster(1);
     using log = new RawLogClient(cluster.addressOf("n1"));
     const batch = batchOf("small", "x".repeat(MAX_RECORD_BYTES));
@@ -88,7 +88,7 @@ describe("Append", () => {
     expect(error.message).toContain("record 2");
   });
 
-  it("refuses an invalid message, and goes on", async () => {
+  it("refuses an invalid message, and keeps serving", async () => {
     await using cluster = await startFakeCluster(1);
     using log = new RawLogClient(cluster.addressOf("n1"));
     const error = await log.garbage("Append", Buffer.from([0xff, 0xff, 0xff, 0xff, 0xff]));

@@ -17,14 +17,16 @@ function request(change: string, given: Partial<ChangeMemberRequest>): ChangeMem
   return { ...empty, autoPromote: false, dryRun: false, ...given, change };
 }
 
-/** The change of `present`, with its effect while `down` do not answer. */
+/**
+ * Applies a change to `present`, and computes its effect while the nodes in `down` do not answer.
+ */
 function changed(present: Membership, wanted: ChangeMemberRequest, ...down: readonly string[]) {
   const next = withChange(present, wanted, new Set(down));
   return { next, ...effectOf(present, next ?? present, new Set(down)) };
 }
 
 describe("a change of the members", () => {
-  it("is none when it was made before", () => {
+  it("does nothing if it was already made", () => {
     const none = (present: Membership, change: string, given: Partial<ChangeMemberRequest>) =>
       expect(withChange(present, request(change, given))).toBeUndefined();
     none(WITH_LEARNER, "add", N4);
@@ -54,7 +56,8 @@ describe("a change of the members", () => {
     },
   );
 
-  // The record of the members' disks has 4096 bytes: nodes ended when it was full, at every start.
+  // The record of the members' disks holds 4096 bytes. If it overflowed, nodes would fail at every
+  // start.
   it("adds no more members than each node can remember", () => {
     const learners = Array.from({ length: MAX_MEMBERS - 4 }, (_, at) => `l${at}`);
     const next = withChange({ ...THREE, learners }, request("add", N4)) ?? THREE;
@@ -73,7 +76,7 @@ describe("a change of the members", () => {
     expect(encodeRecord(KNOWN_DISKS_FORMAT, 1, full)).toHaveLength(4096);
   });
 
-  it("promises a learner its place, which the leader gives it when it is close", () => {
+  it("records a learner's promotion, which the leader makes once it has caught up", () => {
     const added = changed(THREE, request("add", { ...N4, autoPromote: true }));
     expect(added.next).toMatchObject({ voters: THREE.voters, promotions: [{ nodeId: "n4" }] });
     expect(added.after).toMatchObject({ voters: ["n1", "n2", "n3", "n4"], majority: 3 });
@@ -84,14 +87,14 @@ describe("a change of the members", () => {
     expect(replaced.warnings).toEqual([]);
   });
 
-  it("lets a node on a new disk vote again only after it stopped voting with the old one", () => {
+  it("lets a node vote with a new disk only after it stopped voting with the old one", () => {
     const wanted = request("replace", { nodeId: "n2" });
     expect(changed(THREE, wanted, "n2").next).toMatchObject({
       voters: ["n1", "n3"],
       learners: ["n2"],
       promotions: [{ nodeId: "n2" }],
     });
-    // A voter that works is not replaced by itself.
+    // A working voter cannot be its own replacement.
     expect(() => withChange(THREE, wanted)).toThrow(/n2 votes/);
   });
 
@@ -134,7 +137,7 @@ describe("a change of the members", () => {
     });
   });
 
-  it("gives the place of a removed voter to nobody else later", () => {
+  it("does not later give the place of a removed voter to another node", () => {
     const present = { ...WITH_LEARNER, promotions: [{ nodeId: "n4", replaces: "n2" }] };
     const next = withChange(present, request("remove", { nodeId: "n2" }));
     expect(next).toMatchObject({ voters: ["n1", "n3"], promotions: [{ nodeId: "n4" }] });

@@ -70,7 +70,7 @@ describe("Read", () => {
     expect(answer.nextOffset).toBe(2);
   });
 
-  it("returns at least one record, and at most max_bytes of more", async () => {
+  it("returns at least one record, and more only within max_bytes", async () => {
     await using cluster = await startFakeCluster(1);
     using log = new RawLogClient(cluster.addressOf("n1"));
     await append(cluster, "a", "b", "c");

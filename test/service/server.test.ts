@@ -95,7 +95,7 @@ describe("Health", () => {
     });
   };
 
-  it("follows the node, for the server and for the log", async () => {
+  it("follows the node's health, for the server and for the log", async () => {
     await using cluster = await startFakeCluster(1);
     using log = new RawLogClient(cluster.addressOf("n1"));
     expect(await check(log, "")).toBe("SERVING");
@@ -127,7 +127,7 @@ describe("The port", () => {
       ["grpc.health.v1.Health", "Watch"],
     ] as const) {
       expect(names).toContain(name);
-      // What grpcurl asks next; the descriptor must name the methods.
+      // This is the next request of grpcurl. The descriptor must name the methods.
       expect(JSON.stringify(await fileWith(address, name))).toContain(method);
     }
     expect(names.join()).not.toContain("balsa.raft");

@@ -38,7 +38,7 @@ describe("Tail", () => {
     stream.cancel();
   });
 
-  it("starts typed records at the offset, inside a batch too", async () => {
+  it("starts typed records at the offset, even inside a batch", async () => {
     await using cluster = await startFakeCluster(1);
     using log = new RawLogClient(cluster.addressOf("n1"));
     await append(cluster, "a", "b", "c");
@@ -185,10 +185,10 @@ describe("A reader that stalls", () => {
     for (let i = 0; i < 200; i++) await append(cluster, value);
     const stream = log.tail({ rawFrames: true, maxBytes: 256 * 1024 });
     stream.on("error", () => undefined);
-    // grpc-js holds a stream back only once its first message was taken.
+    // grpc-js applies backpressure to a stream only after its first message was read.
     await new Promise((resolve) => stream.once("data", resolve));
     stream.pause();
-    // Nobody reads. What is read of the log is what windows and buffers hold, not 50 MiB.
+    // The client reads nothing, so the node reads only what windows and buffers hold, not 50 MiB.
     await until(() => node.reads.length > 8);
     let before = 0;
     while (node.reads.length !== before) {

@@ -25,8 +25,8 @@ import { until } from "../support/until.ts";
 const NAMES = ["n1", "n2", "n3"];
 
 /**
- * Three nodes in this process, so that one exporter gets the spans of all. Resolves when the
- * followers have the whole log: then they receive later entries before the commit.
+ * Starts three nodes in this process, so that one exporter receives all spans. Resolves when the
+ * followers have the whole log, after which they receive new entries before the commit.
  */
 async function startNodes(): Promise<AsyncDisposable & { readonly endpoints: string }> {
   const directory = await mkdtemp(join(tmpdir(), "balsa-tracing-"));

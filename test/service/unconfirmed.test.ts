@@ -38,7 +38,7 @@ async function started() {
 }
 
 describe("A node without a majority", () => {
-  it("finds a log that it has on its disk, and marks its lists", async () => {
+  it("finds a log that is on its disk, and marks its lists as unconfirmed", async () => {
     const { cluster, simulation, call, restartAlone } = await started();
     const id = await cluster.create("orders");
     await simulation.runFor(1000);
@@ -64,7 +64,7 @@ describe("A node without a majority", () => {
     });
   });
 
-  it("marks the lag of a group whose source it cannot confirm", async () => {
+  it("marks a group's lag as unconfirmed if it cannot confirm the source", async () => {
     const { cluster, simulation, call, isolate } = await started();
     const sourceId = await cluster.create("orders");
     await simulation.runFor(1000);
@@ -80,7 +80,7 @@ describe("A node without a majority", () => {
     expect(await lags()).toEqual(["0 (unconfirmed)"]);
   });
 
-  it("denies no voter", async () => {
+  it("does not claim that a voter does not exist", async () => {
     const { call, restartAlone } = await started();
     await restartAlone();
     expect(await call("n3", "TransferLeadership", { to: "n4" })).toMatchObject({
@@ -88,7 +88,7 @@ describe("A node without a majority", () => {
     });
   });
 
-  it("denies no log while it still follows a leader that it cannot reach", async () => {
+  it("does not claim that a log is missing while it follows an unreachable leader", async () => {
     const { cluster, call, isolate } = await started();
     const { nodeId } = await cluster.follower();
     isolate(nodeId);
@@ -114,7 +114,7 @@ describe("A leader that is cut off", () => {
         dryRun: false,
       },
     ],
-  ] as const)("does not answer %s with what it alone knows", async (name, request) => {
+  ] as const)("does not answer %s from its own state alone", async (name, request) => {
     const { cluster, call, isolate } = await started();
     const { nodeId } = await cluster.leader();
     expect(await call(nodeId, name, request)).toMatchObject({ code: "INVALID_ARGUMENT" });
@@ -124,7 +124,7 @@ describe("A leader that is cut off", () => {
 });
 
 describe("The client", () => {
-  it("lists no groups and denies no member without a majority", async () => {
+  it("neither lists groups nor reports a missing member without a majority", async () => {
     const { cluster, simulation, isolate, restartAlone } = await started();
     const host = new ClientProcess(simulation, simulation.fork());
     const { nodeId } = await cluster.leader();
@@ -141,7 +141,7 @@ describe("The client", () => {
 });
 
 describe("A node with a majority", () => {
-  it("denies a log that does not exist, and marks nothing", async () => {
+  it("reports that a log does not exist, and marks nothing as unconfirmed", async () => {
     const { cluster, simulation, call } = await started();
     await cluster.create("orders");
     await simulation.runFor(1000);
@@ -157,7 +157,7 @@ describe("A node with a majority", () => {
 describe("A node that a status does not list", () => {
   const leaderOf = (nodeId: string) => ({ role: "leader", peers: [{ nodeId }] as never });
 
-  it("is absent only if a leader does not know it either", () => {
+  it("counts as absent only if a leader does not know it either", () => {
     expect(() => confirmUnlisted([leaderOf("n2")], "n4")).not.toThrow();
     expect(() => confirmUnlisted([leaderOf("n4")], "n4")).toThrow("does not know n4 yet");
     expect(() => confirmUnlisted([{ role: "follower", peers: [] }], "n4")).toThrow("no leader");

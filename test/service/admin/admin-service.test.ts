@@ -49,7 +49,7 @@ const NO_CHANGE = {
 };
 
 describe("a member", () => {
-  it("that leads hands over before it is removed, and for no other change", async () => {
+  it("that leads transfers leadership before its removal, but for no other change", async () => {
     await using one = await oneNode();
     one.node.membership = { voters: ["n1", "n2", "n3"] };
     const remove = { ...NO_CHANGE, change: "remove" };
@@ -60,8 +60,8 @@ describe("a member", () => {
     expect(one.node.membership.voters).toEqual(["n2"]);
   });
 
-  // One wrong digit stopped a cluster of two for good: the address counts before it is committed.
-  it("stays at its address if it does not answer at the new one and the log needs it", async () => {
+  // An address takes effect before it is committed, so a typo could stop a cluster of two forever.
+  it("keeps its address if it does not answer at the new one and the log needs it", async () => {
     await using one = await oneNode();
     one.node.membership = { voters: ["n1", "n2"] };
     one.node.deserted = ["n2:1"];

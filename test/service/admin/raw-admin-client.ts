@@ -8,7 +8,7 @@ import { fromStatus } from "../../../src/wire/status.ts";
 type RequestOf<M> = M extends Method<infer Request, infer _> ? Request : never;
 type ResponseOf<M> = M extends Method<infer _, infer Response> ? Response : never;
 
-/** `balsa.admin.v1.Admin` as any gRPC client sees it: no hints followed. */
+/** A plain gRPC client of `balsa.admin.v1.Admin`, which follows no hints. */
 export class RawAdminClient implements Disposable {
   readonly #client: Client;
 
@@ -19,7 +19,7 @@ export class RawAdminClient implements Disposable {
     });
   }
 
-  /** The answer, or the LogError that the status means. */
+  /** Returns the answer, or the LogError that the gRPC status stands for. */
   call<Name extends keyof AdminService>(
     name: Name,
     request: RequestOf<AdminService[Name]>,

@@ -1,6 +1,6 @@
 const SUFFIXES = /_(?:bucket|sum|count)$/;
 
-/** What is wrong with a page of metrics, by the text format's rules and by our names. */
+/** Returns the ways in which a metrics page breaks the text format or our naming rules. */
 export function faultsOf(text: string): string[] {
   const faults: string[] = [];
   const helped = new Set<string>();

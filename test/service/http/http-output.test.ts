@@ -5,7 +5,7 @@ import { RecordOutput } from "../../../src/service/http-output.ts";
 import { turns } from "../../support/until.ts";
 
 it("An event stream that has ended sends no heartbeat while its reader is stalled", async () => {
-  // Without a socket an answer keeps its bytes, as it does when the reader takes none.
+  // A response without a socket buffers its bytes, as it does when the reader is stalled.
   const response = new ServerResponse(new IncomingMessage(new Socket()));
   const failed = vi.fn<() => void>();
   response.on("error", failed);

@@ -20,12 +20,12 @@ const FREE = "127.0.0.1:0";
 
 interface Served extends AsyncDisposable {
   readonly cluster: FakeCluster;
-  /** Of each node, n1 first. */
+  /** One entry for each node, n1 first. */
   readonly http: readonly HttpService[];
   readonly urls: readonly [string, string];
 }
 
-/** Two nodes with HTTP ports; the first leads. */
+/** Starts two nodes with HTTP ports. The first node leads. */
 async function serve(
   options: { access?: AccessControl; scheduler?: ManualScheduler; connections?: number } = {},
 ): Promise<Served> {
@@ -116,7 +116,7 @@ describe("POST /records", () => {
     expect(await values(url)).toEqual(["a", "", "b\r", "c"]);
   });
 
-  it("takes what GET answers, with keys, headers, tombstones and bytes", async () => {
+  it("accepts the output of GET, with keys, headers, tombstones and bytes", async () => {
     await using served = await serve();
     const [url] = served.urls;
     const records = [
@@ -133,7 +133,7 @@ describe("POST /records", () => {
     expect(again).toMatchObject(records);
   });
 
-  it("writes nothing of a request of one batch that has a mistake", async () => {
+  it("writes nothing if a request of one batch has a mistake", async () => {
     await using served = await serve();
     const [url] = served.urls;
     const answer = await post(url, '{"value":"a"}\n{"key":1,"value":"b"}\n', NDJSON);
@@ -185,7 +185,7 @@ describe("POST /records", () => {
     const first = post(named, "a\nb\nc\nd");
     await until(() => leader.nextOffset === 4);
     leader.follow(undefined, 2);
-    // Not 409: nothing can be written twice.
+    // The status is not 409, because a named producer cannot write anything twice.
     expect(await first).toMatchObject({ status: 503, body: { outcome: "unknown" } });
     // The first three are in the log of the next leader.
     const { id = 0, epoch = 0 } = leader.cursors.find("producer", "import-1") ?? {};
@@ -200,7 +200,7 @@ describe("POST /records", () => {
     expect([producer?.sequence, recordCount]).toEqual([3, 1]);
   });
 
-  it("reports a request that is shorter than what the log knows under its name", async () => {
+  it("reports a request with fewer lines than the log has under its name", async () => {
     await using served = await serve();
     await served.cluster.node("n1").cursors.open("producer", "known", { next: 3 });
     expect(await post(`${served.urls[0]}?producer=known`, "a")).toMatchObject({
@@ -209,7 +209,7 @@ describe("POST /records", () => {
     });
   });
 
-  it("leads from a follower to the leader", async () => {
+  it("redirects from a follower to the leader", async () => {
     await using served = await serve();
     const [leader, follower] = served.urls;
     const options = { method: "POST", body: "a", redirect: "manual" } as const;
@@ -221,7 +221,7 @@ describe("POST /records", () => {
     expect(await values(leader)).toEqual(["a"]);
   });
 
-  it("answers a client that goes on sending", async () => {
+  it("answers a client that is still sending", async () => {
     await using served = await serve();
     const head = "POST /records HTTP/1.1\r\nhost: localhost\r\ntransfer-encoding: chunked\r\n\r\n";
     const socket = raw(served.urls[1], head);
@@ -356,11 +356,14 @@ describe("POST /records of a file as people write it", () => {
     expect([body.toString(), { base64: body.toString("base64") }]).toContainEqual(value);
   });
 
-  it.each([FORM, LATIN, { "if-match": "*" }])("takes a line with %j silently", async (headers) => {
-    await using served = await serve();
-    const { body } = await post(served.urls[0], "a\n", headers);
-    expect(body).toEqual({ records: 1, firstOffset: 0, lastOffset: 0 });
-  });
+  it.each([FORM, LATIN, { "if-match": "*" }])(
+    "accepts a line with %j without a warning",
+    async (headers) => {
+      await using served = await serve();
+      const { body } = await post(served.urls[0], "a\n", headers);
+      expect(body).toEqual({ records: 1, firstOffset: 0, lastOffset: 0 });
+    },
+  );
 
   it("names `curl -d` when the lines of JSON are joined", async () => {
     await using served = await serve();
@@ -377,7 +380,7 @@ describe("POST /records of a file as people write it", () => {
     expect(await values(served.urls[0])).toEqual(["c"]);
   });
 
-  it("takes the name of a producer whole, or refuses it", async () => {
+  it("uses the producer name unaltered, or refuses it", async () => {
     await using served = await serve();
     const named = (query: string) => post(`${served.urls[0]}?${query}`, "a");
     expect((await named("producer=M%FCller")).body["message"]).toContain("%FC in the address");
@@ -388,7 +391,7 @@ describe("POST /records of a file as people write it", () => {
 });
 
 describe("GET /records", () => {
-  it("answers the records up to the end, from any position, on any node", async () => {
+  it("returns the records up to the end, from any position, on any node", async () => {
     await using served = await serve();
     const [leader, follower] = served.urls;
     await post(leader, "a\nb\nc\nd");
@@ -532,19 +535,19 @@ describe("an event stream", () => {
       }
   });
 
-  it("breaks off while there is no leader, since another status than 200 is final", async () => {
+  it("closes while there is no leader, because any status but 200 is final", async () => {
     await using served = await serve();
     served.cluster.node("n1").refuseReads = new LogError("NO_QUORUM", "no leader is known");
     const head = "GET /records HTTP/1.1\r\nhost: localhost\r\naccept: text/event-stream\r\n\r\n";
     const answer = (await raw(served.urls[0], head).toArray()).join("");
     expect(answer).toMatch(/^HTTP\/1.1 200 .*content-type: text\/event-stream/s);
-    // No event, and no last chunk.
+    // The response has no event and no last chunk.
     expect(answer).toMatch(/\r\nretry: 1000\n: \{"code":"NO_QUORUM".*\}\n\r\n$/);
     const headers = { accept: "text/event-stream" };
     expect((await fetch(`${served.urls[0]}?from=never`, { headers })).status).toBe(400);
   });
 
-  it("shows that the node is there while nothing is appended", async () => {
+  it("sends heartbeats while nothing is appended", async () => {
     const scheduler = new ManualScheduler();
     await using served = await serve({ scheduler });
     const head = "GET /records HTTP/1.1\r\nhost: localhost\r\naccept: text/event-stream\r\n\r\n";
@@ -575,7 +578,7 @@ describe("records over HTTP", () => {
     return made;
   };
 
-  it("need the same rights as calls by gRPC, and end with them", async () => {
+  it("need the same rights as gRPC calls, and end when the rights are lost", async () => {
     const guard = access();
     await using served = await serve({ access: guard });
     const [url] = served.urls;
@@ -598,7 +601,7 @@ describe("records over HTTP", () => {
     expect((await fetch(url)).status).toBe(401);
   });
 
-  it("know a caller by its certificate", async () => {
+  it("identify a caller by its certificate", async () => {
     using authority = await TestAuthority.create();
     const tls = await authority.load("balsa:node:n1");
     const node = new FakeNode("n1");
@@ -627,7 +630,7 @@ describe("records over HTTP", () => {
     await service.close();
   });
 
-  it("are not for the pages of other sites, whatever name they give to this machine", async () => {
+  it("are refused to pages of other sites, whatever host name those use", async () => {
     await using served = await serve();
     const [url] = served.urls;
     const { host } = new URL(url);
@@ -646,7 +649,7 @@ describe("records over HTTP", () => {
     expect(served.cluster.node("n1").nextOffset).toBe(0);
   });
 
-  it("name their methods to OPTIONS and to a method that they lack", async () => {
+  it("list their methods in answer to OPTIONS and to an unsupported method", async () => {
     await using served = await serve({ access: access() });
     for (const [method, status] of Object.entries({ OPTIONS: 204, PUT: 405, DELETE: 405 })) {
       const response = await fetch(served.urls[0], { method });

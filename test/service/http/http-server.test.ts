@@ -41,7 +41,7 @@ async function serve(listen = FREE): Promise<Served> {
   };
 }
 
-/** Sends bytes as they are and answers all that comes back until the server hangs up. */
+/** Sends raw bytes, and returns everything that arrives until the server closes the connection. */
 function raw(address: string, bytes: string): Promise<string> {
   const [host = "", port] = address.split(":");
   return new Promise((resolve, reject) => {
@@ -150,7 +150,7 @@ describe("the HTTP pages", () => {
     expect((await served.get("/livez")).status).toBe(200);
   });
 
-  it("need TLS and no certificate of the caller where the node has one", async () => {
+  it("use TLS if the node has a certificate, and need none from the caller", async () => {
     using authority = await TestAuthority.create();
     const tls = await authority.load("balsa:node:n1");
     const http = await startHttp(handlersOf(new FakeNode("n1")), FREE, { tls });

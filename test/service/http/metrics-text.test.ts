@@ -107,7 +107,7 @@ describe("the metrics of a node", () => {
     expect(then).toContain("\nbalsa_disk_low 0\n");
   });
 
-  it("exist before the node takes part", () => {
+  it("exist before the node joins the cluster", () => {
     const waiting = { ...node.status(), raft: undefined, waiting: "recovering the log" };
     const more = new NodeMetrics();
     addNodeGauges(

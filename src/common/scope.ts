@@ -3,19 +3,19 @@ import type { Scheduler, SinceCongested } from "./ports.ts";
 import { deferred } from "./promises.ts";
 
 /**
- * Limits how long something may take: it ends with the first of several signals and timeouts. It is
- * disposed afterwards, so that no timer or listener is left.
+ * Limits how long an operation may take. A scope ends when the first of its signals aborts or the
+ * first of its timeouts expires. Dispose of it afterwards, so that no timer or listener is left.
  */
 export class Scope {
   readonly #controller = new AbortController();
   readonly #cleanups: (() => void)[] = [];
 
-  /** Aborted with a LogError at the end. */
+  /** Aborts with a LogError when the scope ends. */
   get signal(): AbortSignal {
     return this.#controller.signal;
   }
 
-  /** The error of the end; undefined before it. */
+  /** The error that ended the scope. Undefined until then. */
   get error(): LogError | undefined {
     return this.signal.aborted ? LogError.from(this.signal.reason) : undefined;
   }
@@ -24,7 +24,7 @@ export class Scope {
     this.#controller.abort(error);
   }
 
-  /** Ends with `signal`: a timeout as TIMEOUT, anything else as ABORTED. */
+  /** Ends the scope when `signal` aborts, with the error that {@link abortError} returns. */
   follow(signal: AbortSignal | undefined): this {
     if (signal === undefined) return this;
     const stop = () => this.end(abortError(signal.reason));
@@ -37,10 +37,10 @@ export class Scope {
   }
 
   /**
-   * Ends after `timeoutMs`. A process that was paused, or got no processor, finds its timers
-   * expired before it has read the answers that arrived meanwhile. So the last quarter of the time
-   * begins only when the process has seen the end of the first three.
-   * @param sinceCongested the time counts from the last congestion of this link
+   * Ends the scope after `timeoutMs`. A process that was paused or starved finds its timers expired
+   * before it has read the answers that arrived meanwhile. So the last quarter of the time begins
+   * only when the process has seen the end of the first three.
+   * @param sinceCongested if given, the time counts from the last congestion of this link
    */
   limit(scheduler: Scheduler, timeoutMs: number, sinceCongested?: SinceCongested): this {
     const expire = (): void => {
@@ -61,7 +61,10 @@ export class Scope {
   }
 }
 
-/** The error of a caller whose signal was aborted. */
+/**
+ * Converts the reason of an aborted signal to a LogError: TIMEOUT for a timeout, and otherwise
+ * ABORTED. A reason that is already a LogError is returned as it is.
+ */
 export function abortError(reason: unknown): LogError {
   const error = LogError.from(reason);
   if (reason instanceof LogError || error.code === "TIMEOUT" || error.code === "ABORTED")
@@ -69,7 +72,7 @@ export function abortError(reason: unknown): LogError {
   return new LogError("ABORTED", "the call was aborted", { cause: reason });
 }
 
-/** The outcome of `promise`, unless the signal ends the wait first: then its reason is thrown. */
+/** Waits for `promise`. If the signal aborts first, it throws the signal's reason instead. */
 export async function within<T>(signal: AbortSignal, promise: Promise<T>): Promise<T> {
   if (signal.aborted) {
     promise.catch(() => undefined);
@@ -85,7 +88,7 @@ export async function within<T>(signal: AbortSignal, promise: Promise<T>): Promi
   }
 }
 
-/** Waits. @throws LogError ABORTED | TIMEOUT when the signal ends it first */
+/** Waits for `delayMs`. @throws LogError ABORTED | TIMEOUT if the signal aborts first */
 export function sleep(
   scheduler: Pick<Scheduler, "after">,
   delayMs: number,

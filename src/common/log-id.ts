@@ -3,19 +3,25 @@ import { MAX_LOG_NAME_LENGTH } from "./limits.ts";
 import { type Random, randomHex } from "./ports.ts";
 
 /**
- * The id of a named log, such as `3-9f2c4be01a7d3355`: the number of its creation in the cluster,
- * and a random part. It distinguishes the log from earlier logs with the same name.
+ * The id that tells a log from every other log, also from an earlier log with the same name. For a
+ * named log it is the number of its creation in the cluster and a random part, as in
+ * `3-9f2c4be01a7d3355`. The id of the default log is empty.
  */
 export type LogId = string;
 
-/** A log other than the default one. */
-export interface NamedLog {
+/** Identifies a log, which may be the default log. */
+export interface LogRef {
   readonly id: LogId;
   readonly name: string;
 }
 
-/** The log that every cluster has, and that a call without a log means. */
+/** A log other than the default log. */
+export type NamedLog = LogRef;
+
 export const DEFAULT_LOG_NAME = "default";
+
+/** The log that every cluster has. A call that names no log goes to it. */
+export const DEFAULT_LOG: LogRef = { id: "", name: DEFAULT_LOG_NAME };
 
 const RANDOM_BYTES = 8;
 const LOG_ID = /^[1-9]\d{0,14}-[0-9a-f]{16}$/;
@@ -26,6 +32,16 @@ export function newLogId(sequence: number, random: Random, token?: string): LogI
   return `${sequence}-${token ?? randomHex(random, RANDOM_BYTES)}`;
 }
 
+export function isDefaultLog({ id }: Pick<LogRef, "id">): boolean {
+  return id === DEFAULT_LOG.id;
+}
+
+/** Converts an id for a format that has no id for the default log. */
+export function idIfNamed(id: LogId): LogId | undefined {
+  return id === DEFAULT_LOG.id ? undefined : id;
+}
+
+/** Returns whether `value` is the id of a named log. */
 export function isLogId(value: unknown): value is LogId {
   return typeof value === "string" && LOG_ID.test(value);
 }

@@ -1,6 +1,6 @@
 import type { LogIndex, Offset } from "./brand.ts";
 import { MAX_STORED_NUMBER } from "./limits.ts";
-import { isLogId, type LogId } from "./log-id.ts";
+import { DEFAULT_LOG, isLogId, type LogId } from "./log-id.ts";
 
 /**
  * A sealed segment in the remote store, whose object was read back and compared with the file. The
@@ -37,8 +37,8 @@ const COUNTS = [
  * Returns the folder of a log's objects: `<cluster id>`, or `<cluster id>/<log id>` for a named
  * log.
  */
-export function objectFolder(clusterId: string, logId: LogId | undefined): string {
-  return logId === undefined ? clusterId : `${clusterId}/${logId}`;
+export function objectFolder(clusterId: string, logId: LogId): string {
+  return logId === DEFAULT_LOG.id ? clusterId : `${clusterId}/${logId}`;
 }
 
 /** The first index has 20 digits, so that a listing is in the order of the log. */

@@ -305,7 +305,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     const { hosts } = this.#simulation;
     const leads = (host: SimHost): boolean => {
       const logs = host.process.alive ? (host.node?.logs() ?? []) : [];
-      const found = logs.find(({ named }) => (named?.name ?? DEFAULT_LOG_NAME) === log);
+      const found = logs.find(({ name }) => name === log);
       return found?.status().raft?.role === "leader";
     };
     return this.#time.wait(

@@ -59,7 +59,7 @@ export class NodeBudgets {
   readonly #snapshots = new Map<NodeId, Semaphore>();
   readonly #maxUncommittedBytes: number;
   /** What each log has received since the disk is nearly full; absent: it is not. */
-  #whileLow: Allowance<LogId | undefined> | undefined;
+  #whileLow: Allowance<LogId> | undefined;
 
   constructor(options: BudgetOptions, ports: BudgetPorts) {
     const { clock, fileSystem, scheduler } = ports;
@@ -90,7 +90,7 @@ export class NodeBudgets {
    * Whether a log may store these bytes of its leader; then they are counted. The leader of each
    * log may send a nearly full disk as much as may be uncommitted, but that fits only once.
    */
-  mayReceive(logId: LogId | undefined, bytes: number): boolean {
+  mayReceive(logId: LogId, bytes: number): boolean {
     if (this.#whileLow === undefined) return true;
     if (bytes > this.#whileLow.room(logId)) return false;
     this.#whileLow.add(logId, bytes);

@@ -1,7 +1,7 @@
 import type { NodeId } from "../common/brand.ts";
 import type { FatalError } from "../common/errors.ts";
 import type { CompressionType } from "../common/limits.ts";
-import type { NamedLog } from "../common/log-id.ts";
+import type { LogRef } from "../common/log-id.ts";
 import type { Clock, Random, Scheduler } from "../common/ports.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { Effect, RaftEvent, RaftStatus } from "../raft/index.ts";
@@ -18,6 +18,8 @@ import type { NodeMetrics } from "./metrics/metrics.ts";
 import type { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
 import type { Problem } from "./problems.ts";
 import type { EmbeddedState } from "./replica/embedded-state.ts";
+import type { Timeouts, TimeoutsContext } from "./replica/timeouts.ts";
+import type { SharedTick } from "./shared-tick.ts";
 import type { Tracer } from "./tracer.ts";
 
 /** The options of one node; `config.ts` reads them from file, environment and flags. */
@@ -72,17 +74,17 @@ interface Surroundings {
   readonly embedded?: EmbeddedState | undefined;
   /** Where compactions run. Absent: on this thread. */
   readonly compactionWorkers?: CompactionWorkers;
-  /**
-   * Called with the status of the core before its first step. The function that it returns sees
-   * every step before its effects are carried out, and may throw to halt the node. For checkers:
-   * each step costs a status.
-   */
-  readonly observe?: ((unstarted: RaftStatus, named?: NamedLog) => StepObserver) | undefined;
 }
 
 /** What starts a node. */
 export interface NodePorts extends Surroundings {
   readonly transport: PeerTransport;
+  /**
+   * Called with the status of the core before its first step. The function that it returns sees
+   * every step before its effects are carried out, and may throw to halt the node. For checkers:
+   * each step costs a status.
+   */
+  readonly observe?: ((unstarted: RaftStatus, log: LogRef) => StepObserver) | undefined;
   /** Where the node registers its metrics. Absent: the node makes its own registry. */
   readonly metrics?: NodeMetrics;
   /** The problems of what surrounds the node, such as its access file. */
@@ -101,11 +103,13 @@ export interface NodePorts extends Surroundings {
  */
 export interface NodeContext extends Surroundings {
   readonly nodeId: NodeId;
-  /** Absent: the default log. */
-  readonly named?: NamedLog | undefined;
+  readonly logRef: LogRef;
+  readonly policy: LogPolicy;
   /** What a named log takes from the default one. */
   readonly defaultLog?: DefaultLog | undefined;
   readonly transport: LogTransport & Partial<Pick<PeerTransport, "contact">>;
+  /** The observer of {@link NodePorts}, bound to this log. */
+  readonly observe?: ((unstarted: RaftStatus) => StepObserver) | undefined;
   readonly options: NodeOptions;
   readonly members: ClusterMembers;
   /** The same for all logs of the node. */
@@ -115,6 +119,26 @@ export interface NodeContext extends Surroundings {
   readonly metrics: RuntimeMetrics;
   /** Ends the node because of an error that it cannot survive. */
   readonly fail: (thrown: unknown) => void;
+}
+
+/**
+ * What the replica of the default log does differently from that of a named log. `log-context.ts`
+ * chooses it, so that no part of a replica has to ask which kind of log it serves.
+ */
+export interface LogPolicy {
+  /** Whether this log stores the members of the cluster, and its leader reports for the cluster. */
+  readonly managesCluster: boolean;
+  /** The log's folder within the data directory, as a prefix for the paths in messages. */
+  readonly pathPrefix: string;
+  /** The timer that the log shares with other logs. Undefined if it has its own timers. */
+  readonly tick: SharedTick | undefined;
+  /**
+   * Creates the object that tells the core when its deadline has come.
+   * @param isReady returns whether this node leads the log and accepts appends
+   */
+  timeouts(context: TimeoutsContext, isReady: () => boolean): Timeouts;
+  /** Runs a transfer of the leadership to a preferred leader. It may delay or skip the transfer. */
+  handOver(transfer: () => Promise<unknown>): void;
 }
 
 interface DefaultLog {

@@ -1,7 +1,7 @@
 import { type NodeId, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { messageAbout } from "../common/log-hints.ts";
-import type { LogId, NamedLog } from "../common/log-id.ts";
+import type { LogId, LogRef } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { LogDirectory } from "../storage/log-directory.ts";
 import type { FetchAnswer, FetchRequest, LogPeerHandler } from "../transport/peer-transport.ts";
@@ -29,7 +29,7 @@ export interface LogHost {
   whyNotParticipating(): string | undefined;
   /** Gives the disk another id, and resolves when that is durable. */
   diskForgot(reason: string): Promise<void>;
-  /** The offsets of a log, with "" for the default one; absent: it is not open here. */
+  /** Returns the offsets of a log, or undefined if it is not open on this node. */
   readonly rangeOf: (logId: LogId) => ReadRange | undefined;
   readonly isDeleted: (logId: LogId) => boolean;
   fail(thrown: unknown): void;
@@ -41,7 +41,7 @@ export interface LocalLogParts
   readonly options: NodeOptions;
   readonly directory: LogDirectory;
   readonly registry: NodeMetrics;
-  readonly named?: NamedLog;
+  readonly logRef: LogRef;
   readonly defaultLog?: NodeContext["defaultLog"];
   /** The problems of the node, which the default log shows with its own. */
   readonly problems?: () => readonly Problem[];
@@ -55,12 +55,13 @@ export interface LocalLogParts
  */
 export class LocalLog implements LogApi {
   readonly nodeId: NodeId;
-  readonly named: NamedLog | undefined;
+  readonly id: LogId;
   readonly registry: NodeMetrics;
   readonly context: NodeContext;
   readonly validation: PeerValidation;
   readonly peerHandler: LogPeerHandler;
   readonly problems: () => readonly Problem[];
+  readonly #logRef: LogRef;
   readonly #host: LogHost;
   readonly #directory: LogDirectory;
   readonly #listeners = new Set<() => void>();
@@ -73,9 +74,10 @@ export class LocalLog implements LogApi {
   #stopped = false;
 
   constructor(host: LogHost, parts: LocalLogParts) {
-    const { defaultLog, directory, named, options, registry } = parts;
+    const { defaultLog, directory, logRef, options, registry } = parts;
     this.nodeId = options.nodeId;
-    this.named = named;
+    this.id = logRef.id;
+    this.#logRef = logRef;
     this.registry = registry;
     this.#host = host;
     this.#directory = directory;
@@ -83,14 +85,13 @@ export class LocalLog implements LogApi {
     this.context = logContext(host.ports, {
       options,
       registry,
-      named,
+      logRef,
       defaultLog,
       budgets: host.budgets,
       closed: this.#closing.signal,
       transport: parts.connect(this.peerHandler),
       // Work that was under way finds the files of a deleted log closed or gone.
-      fail: (thrown) =>
-        this.deleted.aborted ? undefined : host.fail(asFatal(thrown, named?.name)),
+      fail: (thrown) => (this.deleted.aborted ? undefined : host.fail(asFatal(thrown, this.name))),
     });
     this.problems = () => [...(parts.problems?.() ?? []), ...(this.#replica?.problems() ?? [])];
     addProblemGauge(registry, this.problems);
@@ -101,11 +102,16 @@ export class LocalLog implements LogApi {
       admissionChanged: (peer, admitted) =>
         this.#replica?.core.post({ type: "peerAdmitted", peer, admitted }),
       diskForgot: (reason) =>
-        void host.diskForgot(messageAbout(named?.name, reason)).catch(this.context.fail),
+        void host.diskForgot(messageAbout(this.name, reason)).catch(this.context.fail),
       removed: (leader, term) => parts.removed?.(leader, term),
       unreached: (peer) => parts.unreached?.(peer),
       catalogueHeard: (catalogue) => parts.catalogueHeard?.(catalogue),
     });
+  }
+
+  /** The name is read each time, because the catalogue may correct the stored one. */
+  get name(): string {
+    return this.#logRef.name;
   }
 
   get deleted(): AbortSignal {
@@ -238,7 +244,7 @@ export class LocalLog implements LogApi {
 
   #makePeerHandler(): LogPeerHandler {
     return {
-      logName: this.named?.name,
+      logName: this.name,
       received: (from, message) => {
         this.context.metrics.peers.received(from, message);
         return this.#replica?.messages.received(from, message);

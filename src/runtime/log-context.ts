@@ -1,34 +1,62 @@
 import { AssertionError } from "../common/assert.ts";
 import { FatalError, LogError } from "../common/errors.ts";
 import { messageAbout } from "../common/log-hints.ts";
-import type { NamedLog } from "../common/log-id.ts";
+import { DEFAULT_LOG, isDefaultLog, type LogRef } from "../common/log-id.ts";
 import type { Scheduler } from "../common/ports.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import { inlineWorkers } from "../storage/compaction/index.ts";
+import { LOGS_DIRECTORY } from "../storage/disk/layout.ts";
 import { batchCodec } from "../wire/records/record-batch.ts";
 import { ClusterMembers } from "./cluster-members.ts";
-import { type NodeContext, type NodeOptions, type NodePorts, pause } from "./context.ts";
+import {
+  type LogPolicy,
+  type NodeContext,
+  type NodeOptions,
+  type NodePorts,
+  pause,
+} from "./context.ts";
 import type { NodeMetrics } from "./metrics/metrics.ts";
 import { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
+import { immediateTimeouts, TimeoutsInTurns } from "./replica/timeouts.ts";
 import type { SharedTick } from "./shared-tick.ts";
-import { Tracer } from "./tracer.ts";
+import { RECORDED_EVENTS, Tracer } from "./tracer.ts";
 
 /** What a log has of its own, beside the ports of its node. */
 export interface LogParts
   extends Pick<NodeContext, "budgets" | "defaultLog" | "fail" | "transport"> {
   readonly options: NodeOptions;
   readonly registry: NodeMetrics;
-  readonly named: NamedLog | undefined;
+  readonly logRef: LogRef;
   /** Aborts when the files of the log are closed. */
   readonly closed: AbortSignal;
 }
 
+/** Everything in which the context of the default log differs from that of a named log. */
+interface Choices extends Pick<NodeContext, "embedded" | "fileSystem" | "policy" | "scheduler"> {
+  /** How many trace events the log keeps. */
+  readonly recordedEvents: number;
+}
+
+/** The default log never waits for another log, because all other logs depend on it. */
+export const DEFAULT_LOG_POLICY: LogPolicy = {
+  managesCluster: true,
+  pathPrefix: "",
+  tick: undefined,
+  timeouts: immediateTimeouts,
+  handOver: (transfer) => void transfer(),
+};
+
+/** A named log keeps fewer trace events, because a node may have a hundred named logs. */
+const RECORDED_EVENTS_OF_NAMED_LOG = 256;
+
 /** The context of one log. What `ports` has, all logs of the node share. */
 export function logContext(ports: NodePorts, parts: LogParts): NodeContext {
-  const { budgets, closed, defaultLog, fail, named, options, registry, transport } = parts;
+  const { budgets, defaultLog, fail, logRef, options, registry, transport } = parts;
   const { clock, encryption, observe, random, traceDetails = false } = ports;
   const { nodeId } = options;
-  const fileSystem = named === undefined ? ports.fileSystem : budgets.sharedDisk;
+  const { embedded, fileSystem, policy, recordedEvents, scheduler } = isDefaultLog(logRef)
+    ? choicesForDefaultLog(ports)
+    : choicesForNamedLog(ports, parts);
   const metrics = new RuntimeMetrics(registry, clock);
   const trace = (event: TraceEvent): void => {
     metrics.trace.traced(event);
@@ -43,30 +71,57 @@ export function logContext(ports: NodePorts, parts: LogParts): NodeContext {
   return {
     ...ports,
     nodeId,
-    named,
+    logRef,
+    policy,
     defaultLog,
     options,
     budgets,
     fileSystem,
     transport,
-    encryption: encryption?.forLog(named?.id),
-    scheduler: named === undefined ? ports.scheduler : until(closed, ports.scheduler, budgets.tick),
-    embedded: named === undefined ? ports.embedded : undefined,
-    observe: observe && ((unstarted) => observe(unstarted, named)),
+    encryption: encryption?.forLog(logRef.id),
+    scheduler,
+    embedded,
+    observe: observe && ((unstarted) => observe(unstarted, logRef)),
     members: new ClusterMembers(options, defaultLog?.members),
     compactionWorkers: ports.compactionWorkers ?? inlineWorkers(runPorts),
-    tracer: new Tracer(nodeId, clock, trace, traceDetails, named),
+    tracer: new Tracer(nodeId, clock, trace, traceDetails, logRef, recordedEvents),
     metrics,
     fail,
   };
 }
 
+function choicesForDefaultLog({ embedded, fileSystem, scheduler }: NodePorts): Choices {
+  const policy = DEFAULT_LOG_POLICY;
+  return { embedded, fileSystem, policy, recordedEvents: RECORDED_EVENTS, scheduler };
+}
+
+/** Named logs share one tick and one queue of syncs, and take turns for elections. */
+function choicesForNamedLog(ports: NodePorts, { budgets, closed, logRef }: LogParts): Choices {
+  const { handOvers, sharedDisk, tick } = budgets;
+  return {
+    embedded: undefined,
+    fileSystem: sharedDisk,
+    recordedEvents: RECORDED_EVENTS_OF_NAMED_LOG,
+    scheduler: until(closed, ports.scheduler, tick),
+    policy: {
+      managesCluster: false,
+      pathPrefix: `${LOGS_DIRECTORY}/${logRef.id}/`,
+      tick,
+      timeouts: (context, isReady) => new TimeoutsInTurns(context, isReady),
+      // After a restart, a third of all logs want a transfer at once. A transfer can wait, but an
+      // election cannot, so transfers are skipped while syncs are waiting.
+      handOver: (transfer) =>
+        void handOvers.run(async () => (sharedDisk.syncs.areWaiting() ? undefined : transfer())),
+    },
+  };
+}
+
 /**
- * The error that ends the node, with the exit code for its kind.
- * @param log the named log in which it happened
+ * Returns the error that ends the node, with the exit code for its kind.
+ * @param log the name of the log in which the error happened
  */
-export function asFatal(thrown: unknown, log?: string): FatalError {
-  if (log !== undefined) {
+export function asFatal(thrown: unknown, log = DEFAULT_LOG.name): FatalError {
+  if (log !== DEFAULT_LOG.name) {
     const { cause, kind, message } = asFatal(thrown);
     return new FatalError(kind, messageAbout(log, message), cause);
   }

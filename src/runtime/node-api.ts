@@ -1,5 +1,5 @@
 import type { NodeId } from "../common/brand.ts";
-import type { LogId, NamedLog } from "../common/log-id.ts";
+import type { LogId, LogRef, NamedLog } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import type { SegmentStatus } from "../storage/types.ts";
@@ -23,10 +23,8 @@ export interface NodeStatus extends LogStatus {
 }
 
 /** One log of a node, as the service sees it. */
-export interface LogApi {
+export interface LogApi extends LogRef {
   readonly nodeId: NodeId;
-  /** Absent: the default log. */
-  readonly named: NamedLog | undefined;
   /** The metrics of this log. */
   readonly registry: NodeMetrics;
   /** Aborts with `LOG_NOT_FOUND` when the log is deleted. */
@@ -51,11 +49,13 @@ export interface NodeApi {
   readonly nodeId: NodeId;
   /** The log that every cluster has. It also stores the cluster's members and its list of logs. */
   readonly defaultLog: LogApi;
+  /** Returns the log with this id, or undefined if it is not open on this node. */
+  find(id: LogId): LogApi | undefined;
   /**
-   * The log with this id; absent: the default log.
-   * @throws LogError LOG_NOT_FOUND when it is deleted, UNAVAILABLE while it is not open here
+   * Returns the log with this id.
+   * @throws LogError LOG_NOT_FOUND if it is deleted, UNAVAILABLE while it is not open on this node
    */
-  of(logId: LogId | undefined): LogApi;
+  of(id: LogId): LogApi;
   /** The logs that are open here, the default log first. */
   logs(): readonly LogApi[];
   readonly catalogue: CatalogueApi;

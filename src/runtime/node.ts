@@ -1,7 +1,7 @@
 import type { NodeId, Term } from "../common/brand.ts";
 import { FatalError, LogError } from "../common/errors.ts";
 import { MAX_TAIL_CACHE_BYTES } from "../common/limits.ts";
-import type { LogId } from "../common/log-id.ts";
+import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
 import { hasDeleted } from "../statemachine/catalogue.ts";
 import { type DataDirectory, openDataDirectory, withNewDisk } from "../storage/data-directory.ts";
 import { DEFAULT_SPACE_MARKS } from "../storage/index.ts";
@@ -74,10 +74,10 @@ export class LogNode implements NodeApi {
       isSilent: () => this.#diskIdReplacement !== undefined,
       whyNotParticipating: () => this.#whyNotParticipating(),
       diskForgot: (reason) => this.#diskForgot(reason),
-      rangeOf: (id) => (id === "" ? this.#default : this.#named.find(id))?.recoveredReplica?.state,
+      rangeOf: (id) => this.find(id)?.recoveredReplica?.state,
       isDeleted: (id) => {
         const { catalogue } = this.#default.recoveredReplica?.state ?? {};
-        return id !== "" && catalogue !== undefined && hasDeleted(catalogue, id);
+        return id !== DEFAULT_LOG.id && catalogue !== undefined && hasDeleted(catalogue, id);
       },
       fail: (thrown) => this.#halt(thrown),
     };
@@ -86,6 +86,7 @@ export class LogNode implements NodeApi {
     this.#ports = ports;
     this.#directory = directory;
     this.#default = new LocalLog(host, {
+      logRef: DEFAULT_LOG,
       options,
       directory,
       registry,
@@ -164,8 +165,12 @@ export class LogNode implements NodeApi {
     return this.#default;
   }
 
-  of(logId: LogId | undefined): LogApi {
-    return logId === undefined ? this.#default : this.#named.get(logId);
+  find(id: LogId): LocalLog | undefined {
+    return id === DEFAULT_LOG.id ? this.#default : this.#named.find(id);
+  }
+
+  of(id: LogId): LogApi {
+    return this.find(id) ?? this.#named.get(id);
   }
 
   logs(): readonly LogApi[] {
@@ -186,9 +191,7 @@ export class LogNode implements NodeApi {
   }
 
   metrics(): readonly MetricFamily[] {
-    const ofLogs = new Map<string, readonly MetricFamily[]>();
-    for (const log of this.#named.all())
-      if (log.named !== undefined) ofLogs.set(log.named.name, log.metrics());
+    const ofLogs = new Map(this.#named.all().map((log) => [log.name, log.metrics()]));
     return withNamedLogs(this.#default.metrics(), ofLogs);
   }
 

@@ -1,15 +1,13 @@
 import { LogIndex, type NodeId, Term } from "../common/brand.ts";
 import { namingLog } from "../common/log-hints.ts";
-import type { NamedLog } from "../common/log-id.ts";
+import { DEFAULT_LOG, isDefaultLog } from "../common/log-id.ts";
 import type { Membership } from "../common/membership.ts";
 import type { Clock } from "../common/ports.ts";
 import type { TraceEvent, TraceEventName, TraceFacts } from "../common/trace.ts";
 import type { LogTerms } from "../raft/types.ts";
 
 /** How many events are kept: an election or two, and what led to them. */
-const RECORDED_EVENTS = 4096;
-/** A node may have a hundred named logs. */
-const RECORDED_EVENTS_OF_NAMED = 256;
+export const RECORDED_EVENTS = 4096;
 
 /** Records what happens in one log of one node as numbered trace events. */
 export class Tracer {
@@ -31,10 +29,12 @@ export class Tracer {
     clock: Clock,
     sink: (event: TraceEvent) => void,
     detailed: boolean,
-    named?: NamedLog,
+    log = DEFAULT_LOG,
+    size = RECORDED_EVENTS,
   ) {
-    this.#log = named && { log: named.name, logId: named.id };
-    this.#size = named === undefined ? RECORDED_EVENTS : RECORDED_EVENTS_OF_NAMED;
+    // The events of the default log do not name their log.
+    this.#log = isDefaultLog(log) ? undefined : { log: log.name, logId: log.id };
+    this.#size = size;
     this.detailed = detailed;
     this.#node = node;
     this.#clock = clock;

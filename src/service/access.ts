@@ -206,7 +206,7 @@ export class AccessControl implements PortGuard {
     const logId = logIdIn(call.headers[LOG_ID_KEY]);
     if (logId instanceof LogError) return logId;
     try {
-      const name = this.node?.of(logId).named?.name ?? "";
+      const name = this.node?.of(logId).name ?? "";
       if (grants(rights, need, name)) return undefined;
       return denied(need, grants(rights, "any", name) ? name : undefined);
     } catch (thrown) {

@@ -1,5 +1,6 @@
 import type { LogIndex, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
+import { isDefaultLog } from "../common/log-id.ts";
 import { settingText } from "../runtime/config/quantity.ts";
 import type { ImmutableFile } from "../runtime/replica/replica-api.ts";
 import { NO_SNAPSHOTS } from "../runtime/replica/maintenance/maintenance-api.ts";
@@ -101,7 +102,7 @@ export async function readFile(
   { node, log }: ServiceContext,
   request: admin.ReadFileRequest,
 ): Promise<admin.ReadFileResponse> {
-  const isUnaware = !request.knowsLogs && log.named === undefined;
+  const isUnaware = !request.knowsLogs && isDefaultLog(log);
   if (isUnaware && (node.logs().length > 1 || (await node.catalogue.list("local")).length > 0))
     throw new LogError(
       "INVALID_ARGUMENT",

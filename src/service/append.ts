@@ -77,7 +77,7 @@ async function submit(
       : { id: producerId, epoch: producerEpoch, sequence: producerSequence };
   const bytes = batch.length + APPEND_OVERHEAD_BYTES;
   pending.add(bytes);
-  const span = continueSpan?.(request.traceparent, log.named?.name);
+  const span = continueSpan?.(request.traceparent, log.name);
   const result = await new Promise<AppendAck | LogError>((resolve) => {
     appendOrRefuse(log, { payload: batch, recordCount, producer, expect, span }, resolve);
   });
@@ -217,7 +217,7 @@ class AppendStream {
     const { continueSpan, log } = this.#context;
     const { proposals } = log.replica();
     const producer = { id: producerId, epoch: producerEpoch, sequence };
-    const span = continueSpan?.(traceparent, log.named?.name);
+    const span = continueSpan?.(traceparent, log.name);
     const expect = expectationOf(append);
     const waiting = { sequence, recordCount, bytes: length, span };
     proposals.append({ payload: batch, recordCount, producer, expect, span }, (result) =>

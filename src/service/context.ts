@@ -26,7 +26,7 @@ export interface ServiceContext {
   readonly scheduler: Scheduler;
   /** Continues the trace of an append, if it has one. Absent: nothing is traced. */
   readonly continueSpan?:
-    | ((traceparent: string | undefined, log?: string) => AppendSpan | undefined)
+    | ((traceparent: string | undefined, log: string) => AppendSpan | undefined)
     | undefined;
   /** `host:port` of this node's HTTP port, once it is open. */
   readonly http: { address?: string };
@@ -126,7 +126,7 @@ export class OpenCalls {
   }
 
   /** The signal of a new call. `stream`: its kind, if it is counted as a stream. */
-  track(call: ServerCall, stream?: StreamKind): AbortSignal {
+  track(call: Pick<ServerCall, "cancelled" | "onClose">, stream?: StreamKind): AbortSignal {
     const controller = new AbortController();
     if (this.#closed !== undefined) controller.abort(this.#closed);
     else if (call.cancelled) controller.abort(CALLER_GONE);

@@ -1,6 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import { deletedSource } from "../common/log-errors.ts";
-import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import { isDefaultLog } from "../common/log-id.ts";
 import { ALL_RIGHTS, grants } from "../runtime/config/rights.ts";
 import type { NodeApi, LogApi } from "../runtime/node-api.ts";
 import type { CursorStatus } from "../runtime/replica/appends/append-api.ts";
@@ -22,12 +22,12 @@ export function checkedSource(
   { rights = ALL_RIGHTS }: ServerCall,
 ): SourceId | undefined {
   const stored = log.replica().cursors.find("group", group)?.source;
-  const other = given === (log.named?.id ?? "") ? undefined : given;
+  const other = given === log.id ? undefined : given;
   for (const id of new Set([stored, other])) {
     if (id === undefined) continue;
     const source = sourceLog(node, id);
     if (source === undefined) throw deletedSource(group);
-    const name = nameOf(source);
+    const { name } = source;
     if (!grants(rights, "inspect", name))
       throw denied("read", isShown(source, rights) ? name : undefined, "the group's source");
   }
@@ -60,25 +60,21 @@ async function factsOf(
   const asked = log.replica().reader.offsets("linearizable");
   const confirmed = await asked.catch(() => undefined);
   const { highWatermark, logStartOffset } = confirmed ?? log.status();
-  const facts = { name: nameOf(log), highWatermark, logStartOffset };
+  const facts = { name: log.name, highWatermark, logStartOffset };
   return confirmed === undefined ? { ...facts, unconfirmed: true } : facts;
 }
 
 /** As in a list of the logs. */
-function isShown({ named }: LogApi, rights: readonly string[]): boolean {
-  return named === undefined || grants(rights, "any", named.name);
+function isShown(log: LogApi, rights: readonly string[]): boolean {
+  return isDefaultLog(log) || grants(rights, "any", log.name);
 }
 
 /** Absent: it is deleted. @throws LogError UNAVAILABLE while it is not open here */
 function sourceLog(node: NodeApi, id: SourceId): LogApi | undefined {
   try {
-    return node.of(id || undefined);
+    return node.of(id);
   } catch (thrown) {
     if (LogError.from(thrown).code === "LOG_NOT_FOUND") return undefined;
     throw thrown;
   }
-}
-
-function nameOf({ named }: LogApi): string {
-  return named?.name ?? DEFAULT_LOG_NAME;
 }

@@ -8,7 +8,7 @@ import type {
   UntypedHandleCall,
 } from "@grpc/grpc-js";
 import { LogError } from "../common/errors.ts";
-import type { LogId } from "../common/log-id.ts";
+import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
 import type {
   CallName,
   ServerCall,
@@ -38,17 +38,17 @@ export function addHandlers(server: Server, node: NodeService): void {
       server.addService({ call: { ...method, path } }, { call });
     };
     const twin = namedPath(method.path);
-    serve(method.path, twin === undefined ? () => undefined : defaultLog);
+    serve(method.path, twin === undefined ? () => DEFAULT_LOG.id : defaultLog);
     if (twin !== undefined) serve(twin, logIdIn);
   }
 }
 
 /** The log that a call means by its metadata `balsa-log-id`. */
-type LogOfCall = (metadata: string | undefined) => Received<LogId | undefined>;
+type LogOfCall = (metadata: string | undefined) => Received<LogId>;
 
 /** A program that got its way here would write into the default log of an older node. */
-function defaultLog(metadata: string | undefined): LogError | undefined {
-  if (metadata === undefined) return undefined;
+function defaultLog(metadata: string | undefined): Received<LogId> {
+  if (metadata === undefined) return DEFAULT_LOG.id;
   return new LogError("INVALID_ARGUMENT", `this service takes no ${LOG_ID_KEY}`, {
     hint: "call balsa.log.v1.NamedLog or balsa.admin.v1.NamedLogAdmin",
   });
@@ -63,7 +63,7 @@ interface CallHeaders extends Pick<ServerCall, "logId" | "rights"> {
 function headersOf(node: NodeService, metadata: Metadata, logOf: LogOfCall): CallHeaders {
   const text = (key: string): string | undefined => metadata.get(key)[0]?.toString();
   const logId = logOf(text(LOG_ID_KEY));
-  if (logId instanceof LogError) return { admit: () => logId };
+  if (logId instanceof LogError) return { logId: DEFAULT_LOG.id, admit: () => logId };
   const clusterId = text(CLUSTER_ID_KEY);
   const rights = text(RIGHTS_KEY)?.split(" ");
   return { logId, rights, admit: (request) => node.admit(request, clusterId) };
@@ -108,7 +108,7 @@ class GrpcCall<Call extends CancellableCall> implements ServerCall {
     this.headers = headers;
   }
 
-  get logId(): LogId | undefined {
+  get logId(): LogId {
     return this.headers.logId;
   }
 

@@ -1,5 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
+import { isDefaultLog } from "../common/log-id.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
@@ -76,7 +77,7 @@ export class NodeService {
     const members = new MemberStatusClient(network, options.scheduler);
     const keyReads = new KeyReads(options.scheduler);
     this.logs = new ServedLogs({ ...options, node, members, keyReads, http: {} }, metrics);
-    this.context = this.logs.first;
+    this.context = this.logs.defaultContext;
     this.handlers = handlersOf(this.logs, this.pending);
     this.#network = network;
   }
@@ -170,7 +171,7 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
 
 /** Clients in other languages show an error as it comes, so the node names the log in it. */
 function ofLog({ log }: ServiceContext, thrown: unknown): unknown {
-  return isOwnError(thrown) ? errorAbout(log.named?.name, thrown) : thrown;
+  return isOwnError(thrown) ? errorAbout(log.name, thrown) : thrown;
 }
 
 /** Makes a stream name its log in the error that ends it. */
@@ -178,7 +179,7 @@ function endingWithLog<Call extends ServerStream<never>>(
   context: ServiceContext,
   call: Call,
 ): Call {
-  if (context.log.named === undefined) return call;
+  if (isDefaultLog(context.log)) return call;
   const end = call.end.bind(call);
   call.end = (thrown) => end(ofLog(context, thrown));
   return call;

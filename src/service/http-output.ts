@@ -1,5 +1,6 @@
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
+import { DEFAULT_LOG } from "../common/log-id.ts";
 import type { Cancel, Scheduler } from "../common/ports.ts";
 import type { LogRecord } from "../wire/messages/log-messages.ts";
 import { recordJson } from "../wire/records/record-lines.ts";
@@ -31,9 +32,9 @@ export class RecordOutput {
     response: ServerResponse,
     signal: AbortSignal,
     scheduler: Scheduler | undefined,
-    logId?: string,
+    logId = DEFAULT_LOG.id,
   ) {
-    this.#ofLog = logId === undefined ? "" : `@${logId}`;
+    this.#ofLog = logId === DEFAULT_LOG.id ? "" : `@${logId}`;
     this.#response = response;
     this.#signal = signal;
     this.#scheduler = scheduler;

@@ -4,7 +4,13 @@ import { foreignSite, hostOf } from "../common/address.ts";
 import { type ErrorCode, LogError } from "../common/errors.ts";
 import { deletedLog } from "../common/log-errors.ts";
 import { errorAbout, namingLog } from "../common/log-hints.ts";
-import { checkLogName, DEFAULT_LOG_NAME, isLogName } from "../common/log-id.ts";
+import {
+  checkLogName,
+  DEFAULT_LOG,
+  DEFAULT_LOG_NAME,
+  idIfNamed,
+  isLogName,
+} from "../common/log-id.ts";
 import type { Scheduler } from "../common/ports.ts";
 import type { LogOffsets } from "../runtime/replica/reads/read-api.ts";
 import { clusterMismatch, type ServerCall, visibleError } from "../wire/call-network.ts";
@@ -189,11 +195,11 @@ export class HttpRecords {
     const consistency = query?.consistency ?? "linearizable";
     const expected = [query?.logId, request.headers[LOG_ID_KEY]];
     let id = await idOfLog(context.node, log, consistency, { rights });
-    const isOther = () => expected.some((given) => given !== undefined && given !== id);
+    const isOther = () => expected.some((given) => given !== undefined && given !== idIfNamed(id));
     // A node that is behind may still have an earlier log of this name.
     if (isOther() && consistency === "local")
       id = await idOfLog(context.node, log, "linearizable", { rights });
-    if (isOther() && id === undefined)
+    if (isOther() && id === DEFAULT_LOG.id)
       throw new LogError("LOG_NOT_FOUND", "the request has the id of a named log", {
         hint: "/records is the default log; a named one is at /logs/NAME/records",
       });
@@ -201,7 +207,7 @@ export class HttpRecords {
       const { hint, message } = deletedLog(log);
       throw new LogError("LOG_NOT_FOUND", `${message}, or the id is another log's`, { hint });
     }
-    if (id !== undefined) response.setHeader(LOG_ID_KEY, id);
+    if (id !== DEFAULT_LOG.id) response.setHeader(LOG_ID_KEY, id);
     return logs.of(id);
   }
 
@@ -313,7 +319,7 @@ export class HttpRecords {
       response,
       signal,
       follows ? scheduler : undefined,
-      context.log.named?.id,
+      context.log.id,
     );
     // What a majority had to confirm, it has confirmed.
     const tail = { ...LOCAL_TAIL, fromOffset: from };
@@ -408,7 +414,7 @@ export class HttpRecords {
 }
 
 /** An answer as {@link OpenCalls} follows it. */
-function cancellable(response: ServerResponse): ServerCall {
+function cancellable(response: ServerResponse): Pick<ServerCall, "cancelled" | "onClose"> {
   return {
     cancelled: response.destroyed,
     onClose: (ended) => void response.once("close", ended),

@@ -3,9 +3,11 @@ import { LogError } from "../common/errors.ts";
 import { deletedLog, unconfirmedLog, unknownLog } from "../common/log-errors.ts";
 import {
   checkLogName,
-  DEFAULT_LOG_NAME,
+  DEFAULT_LOG,
+  isDefaultLog,
   isLogId,
   type LogId,
+  type LogRef,
   type NamedLog,
   sequenceOf,
 } from "../common/log-id.ts";
@@ -66,14 +68,14 @@ async function namedLogs(
 ): Promise<readonly NamedLog[]> {
   const listed = await node.catalogue.list(consistency);
   if (consistency === "linearizable") return listed;
-  const open = node.logs().flatMap(({ named }) => named ?? []);
+  const open = node.logs().flatMap(({ id, name }) => (id === DEFAULT_LOG.id ? [] : { id, name }));
   const all = [...listed, ...open].sort((a, b) => sequenceOf(a.id) - sequenceOf(b.id));
   // Of two logs with one name, the earlier one was deleted.
   return all.filter((log) => all.findLast(({ name }) => name === log.name) === log);
 }
 
 /**
- * The id of the log with this name; absent for the default log. A caller without a right to it
+ * Returns the id of the log with this name. A caller without a right to the log
  * does not learn whether it exists.
  * @throws LogError LOG_NOT_FOUND only if a majority confirms it, also for a `local` caller
  */
@@ -82,8 +84,8 @@ export async function idOfLog(
   name: string,
   consistency: CatalogueConsistency,
   caller: Caller,
-): Promise<LogId | undefined> {
-  if (checkLogName(name) === DEFAULT_LOG_NAME) return undefined;
+): Promise<LogId> {
+  if (checkLogName(name) === DEFAULT_LOG.name) return DEFAULT_LOG.id;
   if (!may(caller, "any", name)) throw denied("any", name);
   const logs = await namedLogs(node, consistency).catch((thrown: unknown) => {
     throw unconfirmedLog(name, LogError.from(thrown));
@@ -92,7 +94,7 @@ export async function idOfLog(
   if (found !== undefined) return found.id;
   if (consistency === "local") return idOfLog(node, name, "linearizable", caller);
   const known = logs.map((log) => log.name).filter((other) => may(caller, "any", other));
-  throw unknownLog(name, nearest(name, [DEFAULT_LOG_NAME, ...known]));
+  throw unknownLog(name, nearest(name, [DEFAULT_LOG.name, ...known]));
 }
 
 /** `ResolveLog`. */
@@ -102,7 +104,7 @@ export async function resolveLog(
   _signal: AbortSignal,
   caller: Caller,
 ): Promise<ResolveLogResponse> {
-  return { id: (await idOfLog(node, name, readConsistency(consistency), caller)) ?? "" };
+  return { id: await idOfLog(node, name, readConsistency(consistency), caller) };
 }
 
 /** `ListLogs`. Everybody sees the default log, as everybody gets its status. */
@@ -116,18 +118,18 @@ export async function listLogs(
   const isLocal = readConsistency(consistency) === "local";
   const all = await namedLogs(node, readConsistency(consistency));
   const shown = all.filter(({ name }) => may(caller, "any", name));
-  const asked = isLocal ? [] : shown.flatMap(({ id }) => openHere(node, id) ?? []);
-  const confirmed = [...(await confirmedLogs(asked, scheduler))].map(({ named }) => named?.id);
-  const logs = [{ id: "", name: DEFAULT_LOG_NAME }, ...shown].map((log) => {
+  const asked = isLocal ? [] : shown.flatMap(({ id }) => node.find(id) ?? []);
+  const confirmed = [...(await confirmedLogs(asked, scheduler))].map(({ id }) => id);
+  const logs = [DEFAULT_LOG, ...shown].map((log) => {
     // The read of the catalogue has confirmed the default log.
-    const isConfirmed = log.id === "" ? !isLocal : confirmed.includes(log.id);
+    const isConfirmed = isDefaultLog(log) ? !isLocal : confirmed.includes(log.id);
     return { ...listed(context, log, brief), ...(!isConfirmed && { unconfirmed: true }) };
   });
   return { logs, hidden: all.length - shown.length };
 }
 
-function listed(context: ServiceContext, { id, name }: NamedLog, brief: boolean): WireListedLog {
-  const log = openHere(context.node, id);
+function listed(context: ServiceContext, { id, name }: LogRef, brief: boolean): WireListedLog {
+  const log = context.node.find(id);
   if (log === undefined) return { id, name, status: null, bytes: 0 };
   const status = log.status();
   const bytes = brief ? 0 : bytesOnDisk(log);
@@ -143,10 +145,6 @@ function bytesOnDisk({ recoveredReplica }: LogApi): number {
     (sum, { segment }) => sum + (segment.storedBytes ?? segment.bytes),
     0,
   );
-}
-
-function openHere(node: NodeApi, id: string): LogApi | undefined {
-  return node.logs().find(({ named }) => (named?.id ?? "") === id);
 }
 
 /** `CreateLog`. */
@@ -179,7 +177,7 @@ async function untilLed(
   signal: AbortSignal,
 ): Promise<void> {
   const delay = new DoublingDelay(FIRST_PAUSE_MS, LAST_PAUSE_MS);
-  while (openHere(node, id)?.healthy !== true) {
+  while (node.find(id)?.healthy !== true) {
     signal.throwIfAborted();
     if (!(await node.catalogue.list("local")).some((log) => log.id === id)) return;
     await sleep(scheduler, delay.next());
@@ -193,7 +191,8 @@ export async function deleteLog(
   _signal: AbortSignal,
   caller: Caller,
 ): Promise<object> {
-  if (id === "") throw new LogError("INVALID_ARGUMENT", "the default log cannot be deleted");
+  if (id === DEFAULT_LOG.id)
+    throw new LogError("INVALID_ARGUMENT", "the default log cannot be deleted");
   if (!isLogId(id))
     throw new LogError("INVALID_ARGUMENT", "this is not the id of a log", {
       hint: "ResolveLog gives the id for a name",

@@ -23,9 +23,7 @@ export class MemberStatusClient {
     const { clientAddresses, clusterId } = log.status();
     const others = [...clientAddresses].filter(([nodeId]) => nodeId !== log.nodeId);
     return Promise.all(
-      others.map(([nodeId, address]) =>
-        this.ask(nodeId, address, clusterId, request, log.named?.id),
-      ),
+      others.map(([nodeId, address]) => this.ask(nodeId, address, clusterId, request, log.id)),
     );
   }
 

@@ -1,5 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import { MAX_MEMBERS } from "../common/limits.ts";
+import { isDefaultLog } from "../common/log-id.ts";
 import {
   majorityOf,
   type Member,
@@ -58,7 +59,7 @@ function knownMembers({ node, log }: ServiceContext): Promise<MembersResponse> {
   return Promise.resolve({
     members: [...membersOf(membership)].sort().map((nodeId) => {
       const promotion = promotions.find((one) => one.nodeId === nodeId);
-      const awaitedBy = log.named === undefined ? node.logsAwaiting(nodeId) : [];
+      const awaitedBy = isDefaultLog(log) ? node.logsAwaiting(nodeId) : [];
       return {
         nodeId,
         role: roleOf(nodeId, awaitedBy.length > 0),
@@ -154,7 +155,7 @@ export async function preferLeaders(
     throw new LogError("INVALID_ARGUMENT", `there is no voter ${stranger}`, {
       hint: `voters: ${voters.join(", ")}`,
     });
-  const wanted = log.named === undefined ? [...new Set(nodeIds)] : chosenLeaders(nodeIds);
+  const wanted = isDefaultLog(log) ? [...new Set(nodeIds)] : chosenLeaders(nodeIds);
   if (wanted.join() !== preferred.join())
     await log.replica().members.change({ ...present, preferred: wanted });
   return knownMembers(context);

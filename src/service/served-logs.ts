@@ -1,5 +1,5 @@
 import { LogError } from "../common/errors.ts";
-import type { LogId } from "../common/log-id.ts";
+import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
 import type { Cancel } from "../common/ports.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
 import type { LogApi } from "../runtime/node-api.ts";
@@ -20,20 +20,20 @@ interface Served {
 
 /** The context of each log of a node, from its first call until it is deleted. */
 export class ServedLogs {
-  /** That of the default log. */
-  readonly first: ServiceContext;
+  readonly defaultContext: ServiceContext;
   readonly #shared: Shared;
   readonly #served = new Map<LogApi, Served>();
   #isClosed = false;
 
   constructor(shared: Shared, metrics: NodeMetrics) {
     this.#shared = shared;
-    this.first = this.#serve(shared.node.defaultLog, metrics);
+    this.defaultContext = this.#serve(shared.node.defaultLog, metrics);
   }
 
   /** @throws LogError LOG_NOT_FOUND when it is deleted, UNAVAILABLE while it is not open here */
-  of(logId: LogId | undefined): ServiceContext {
-    if (logId === undefined) return this.first;
+  of(logId: LogId): ServiceContext {
+    // The context of the default log outlives `close`, and then ends every call itself.
+    if (logId === DEFAULT_LOG.id) return this.defaultContext;
     if (this.#isClosed) throw shuttingDown();
     const log = this.#shared.node.of(logId);
     log.deleted.throwIfAborted();

@@ -43,7 +43,7 @@ async function logsBelow(node: NodeApi, version: number): Promise<readonly strin
     const applied = log.recoveredReplica?.maintenance.clusterVersion() ?? 0;
     return Math.min(applied, log.status().clusterVersion) >= version;
   });
-  const raisedIds = new Set(raised.map(({ named }) => named?.id));
+  const raisedIds = new Set(raised.map(({ id }) => id));
   return logs.filter(({ id }) => !raisedIds.has(id)).map(({ name }) => name);
 }
 

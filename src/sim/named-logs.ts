@@ -1,3 +1,4 @@
+import { isDefaultLog } from "../common/log-id.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import type { Workload } from "./clients/workload.ts";
 import type {
@@ -65,8 +66,8 @@ export class NamedLogs {
   async #recordOf({ calls, operations }: Workload): Promise<readonly NamedLogRecord[]> {
     const simulation = this.#simulation;
     const { log } = operations;
-    const { deletedMs, founders, named } = log;
-    if (named === undefined) return [];
+    const { deletedMs, founders, id, name } = log;
+    if (isDefaultLog(log)) return [];
     const recovery = deletedMs === undefined ? this.#recoveries.get(log) : undefined;
     const { logs = [], unread } = recovery === undefined ? {} : await readLogs(simulation, log);
     const events = simulation.events.filter((event) => "event" in event);
@@ -76,12 +77,12 @@ export class NamedLogs {
       logs,
       sealed: recovery === undefined ? [] : sealedFiles(simulation, log),
       names: recovery?.equalMs === undefined ? undefined : namesOf(simulation, log),
-      trace: traceOfLog(events, named.id),
-      faults: faultsOfLog(this.#faults, named.id),
+      trace: traceOfLog(events, id),
+      faults: faultsOfLog(this.#faults, id),
       recovery: recovery && { ...recovery, unread, unanswered: calls.unanswered },
       mayBeEmpty: recovery === undefined,
     };
-    return [{ ...named, deletedMs, record }];
+    return [{ id, name, deletedMs, record }];
   }
 
   async #look(): Promise<readonly HeldLogs[]> {
@@ -94,7 +95,7 @@ export class NamedLogs {
     const listed = (await node.catalogue.list("local")).map(({ id }) => id);
     const open = node
       .logs()
-      .flatMap((log) => (log.named ? [{ id: log.named.id, members: membersIn(log) }] : []));
+      .flatMap((log) => (isDefaultLog(log) ? [] : [{ id: log.id, members: membersIn(log) }]));
     const stored = disk.namesIn(LOGS_PATH);
     return [{ nodeId, listed, stored, members: membersIn(node.defaultLog), open }];
   }

@@ -1,3 +1,4 @@
+import { DEFAULT_LOG, isDefaultLog } from "../common/log-id.ts";
 import { randomInteger } from "../common/ports.ts";
 import { workThroughBacklog } from "./clients/groups.ts";
 import type { Workload } from "./clients/workload.ts";
@@ -166,8 +167,7 @@ export async function scrubAll(simulation: Simulation, limitMs = SCRUB_MS): Prom
       },
     });
     const isDone = (host: SimHost) =>
-      (rounds.get(host) ?? 0) >= SCRUB_ROUNDS ||
-      (log.named !== undefined && !hasSealedFiles(log, host));
+      (rounds.get(host) ?? 0) >= SCRUB_ROUNDS || (!isDefaultLog(log) && !hasSealedFiles(log, host));
     return () => simulation.running.every(isDone);
   });
   await simulation.runUntil(() => conditions.every((isMet) => isMet()), limitMs);
@@ -197,9 +197,9 @@ export async function repairAll(simulation: Simulation): Promise<readonly string
 
 function corruptFiles(simulation: Simulation): readonly string[] {
   const logs = simulation.running.flatMap(({ node }) => node?.logs() ?? []);
-  return logs.flatMap(({ named, nodeId, recoveredReplica }) =>
+  return logs.flatMap(({ id, nodeId, recoveredReplica }) =>
     (recoveredReplica?.maintenance.snapshots().corrupt ?? []).map(
-      ({ file }) => `${nodeId}: ${file}${named === undefined ? "" : ` of the log ${named.id}`}`,
+      ({ file }) => `${nodeId}: ${file}${id === DEFAULT_LOG.id ? "" : ` of the log ${id}`}`,
     ),
   );
 }

@@ -83,8 +83,8 @@ export interface ClientStream<Request> {
 
 /** The node's side of a call. */
 export interface ServerCall {
-  /** The log that the call concerns. Undefined for the default log. */
-  readonly logId?: LogId | undefined;
+  /** The log that the call is for. A call that concerns the whole node has the default log. */
+  readonly logId: LogId;
   /**
    * The caller's rights, for calls that name logs in their messages. Undefined means all rights.
    */

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { DEFAULT_LOG } from "../../src/common/log-id.ts";
 import { InflightWindows } from "../../src/runtime/inflight-windows.ts";
 import { Scrubber } from "../../src/runtime/scrubber.ts";
 import type { SegmentStatus } from "../../src/storage/types.ts";
@@ -131,6 +132,6 @@ describe("a disk that is nearly full", () => {
   it("leaves a single log to its leader", () => {
     const { budgets } = testContext({ options });
     budgets.diskSpaceChanged(true);
-    expect([1, 2].map(() => budgets.mayReceive(undefined, 64 * MIB))).toEqual([true, true]);
+    expect([1, 2].map(() => budgets.mayReceive(DEFAULT_LOG.id, 64 * MIB))).toEqual([true, true]);
   });
 });

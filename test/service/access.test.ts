@@ -129,7 +129,7 @@ describe("a right to a named log", () => {
   const ID = "1-0123456789abcdef";
   const refusalOf = (path: string, rights: readonly Right[]) => {
     const access = accessWith({ anonymous: rights });
-    access.node = { of: () => ({ named: { id: ID, name: "shop-orders" } }) as never };
+    access.node = { of: () => ({ id: ID, name: "shop-orders" }) as never };
     return access.refusal({ ...callOf(path, {}), headers: { "balsa-log-id": ID } });
   };
 

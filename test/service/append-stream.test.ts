@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
+import { DEFAULT_LOG } from "../../src/common/log-id.ts";
 import { MAX_STREAM_PENDING_BYTES } from "../../src/service/append.ts";
 import type { ServerListener } from "../../src/wire/call-network.ts";
 import type {
@@ -213,6 +214,7 @@ describe("AppendStream", () => {
 
 /** A call whose reader takes nothing: every write says "no more". */
 class UnreadCall {
+  readonly logId = DEFAULT_LOG.id;
   readonly written: unknown[] = [];
   readonly cancelled = false;
   listener: ServerListener<AppendStreamRequest> | undefined;

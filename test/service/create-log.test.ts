@@ -6,7 +6,7 @@ const LOG = { id: "1-9f2c4be01a7d3355", name: "orders" };
 
 /** At a node that creates the log and never opens it. */
 function create(list) {
-  const node = { catalogue: { create: async () => LOG, list }, logs: () => [] };
+  const node = { catalogue: { create: async () => LOG, list }, find: () => undefined };
   const request = { name: LOG.name, settings: null, unlimited: [], token: "" };
   return createLog({ node }, request, new AbortController().signal, {});
 }

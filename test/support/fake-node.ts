@@ -1,6 +1,7 @@
 import { LogIndex, type NodeId, Offset, Term } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { encodeFrame, type EntryType, type Frame } from "../../src/common/frame.ts";
+import { DEFAULT_LOG, type LogId } from "../../src/common/log-id.ts";
 import type { TraceEvent } from "../../src/common/trace.ts";
 import type { LogTerms, Membership } from "../../src/raft/types.ts";
 import { type MetricFamily, NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
@@ -44,7 +45,8 @@ const noNamedLogs = () => new LogError("UNAVAILABLE", "a fake node has only the 
  */
 export class FakeNode implements NodeApi, LogApi {
   readonly nodeId: NodeId;
-  readonly named = undefined;
+  readonly id = DEFAULT_LOG.id;
+  readonly name = DEFAULT_LOG.name;
   readonly deleted = new AbortController().signal;
   /** It has only the default log. */
   readonly catalogue = {
@@ -125,8 +127,12 @@ export class FakeNode implements NodeApi, LogApi {
     this.membership = { voters: [nodeId] };
   }
 
-  of(logId: string | undefined): LogApi {
-    if (logId !== undefined) throw noNamedLogs();
+  find(id: LogId): LogApi | undefined {
+    return id === this.id ? this : undefined;
+  }
+
+  of(id: LogId): LogApi {
+    if (id !== this.id) throw noNamedLogs();
     return this;
   }
 

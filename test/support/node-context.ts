@@ -1,4 +1,5 @@
 import { LogIndex } from "../../src/common/brand.ts";
+import { DEFAULT_LOG } from "../../src/common/log-id.ts";
 import type { TraceEvent } from "../../src/common/trace.ts";
 import type { RaftEvent, RaftStatus } from "../../src/raft/index.ts";
 import { NodeBudgets } from "../../src/runtime/budgets.ts";
@@ -6,6 +7,7 @@ import { ClusterMembers } from "../../src/runtime/cluster-members.ts";
 import type { NodeContext, NodeOptions } from "../../src/runtime/context.ts";
 import { Tracer } from "../../src/runtime/tracer.ts";
 import { Leadership } from "../../src/runtime/replica/leadership.ts";
+import { DEFAULT_LOG_POLICY } from "../../src/runtime/log-context.ts";
 import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
 import { RuntimeMetrics } from "../../src/runtime/metrics/runtime-metrics.ts";
 import type { ReplicaContext } from "../../src/runtime/replica/replica-context.ts";
@@ -39,6 +41,8 @@ export function testContext(given: Given = {}): NodeContext {
   } = given;
   return {
     nodeId,
+    logRef: DEFAULT_LOG,
+    policy: DEFAULT_LOG_POLICY,
     options: allOptions,
     budgets: new NodeBudgets(allOptions, { clock, fileSystem, scheduler }),
     members: new ClusterMembers({ clientAddresses, nodeId, voters }),

@@ -39,7 +39,8 @@ export const LOG_BUGS: readonly Mutant[] = [
       {
         file: "runtime/peers/disk-marks.ts",
         find: "held !== undefined && isBehind(held, mark);",
-        replace: "held !== undefined && isBehind(held, mark) && !this.#context.named;",
+        replace:
+          "held !== undefined && isBehind(held, mark) && this.#context.policy.managesCluster;",
       },
     ],
     simulation: { faults: "older-log" },
@@ -53,7 +54,7 @@ export const LOG_BUGS: readonly Mutant[] = [
       {
         file: "runtime/logs/named-logs.ts",
         find: "    return foundingOf(log, clusterId);\n",
-        replace: `    const { context, replica } = this.#defaultLog;
+        replace: `    const { context, recoveredReplica: replica } = this.#defaultLog;
     const voters = context.members.voters.map((nodeId) => {
       return { nodeId, diskId: replica?.members.diskOf(nodeId) ?? "" };
     });

@@ -231,7 +231,7 @@ export class NamedLogs {
     const closing = ids.flatMap((id) => this.#open.get(id) ?? []);
     for (const id of ids) this.#open.delete(id);
     for (const { channel, log } of closing) {
-      log.delete(deletedLog(log.named?.name));
+      log.delete(deletedLog(log.name));
       channel.close();
     }
     await Promise.all(closing.map(({ log }) => log.close()));
@@ -257,7 +257,7 @@ export class NamedLogs {
     try {
       await this.#openAndStart(id, founding);
     } catch (thrown) {
-      const named = this.find(id)?.named ?? this.#catalogue.logs.find((log) => log.id === id);
+      const named = this.find(id) ?? this.#catalogue.logs.find((log) => log.id === id);
       throw asFatal(thrown, named?.name ?? id);
     }
   }
@@ -275,7 +275,7 @@ export class NamedLogs {
     const { bootId } = this.#defaultLog.validation.ours();
     let channel: LogChannel | undefined;
     const log = new LocalLog(this.#host, {
-      named: this.#namedOf(id, name),
+      logRef: this.#namedOf(id, name),
       directory,
       registry: new NodeMetrics(),
       options: { ...options, dataDirectory: directory.path, settings, voterAddresses: undefined },

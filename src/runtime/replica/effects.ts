@@ -17,7 +17,7 @@ import type { LogReader } from "./reads/log-reader.ts";
 import type { EventPayload, ReplicaContext } from "./replica-context.ts";
 import type { SnapshotReceiver } from "./snapshots/receiver.ts";
 import type { SnapshotSender } from "./snapshots/sender.ts";
-import { Timeouts } from "./timeouts.ts";
+import type { Timeouts } from "./timeouts.ts";
 
 /** The parts of a replica that help to carry out effects. */
 interface ReplicaParts {
@@ -37,8 +37,7 @@ export class Effects implements Sender {
   readonly #parts: ReplicaParts;
   readonly #applier: Applier;
   readonly #deadline: Deadline;
-  /** Undefined for the default log, whose timeouts do not depend on another log. */
-  readonly #timeouts: Timeouts | undefined;
+  readonly #timeouts: Timeouts;
   /** The number of bytes that are being read from the disk for each follower. */
   readonly #reading = new Map<NodeId, number>();
 
@@ -46,16 +45,14 @@ export class Effects implements Sender {
     this.#context = context;
     this.#parts = parts;
     this.#applier = applier;
-    const timeouts = context.named && new Timeouts(context, () => parts.proposals.open);
-    const reached = (early: boolean): void =>
-      timeouts === undefined ? context.core.post({ type: "timedOut" }) : timeouts.reached(early);
-    this.#timeouts = timeouts;
-    this.#deadline = new Deadline(context, reached, context.named && context.budgets.tick);
+    const { policy } = context;
+    this.#timeouts = policy.timeouts(context, () => parts.proposals.open);
+    this.#deadline = new Deadline(context, (early) => this.#timeouts.reached(early), policy.tick);
   }
 
   stop(): void {
     this.#deadline.stop();
-    this.#timeouts?.stop();
+    this.#timeouts.stop();
     this.#context.budgets.inflight.leave(this);
   }
 

@@ -8,6 +8,7 @@ import {
   viewOf,
   writeDecrypted,
 } from "../../common/frame.ts";
+import { isDefaultLog } from "../../common/log-id.ts";
 import type { Scheduler } from "../../common/ports.ts";
 import { Sequencer } from "../../common/promises.ts";
 import { decodeControl } from "../../statemachine/control.ts";
@@ -122,9 +123,9 @@ export function needKeys(
     compacted,
     encryption,
     log,
-    named,
+    logRef,
     remote,
-  }: Pick<ReplicaContext, "compacted" | "encryption" | "log" | "named" | "remote">,
+  }: Pick<ReplicaContext, "compacted" | "encryption" | "log" | "logRef" | "remote">,
   keys: readonly KeyInForce[],
   later: readonly Frame[] = [],
 ): void {
@@ -139,7 +140,7 @@ export function needKeys(
   if (missing === undefined) return;
   const { from, keyId } = missing;
   const has = held.length === 0 ? "no keys" : `only ${held.join(", ")}`;
-  const records = named === undefined ? "records" : `records of the log ${named.name}`;
+  const records = isDefaultLog(logRef) ? "records" : `records of the log ${logRef.name}`;
   throw new FatalError(
     "config",
     `${records} from offset ${from} on are encrypted with the key ${keyId}, ` +

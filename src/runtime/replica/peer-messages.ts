@@ -62,8 +62,8 @@ export class PeerMessages {
   }
 
   #hasRoomFor({ frames }: PeerMessage): boolean {
-    const { budgets, named } = this.#context;
-    return frames.length === 0 || budgets.mayReceive(named?.id, byteLengthOf(frames));
+    const { budgets, logRef } = this.#context;
+    return frames.length === 0 || budgets.mayReceive(logRef.id, byteLengthOf(frames));
   }
 
   #deliver(from: NodeId, message: PeerMessage): string | undefined {

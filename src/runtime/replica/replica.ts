@@ -250,7 +250,7 @@ export class Replica implements ReplicaApi {
 
   problems(): readonly Problem[] {
     // Clocks and keys are the same for all logs, so one leader speaks of them.
-    const leadsCluster = this.#context.named === undefined && this.leader.role === "leader";
+    const leadsCluster = this.#context.policy.managesCluster && this.leader.role === "leader";
     const own = problemsOf({
       diskStalled: this.core.diskStall,
       diskSlow: this.transfer.slowDisk,

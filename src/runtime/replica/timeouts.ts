@@ -1,18 +1,42 @@
-import type { Cancel } from "../../common/ports.ts";
-import type { ReplicaContext } from "./replica-context.ts";
+import type { Cancel, Clock, Scheduler } from "../../common/ports.ts";
+import type { RaftEvent, RaftStatus } from "../../raft/index.ts";
+import type { NodeBudgets } from "../budgets.ts";
+import type { Leadership } from "./leadership.ts";
 
 /** A pre-vote writes nothing. After this time it no longer keeps other logs from their turn. */
 const PRE_VOTE_MS = 50;
 /** Each election without a winner gives the next one an election timeout more, up to so many. */
 const MAX_EXTRA_TIMEOUTS = 8;
 
+/** The parts of a replica that its timeouts use. */
+export interface TimeoutsContext {
+  readonly budgets: NodeBudgets;
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  readonly core: { post(event: RaftEvent): void; status(): RaftStatus };
+  readonly leader: Leadership;
+  readonly options: Readonly<Record<"electionTimeoutMsMin" | "electionTimeoutMsMax", number>>;
+}
+
+/** Tells the core that its deadline has come. */
+export interface Timeouts {
+  /** @param early true if the shared tick woke the log before the deadline */
+  reached(early: boolean): void;
+  stop(): void;
+}
+
+/** Returns timeouts that reach the core at once, regardless of other logs. */
+export function immediateTimeouts({ core }: TimeoutsContext): Timeouts {
+  return { reached: () => core.post({ type: "timedOut" }), stop: () => undefined };
+}
+
 /**
  * Tells the core of a named log that its deadline has come, with regard for the other logs of the
  * node (docs/internals/budgets.md). An election costs a dozen syncs. If all logs began theirs at
  * once, they would time out behind each other and begin again, for ever. So they take turns.
  */
-export class Timeouts {
-  readonly #context: ReplicaContext;
+export class TimeoutsInTurns implements Timeouts {
+  readonly #context: TimeoutsContext;
   readonly #isReady: () => boolean;
   readonly #stopping = new AbortController();
   /** Present while this log has a turn: cancels the timer that ends it. */
@@ -25,7 +49,7 @@ export class Timeouts {
   #syncsDone = 0;
 
   /** @param isReady whether this node leads and takes appends */
-  constructor(context: ReplicaContext, isReady: () => boolean) {
+  constructor(context: TimeoutsContext, isReady: () => boolean) {
     this.#context = context;
     this.#isReady = isReady;
     context.leader.onChange(() => this.#leaderChanged());

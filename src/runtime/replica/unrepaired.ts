@@ -2,12 +2,12 @@ import type { LogIndex, NodeId, Offset } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import { listed } from "../../common/event-text.ts";
 import { namingLog } from "../../common/log-hints.ts";
-import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
+import type { LogRef } from "../../common/log-id.ts";
 import { majorityOf } from "../../common/membership.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import type { CompactedLog } from "../../storage/compaction/index.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
-import { LOG_DIRECTORY, LOGS_DIRECTORY, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
+import { LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { RemoteLog } from "../../storage/remote/remote-log.ts";
 import type { FaultyEntry, RecordLocation } from "../../storage/types.ts";
@@ -25,7 +25,8 @@ export interface FailedSearch {
 
 interface Parts {
   readonly nodeId: NodeId;
-  readonly named?: NamedLog | undefined;
+  readonly logRef: LogRef;
+  readonly policy: { readonly pathPrefix: string };
   readonly members: ClusterMembers;
   readonly directory: LogDirectory;
   readonly log: WriteAheadLog;
@@ -203,13 +204,12 @@ export class Unrepaired {
     const fix =
       `read from offset ${readFrom} on; or stop a node and replace ${file} by its copy in a ` +
       `backup; or delete all older records: \`balsa segments trim --before-offset ${trimBefore}\``;
-    return namingLog(fix, this.#parts.named?.name ?? DEFAULT_LOG_NAME);
+    return namingLog(fix, this.#parts.logRef.name);
   }
 
   /** The path of a folder of this log within the data directory. */
   #folder(name: string): string {
-    const { named } = this.#parts;
-    return named === undefined ? `${name}/` : `${LOGS_DIRECTORY}/${named.id}/${name}/`;
+    return `${this.#parts.policy.pathPrefix}${name}/`;
   }
 }
 

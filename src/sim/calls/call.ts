@@ -1,5 +1,5 @@
 import { LogError } from "../../common/errors.ts";
-import type { LogId } from "../../common/log-id.ts";
+import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import {
   type CallName,
   type ClientListener,
@@ -24,7 +24,7 @@ const MESSAGE_BYTES = 20;
 export interface CallHeaders {
   readonly name: CallName;
   readonly clusterId: string | undefined;
-  readonly logId?: LogId | undefined;
+  readonly logId: LogId;
   readonly mayHaveEffect: boolean;
 }
 
@@ -118,8 +118,8 @@ class NodeSide implements ServerDuplex<object, object> {
     this.#window = new Window(() => this.#later(() => this.#listener?.drain()));
   }
 
-  get logId(): LogId | undefined {
-    return concernsLog(this.#headers.name) ? this.#headers.logId : undefined;
+  get logId(): LogId {
+    return concernsLog(this.#headers.name) ? this.#headers.logId : DEFAULT_LOG.id;
   }
 
   begin(request: object | undefined): void {

@@ -1,5 +1,5 @@
 import { LogError } from "../../common/errors.ts";
-import type { LogId } from "../../common/log-id.ts";
+import { DEFAULT_LOG } from "../../common/log-id.ts";
 import type { Random } from "../../common/ports.ts";
 import { type Deferred, deferred } from "../../common/promises.ts";
 import type {
@@ -105,7 +105,7 @@ class SimCaller implements CallNetwork {
     process.onEnd.add(this.close);
   }
 
-  channel(address: string, clusterId: string | undefined, logId?: LogId): Channel {
+  channel(address: string, clusterId: string | undefined, logId = DEFAULT_LOG.id): Channel {
     return new SimChannel(this, address, { clusterId, logId });
   }
 

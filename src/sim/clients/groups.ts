@@ -1,5 +1,5 @@
 import { type ErrorCode, LogError } from "../../common/errors.ts";
-import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+import { DEFAULT_LOG_NAME, isDefaultLog } from "../../common/log-id.ts";
 import type { AppendAck } from "../../client/append-buffer.ts";
 import type { GroupConsumer, GroupOptions } from "../../client/group.ts";
 import type { Processed } from "../../client/group-turn.ts";
@@ -72,7 +72,7 @@ export class Processor extends Program {
   protected async main(run: Run): Promise<void> {
     const { operations } = this;
     this.crashWithin(run, CRASH_WITHIN_MS);
-    const hasSource = operations.log.named !== undefined;
+    const hasSource = !isDefaultLog(operations.log);
     const group = run.log.group(hasSource ? SOURCED_GROUP_NAME : GROUP_NAME, {
       source: hasSource ? DEFAULT_LOG_NAME : undefined,
       leaseMs: LEASE_MS,

@@ -1,5 +1,5 @@
 import { LogError } from "../../common/errors.ts";
-import type { LogId } from "../../common/log-id.ts";
+import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import { randomInteger } from "../../common/ports.ts";
 import type { CatalogueChange } from "../observations/history.ts";
 import type { Simulation } from "../cluster/simulation.ts";
@@ -17,7 +17,7 @@ const RECREATE_SHARE = 0.6;
 
 /** Creates and deletes named logs, and checks that no node reports an existing log as missing. */
 export class LogKeeper extends Program {
-  readonly #calls = new SingleCalls(this.operations.simulation, undefined);
+  readonly #calls = new SingleCalls(this.operations.simulation, DEFAULT_LOG.id);
 
   protected async main(run: Run): Promise<void> {
     const { operations } = this;

@@ -1,6 +1,7 @@
 import type { Client } from "../../client/log-client.ts";
 import type { Log } from "../../client/log.ts";
 import { type ErrorCode, LogError } from "../../common/errors.ts";
+import { DEFAULT_LOG, isDefaultLog } from "../../common/log-id.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
 import { ClientProcess } from "../calls/client-process.ts";
 import type { Operations } from "./operations.ts";
@@ -104,19 +105,19 @@ export abstract class Program {
    */
   #isWronglyMissed(code: ErrorCode): boolean {
     const { log, simulation } = this.operations;
-    const id = log.named?.id;
-    if (code !== "LOG_NOT_FOUND" || id === undefined) return false;
+    const { id } = log;
+    if (code !== "LOG_NOT_FOUND" || isDefaultLog(log)) return false;
     return !simulation.catalogueChanges.some((one) => one.kind === "delete" && one.id === id);
   }
 
   /** Opens the program's log. Returns undefined if its name meanwhile belongs to a later log. */
   async #open(client: Client): Promise<Log | undefined> {
-    const { named } = this.operations.log;
-    if (named === undefined) return client;
-    if (this.random.next() < 0.5) return client.log(named.name, { id: named.id });
-    const log = client.log(named.name);
+    const { id, name } = this.operations.log;
+    if (id === DEFAULT_LOG.id) return client;
+    if (this.random.next() < 0.5) return client.log(name, { id });
+    const log = client.log(name);
     await log.offsets();
-    return log.id === named.id ? log : undefined;
+    return log.id === id ? log : undefined;
   }
 
   async #runOnce(host: ClientProcess): Promise<void> {

@@ -16,11 +16,11 @@ type Name = "Append" | "Read" | "Get" | "ResolveLog";
  */
 export class SingleCalls {
   readonly #simulation: Simulation;
-  readonly #logId: LogId | undefined;
+  readonly #logId: LogId;
   readonly #network: CallNetwork;
   readonly #waiting = new Set<{ readonly what: string; readonly process: SimProcess }>();
 
-  constructor(simulation: Simulation, logId: LogId | undefined) {
+  constructor(simulation: Simulation, logId: LogId) {
     this.#simulation = simulation;
     this.#logId = logId;
     this.#network = new ClientProcess(simulation, simulation.fork()).openNetwork();

@@ -1,4 +1,4 @@
-import { sequenceOf } from "../../common/log-id.ts";
+import { isDefaultLog, sequenceOf } from "../../common/log-id.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
 import type { SimHost } from "../cluster/host.ts";
 import type { SimLog } from "../cluster/sim-log.ts";
@@ -43,22 +43,21 @@ export class Workload {
   #working = 0;
 
   constructor(simulation: Simulation, log = simulation.defaultLog) {
-    const { named } = log;
+    const isDefault = isDefaultLog(log);
     const operations = (this.operations = new Operations(simulation, log));
-    const calls = (this.calls = new SingleCalls(simulation, named?.id));
-    this.#prefix = named === undefined ? "" : `${named.name}${sequenceOf(named.id)}.`;
+    const calls = (this.calls = new SingleCalls(simulation, log.id));
+    this.#prefix = isDefault ? "" : `${log.name}${sequenceOf(log.id)}.`;
     const pace = new Pace(simulation.fork(), simulation.time);
-    const clients =
-      named === undefined
-        ? [...this.#createPrograms(pace), ...this.#createCareless(pace)]
-        : this.#createFew(pace);
+    const clients = isDefault
+      ? [...this.#createPrograms(pace), ...this.#createCareless(pace)]
+      : this.#createFew(pace);
     for (const client of clients) {
       this.#working++;
       void client.run().then(() => this.#working--);
     }
     this.last = new Appender(`${this.#prefix}last`, operations, calls, () => pace.maxPauseMs);
     readAtElections(`${this.#prefix}w`, operations, calls);
-    if (named !== undefined) return;
+    if (!isDefault) return;
     simulation.calls.stuckShare = STUCK_SHARE;
     simulation.watchers.push({ logCreated: (created) => this.#begin(created) });
   }

@@ -1,6 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { FatalError } from "../../common/errors.ts";
-import type { LogId } from "../../common/log-id.ts";
+import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import type { Scheduler } from "../../common/ports.ts";
 import type { LogNode } from "../../runtime/node.ts";
 import type { NodeService } from "../../service/handlers.ts";
@@ -17,7 +17,7 @@ export interface SimHost {
   service: NodeService | undefined;
   process: SimProcess;
   /** The logs in which the node won an election and has not stepped down since. */
-  readonly leads: Set<LogId | undefined>;
+  readonly leads: Set<LogId>;
   /** The error that made the process end itself. */
   halted: FatalError | undefined;
   /** True if the disk has lost its data, so that the node cannot vote any more. */
@@ -40,7 +40,7 @@ export interface SimHost {
  * for its status.
  */
 export function isLeader(host: SimHost): boolean {
-  return host.leads.has(undefined);
+  return host.leads.has(DEFAULT_LOG.id);
 }
 
 /**

@@ -1,6 +1,6 @@
 import { LogIndex, type NodeId } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
-import type { NamedLog } from "../../common/log-id.ts";
+import { DEFAULT_LOG, isDefaultLog, type LogId, type LogRef } from "../../common/log-id.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import type { Effect, RaftStatus } from "../../raft/index.ts";
 import type { Configuration } from "../../raft/types.ts";
@@ -20,9 +20,9 @@ export interface LogWatcher {
 }
 
 /** One log of a simulated cluster, as its events and the steps of its cores show it. */
-export class SimLog {
-  /** The id and name of the log. Undefined for the default log. */
-  readonly named: NamedLog | undefined;
+export class SimLog implements LogRef {
+  readonly id: LogId;
+  readonly name: string;
   /** The path of the log's directory on each host. */
   readonly directory: string;
   readonly watchers: LogWatcher[];
@@ -33,9 +33,10 @@ export class SimLog {
   #founders: readonly NodeId[] = [];
   #configuration: Configuration = { index: LogIndex(0), membership: { voters: [] } };
 
-  constructor(named: NamedLog | undefined, watchers: LogWatcher[] = []) {
-    this.named = named;
-    this.directory = named === undefined ? DATA_DIRECTORY : namedLogPath(DATA_DIRECTORY, named.id);
+  constructor({ id, name }: LogRef, watchers: LogWatcher[] = []) {
+    this.id = id;
+    this.name = name;
+    this.directory = id === DEFAULT_LOG.id ? DATA_DIRECTORY : namedLogPath(DATA_DIRECTORY, id);
     this.watchers = watchers;
   }
 
@@ -60,15 +61,12 @@ export class SimLog {
 
   /** Returns this log in the host's process, or undefined if it is not open there. */
   on({ node }: SimHost): LogApi | undefined {
-    const { named } = this;
-    return named === undefined
-      ? node?.defaultLog
-      : node?.logs().find((log) => log.named?.id === named.id);
+    return node?.find(this.id);
   }
 
   /** Returns true if the host's trace says that it leads this log. */
   isLedBy(host: SimHost): boolean {
-    return host.leads.has(this.named?.id);
+    return host.leads.has(this.id);
   }
 
   /**
@@ -80,15 +78,15 @@ export class SimLog {
   }
 
   owns(path: string): boolean {
-    if (this.named === undefined) return !path.startsWith(`${LOGS_PATH}/`);
+    if (isDefaultLog(this)) return !path.startsWith(`${LOGS_PATH}/`);
     return path.startsWith(`${this.directory}/`);
   }
 
   traced(event: TraceEvent, host: SimHost): void {
     if (event.event === "election.won") {
-      host.leads.add(event.logId);
+      host.leads.add(this.id);
       this.leaders.add(host.nodeId);
-    } else if (event.event === "leader.steppedDown") host.leads.delete(event.logId);
+    } else if (event.event === "leader.steppedDown") host.leads.delete(this.id);
     else if (event.event === "log.created")
       this.foundedBy(String(event.facts["founders"]).split(", "));
     else if (event.event === "log.deleted") this.deletedMs ??= event.time;
@@ -102,7 +100,7 @@ export class SimLog {
   noteIfDeleted(host: SimHost, timeMs: number): void {
     if (this.on(host) !== undefined) return;
     try {
-      host.node?.of(this.named?.id);
+      host.node?.of(this.id);
     } catch (thrown) {
       if (LogError.from(thrown).code === "LOG_NOT_FOUND") this.deletedMs ??= timeMs;
     }

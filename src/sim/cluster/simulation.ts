@@ -1,6 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { FatalError } from "../../common/errors.ts";
-import type { LogId } from "../../common/log-id.ts";
+import { DEFAULT_LOG, type LogId, type LogRef } from "../../common/log-id.ts";
 import { type Membership, membersOf } from "../../common/membership.ts";
 import { type Random, randomInteger, seededRandom } from "../../common/ports.ts";
 import type { TraceEvent, TraceFacts } from "../../common/trace.ts";
@@ -74,7 +74,7 @@ export class Simulation {
   /** The events of the nodes and their default log, without those of named logs. */
   readonly trace: TraceEvent[] = [];
   readonly watchers: Watcher[] = [];
-  readonly defaultLog = new SimLog(undefined, this.watchers);
+  readonly defaultLog = new SimLog(DEFAULT_LOG, this.watchers);
   /** Every named log that a node has ever created, including deleted logs. */
   readonly namedLogs = new Map<LogId, SimLog>();
   /** Every request to create or delete a log. */
@@ -329,14 +329,8 @@ export class Simulation {
     );
   }
 
-  #logOf({
-    log: name,
-    logId: id,
-  }: {
-    log?: string | undefined;
-    logId?: string | undefined;
-  }): SimLog {
-    if (id === undefined || name === undefined) return this.defaultLog;
+  #logOf({ id, name }: LogRef): SimLog {
+    if (id === DEFAULT_LOG.id) return this.defaultLog;
     const known = this.namedLogs.get(id);
     if (known !== undefined) return known;
     const log = new SimLog({ id, name });
@@ -346,8 +340,8 @@ export class Simulation {
   }
 
   #observerOf(host: SimHost): NonNullable<NodePorts["observe"]> {
-    return (unstarted, named) => {
-      const log = this.#logOf({ log: named?.name, logId: named?.id });
+    return (unstarted, logRef) => {
+      const log = this.#logOf(logRef);
       const invariants = new InvariantChecker(unstarted);
       const watchers = log.watchers.filter((watcher) => "stepped" in watcher);
       return (event, effects, after) => {
@@ -403,7 +397,7 @@ export class Simulation {
         if (!process.alive) return;
         this.events.push(event);
         if (event.logId === undefined) this.trace.push(event);
-        this.#logOf(event).traced(event, host);
+        this.#logOf(logOfEvent(event)).traced(event, host);
         if (event.event === "entry.applied" && event.logId === undefined)
           for (const log of this.liveLogs) log.noteIfDeleted(host, event.time);
       },
@@ -413,4 +407,9 @@ export class Simulation {
     };
     return this.options.ports?.(nodeId, ports) ?? ports;
   }
+}
+
+/** The events of the default log do not name their log. */
+function logOfEvent({ log, logId }: TraceEvent): LogRef {
+  return log === undefined || logId === undefined ? DEFAULT_LOG : { id: logId, name: log };
 }

@@ -1,4 +1,5 @@
 import { type DiskProgress, isBehind } from "../../common/disk-mark.ts";
+import { DEFAULT_LOG, isDefaultLog } from "../../common/log-id.ts";
 import { randomInteger } from "../../common/ports.ts";
 import { HARD_STATE_FORMAT } from "../../storage/disk/hard-state.ts";
 import { KNOWN_DISKS_FORMAT } from "../../storage/disk/known-disks.ts";
@@ -159,7 +160,7 @@ function loseLogList(injection: FaultInjection): void {
 function stopForLoss(injection: FaultInjection, log: SimLog): SimHost | undefined {
   const { simulation, random } = injection;
   const host = pick(random, simulation.running);
-  const hasLog = (one: SimHost) => log.named === undefined || log.on(one)?.recoveredReplica;
+  const hasLog = (one: SimHost) => isDefaultLog(log) || log.on(one)?.recoveredReplica;
   if (host === undefined || !canLoseDisk(simulation) || !hasLog(host)) {
     injection.skip();
     return undefined;
@@ -173,8 +174,8 @@ function stopForLoss(injection: FaultInjection, log: SimLog): SimHost | undefine
  * disk count in no log at all.
  */
 function lossOf({ nodeId }: SimHost, log: SimLog | undefined): FaultFacts {
-  const logId = log?.named?.id;
-  return logId === undefined ? { wiped: [nodeId] } : { wipedLog: { nodeId, logId } };
+  const logId = log?.id ?? DEFAULT_LOG.id;
+  return logId === DEFAULT_LOG.id ? { wiped: [nodeId] } : { wipedLog: { nodeId, logId } };
 }
 
 function noteLoss(injection: FaultInjection, host: SimHost, what: string, loss: FaultFacts): void {

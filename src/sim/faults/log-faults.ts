@@ -72,19 +72,19 @@ function loseUnseenLog(injection: FaultInjection): void {
  */
 function recreateWithout(injection: FaultInjection): (() => void) | undefined {
   const { random, simulation } = injection;
-  const { named } = pick(random, simulation.liveLogs) ?? {};
+  const log = pick(random, simulation.liveLogs);
   const leader = simulation.running.find(isLeader);
   const followers = simulation.running.filter((one) => one !== leader);
   const host = pick(random, followers);
   const catalogue = leader?.node?.catalogue;
-  if (named === undefined || host === undefined || catalogue === undefined) {
+  if (log === undefined || host === undefined || catalogue === undefined) {
     injection.skip();
     return undefined;
   }
   injection.endProcess(host, random.next() < 0.5 ? "power loss" : "kill");
-  const { id, name } = named;
+  const { id, name } = log;
   const create = () => noteChange(simulation, { name }, () => catalogue.create(name, {}));
-  void noteChange(simulation, named, () => catalogue.delete(id))
+  void noteChange(simulation, { id, name }, () => catalogue.delete(id))
     .then(() => injection.after(0, () => void create().catch(() => undefined)))
     .catch(() => undefined);
   return injection.keepDown(host);

@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import type { LogIndex, Offset } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import type { CompactionStrategy } from "../../common/limits.ts";
+import type { LogId } from "../../common/log-id.ts";
 import type { Random } from "../../common/ports.ts";
 import type { TimePeriod } from "../../common/time-period.ts";
 import type { File, FileSystem } from "../disk/file-system.ts";
@@ -40,8 +41,8 @@ export interface CompactionOrder {
   readonly rules: CompactionRules;
   /** The id of the key that encrypts the new files. If omitted, they are not encrypted. */
   readonly keyId?: string | undefined;
-  /** The id of a named log. Encryption depends on it, and the workers serve all logs. */
-  readonly logId?: string | undefined;
+  /** The id of the log, from which its cipher is derived. If omitted, it is the default log. */
+  readonly logId?: LogId;
 }
 
 /** A record with its encoding inside a batch, which compaction copies unchanged. */

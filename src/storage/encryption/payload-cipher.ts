@@ -10,6 +10,7 @@ import {
   writeU64,
 } from "../../common/frame.ts";
 import { ENCRYPTION_BYTES, KEY_ID_BYTES } from "../../common/limits.ts";
+import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import { type Random, randomHex } from "../../common/ports.ts";
 
 /*
@@ -64,15 +65,14 @@ function nonceOf(offset: number): Uint8Array {
 export class PayloadCipher {
   /** Ids of the keys, oldest first. */
   readonly keyIds: readonly string[];
-  /** The id of the named log. Undefined for the default log. */
-  readonly #logId: string | undefined;
+  readonly #logId: LogId;
   readonly #keys: ReadonlyMap<string, Uint8Array>;
   readonly #functions: CipherFunctions;
   /** The cache of derived keys, which all logs of the node share. */
   #cipherKeys = new Map<string, Uint8Array>();
 
   /** @param keys The encryption keys, with the newest one last. */
-  constructor(keys: readonly Uint8Array[], functions: CipherFunctions, logId?: string) {
+  constructor(keys: readonly Uint8Array[], functions: CipherFunctions, logId = DEFAULT_LOG.id) {
     // A key's id is derived from the key, so one key cannot be mistaken for another.
     const idOf = (key: Uint8Array) =>
       Buffer.from(functions.derive(key, NO_SALT, "balsa key id", KEY_ID_BYTES)).toString("hex");
@@ -83,7 +83,7 @@ export class PayloadCipher {
   }
 
   /** Returns a cipher with the same keys for another log. One log cannot decrypt another's data. */
-  forLog(logId: string | undefined): PayloadCipher {
+  forLog(logId = DEFAULT_LOG.id): PayloadCipher {
     if (logId === this.#logId) return this;
     const cipher = new PayloadCipher(this.keys, this.#functions, logId);
     cipher.#cipherKeys = this.#cipherKeys;
@@ -154,7 +154,7 @@ export class PayloadCipher {
   }
 
   #cipherKey(keyId: string, randomValue: Uint8Array): Uint8Array {
-    const name = `${this.#logId ?? ""} ${keyId} ${Buffer.from(randomValue).toString("latin1")}`;
+    const name = `${this.#logId} ${keyId} ${Buffer.from(randomValue).toString("latin1")}`;
     const known = this.#cipherKeys.get(name);
     if (known !== undefined) return known;
     const key = this.#keys.get(keyId);
@@ -168,7 +168,7 @@ export class PayloadCipher {
   }
 
   #derive(key: Uint8Array, randomValue: Uint8Array, purpose: string): Uint8Array {
-    const ofLog = this.#logId === undefined ? purpose : `${purpose} ${this.#logId}`;
+    const ofLog = this.#logId === DEFAULT_LOG.id ? purpose : `${purpose} ${this.#logId}`;
     return this.#functions.derive(key, randomValue, ofLog, KEY_BYTES);
   }
 }

@@ -1,6 +1,6 @@
 import { type Client, type ClientReadableStream, Metadata } from "@grpc/grpc-js";
 import { LogError } from "../../common/errors.ts";
-import type { LogId } from "../../common/log-id.ts";
+import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import type { CallName, Channel, MethodOf } from "../call-network.ts";
 import { LOG_ID_KEY, namedPath } from "../log-routing.ts";
 import { adminService, logService } from "../protos.ts";
@@ -14,12 +14,12 @@ export const CLUSTER_ID_KEY = "balsa-cluster-id";
 function route(
   { path }: { readonly path: string },
   clusterId: string | undefined,
-  logId: LogId | undefined,
+  logId = DEFAULT_LOG.id,
 ): { readonly path: string; readonly metadata: Metadata } {
   const metadata = new Metadata();
   if (clusterId !== undefined) metadata.set(CLUSTER_ID_KEY, clusterId);
-  const twin = logId === undefined ? undefined : namedPath(path);
-  if (logId === undefined || twin === undefined) return { path, metadata };
+  const twin = logId === DEFAULT_LOG.id ? undefined : namedPath(path);
+  if (twin === undefined) return { path, metadata };
   metadata.set(LOG_ID_KEY, logId);
   return { path: twin, metadata };
 }

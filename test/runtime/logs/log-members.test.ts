@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { isDefaultLog } from "../../../src/common/log-id.ts";
 import { type Membership, withoutMember } from "../../../src/common/membership.ts";
 import { type LeaderView, nextMembers } from "../../../src/runtime/logs/next-members.ts";
 import { chosenLeaders, nextPreferred } from "../../../src/runtime/logs/preferred-leaders.ts";
@@ -83,7 +84,7 @@ describe("the leaders of nine logs", () => {
     for (const name of "abcdefghi") await cluster.create(name);
     const ledBy = (nodeId: string) =>
       (cluster.host(nodeId).node?.logs() ?? []).filter(
-        (log) => log.named !== undefined && log.status().raft?.role === "leader",
+        (log) => !isDefaultLog(log) && log.status().raft?.role === "leader",
       ).length;
     const untilLed = async (counts: Readonly<Record<string, number>>) => {
       const voters = Object.keys(counts);

@@ -8,8 +8,7 @@ import type { LogSettings } from "../../../src/statemachine/settings.ts";
 import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
 import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
 
-export const logOn = (node: LogNode | undefined, id: string): LogApi | undefined =>
-  node?.logs().find(({ named }) => named?.id === id);
+export const logOn = (node: LogNode | undefined, id: string): LogApi | undefined => node?.find(id);
 
 export const membersIn = (log: LogApi | undefined): Membership =>
   log?.status().raft?.configuration.membership ?? { voters: [] };

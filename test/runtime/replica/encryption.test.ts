@@ -7,6 +7,7 @@ import {
   headerFlagsAt,
   viewOf,
 } from "../../../src/common/frame.ts";
+import { DEFAULT_LOG } from "../../../src/common/log-id.ts";
 import { needKeys, nextKey } from "../../../src/runtime/replica/encryption.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
 import type { ReplicaContext } from "../../../src/runtime/replica/replica-context.ts";
@@ -166,7 +167,13 @@ describe("the keys that a node needs at its start", () => {
   const log = { start: { nextOffset: 20 } };
   const inStore = { segments: () => [{ baseOffset: 0 }] };
   const compacted = { segments: () => [] };
-  const context = { compacted, encryption: aesCipher([NEW]), log, remote: inStore };
+  const context = {
+    compacted,
+    encryption: aesCipher([NEW]),
+    log,
+    logRef: DEFAULT_LOG,
+    remote: inStore,
+  };
   const start = (...later: readonly Frame[]) =>
     needKeys(context as unknown as ReplicaContext, keys, later);
   const trimTo = (logStartOffset: number) => {

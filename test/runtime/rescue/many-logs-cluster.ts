@@ -1,6 +1,6 @@
 import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
-import type { NamedLog } from "../../../src/common/log-id.ts";
+import { DEFAULT_LOG, type NamedLog } from "../../../src/common/log-id.ts";
 import type { Membership } from "../../../src/common/membership.ts";
 import type { LogApi } from "../../../src/runtime/node-api.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
@@ -39,9 +39,9 @@ export class ManyLogsCluster extends SmallCluster {
   }
 
   /** The replicas of a log on the running nodes. */
-  replicas(log: NamedLog | undefined): readonly LogApi[] {
+  replicas(log = DEFAULT_LOG): readonly LogApi[] {
     const all = this.nodes.flatMap((node) => node.logs());
-    return all.filter(({ named, recoveredReplica }) => named?.id === log?.id && recoveredReplica);
+    return all.filter(({ id, recoveredReplica }) => id === log.id && recoveredReplica);
   }
 
   async leaderOf(log: NamedLog | undefined): Promise<LogApi> {

@@ -103,7 +103,10 @@ describe("a rescue of many logs", () => {
     const renamed = { id: older.id, name: `orders.${older.id}` };
     expect(await cluster.logs()).toEqual([renamed, newer, bills]);
     await cluster.join("n3");
-    expect(cluster.replicas(renamed).map(({ named }) => named)).toEqual([renamed, renamed]);
+    expect(cluster.replicas(renamed).map(({ id, name }) => ({ id, name }))).toEqual([
+      renamed,
+      renamed,
+    ]);
     const counts: (readonly number[])[] = [];
     for (const log of [renamed, newer, bills]) counts.push(await cluster.counts(log));
     expect(counts.flat()).toEqual([3, 3, 2, 2, 1, 1]);

@@ -260,7 +260,7 @@ export class Cleaner {
     // The index would miss the keys that the compaction drops. It wakes this later.
     if (!this.#keyIndex.covers(last.nextOffset)) return;
     // Entries that are applied during the compaction may move the snapshot.
-    const order = { ...orderOf(state, settings), logId: this.#context.named?.id };
+    const order = { ...orderOf(state, settings), logId: this.#context.logRef.id };
     await this.#saveCheckpoint(last);
     if (this.#stopped || this.#suspended) return;
     this.#compaction = new AbortController();

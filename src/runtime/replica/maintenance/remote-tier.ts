@@ -346,8 +346,8 @@ export class RemoteTier {
   }
 
   get #folder(): string {
-    const { directory, named } = this.#context;
-    return objectFolder(directory.identity.current.cluster?.clusterId ?? "", named?.id);
+    const { directory, logRef } = this.#context;
+    return objectFolder(directory.identity.current.cluster?.clusterId ?? "", logRef.id);
   }
 }
 

@@ -162,8 +162,8 @@ export class MemberChanges implements MembersApi {
   #movedAlone(
     wanted: Membership,
   ): { readonly logged: string; readonly configured: string } | undefined {
-    const { members, named, nodeId, options } = this.#context;
-    if (named !== undefined || members.peers.length > 0 || membersOf(wanted).size === 1)
+    const { members, nodeId, options, policy } = this.#context;
+    if (!policy.managesCluster || members.peers.length > 0 || membersOf(wanted).size === 1)
       return undefined;
     const [logged, configured] = [members.node(nodeId)?.peerAddress, options.peerAddress];
     if (logged === undefined || configured === undefined || logged === configured) return undefined;
@@ -366,12 +366,7 @@ export class MemberChanges implements MembersApi {
     // If the voter fails to take over, it must be healthy for the full time again before the next
     // try.
     if (next === undefined) return;
-    const handOver = () => this.#transfer.request(next).catch(() => undefined);
-    if (this.#context.named === undefined) return void handOver();
-    // After a restart, a third of all logs want a transfer at once. Transfers take turns and yield
-    // to waiting syncs, because they can wait and elections cannot.
-    const { handOvers, sharedDisk } = this.#context.budgets;
-    void handOvers.run(async () => (sharedDisk.syncs.areWaiting() ? undefined : handOver()));
+    this.#context.policy.handOver(() => this.#transfer.request(next).catch(() => undefined));
   }
 }
 

@@ -1,6 +1,7 @@
 import { setMaxListeners } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, codecs, connect, LogError, type LogRecord } from "../client/index.ts";
+import { isDefaultLog } from "../common/log-id.ts";
 import { type Random, randomInteger, seededRandom } from "../common/ports.ts";
 import type { ReadOperation } from "../sim/observations/history.ts";
 import { answerOf } from "../sim/observations/read-log.ts";
@@ -58,7 +59,7 @@ export class Workload implements Disposable {
       reader("p1", 10, "local", true),
       ...followers.slice(1),
     ];
-    this.#clients = history.named === undefined ? [...few, ...more] : few;
+    this.#clients = isDefaultLog(history.logRef) ? [...few, ...more] : few;
   }
 
   start(): void {

@@ -5,7 +5,13 @@ import { basename, join } from "node:path";
 import { crc32 } from "node:zlib";
 import type { Client, Log, LogError } from "../client/index.ts";
 import type { NodeId } from "../common/brand.ts";
-import { type LogId, type NamedLog, sequenceOf } from "../common/log-id.ts";
+import {
+  DEFAULT_LOG,
+  isDefaultLog,
+  type LogId,
+  type LogRef,
+  sequenceOf,
+} from "../common/log-id.ts";
 import type { AppendOperation, ReadOperation, RunRecord } from "../sim/observations/history.ts";
 import { LOCK_FILE } from "../storage/disk/layout.ts";
 import { driverMs } from "./cluster.ts";
@@ -25,15 +31,14 @@ export class RunHistory {
    * clients and are called foreign.
    */
   readonly prefix: string;
-  /** The log of this history. Undefined for the default log. */
-  readonly named: NamedLog | undefined;
+  readonly logRef: LogRef;
   readonly #keys = new Map<string, KeyOfRecord>();
   readonly #ends = new Map<string, number>();
   #acknowledged = 0;
 
-  constructor(prefix = `c${randomBytes(4).toString("hex")}-`, named?: NamedLog) {
+  constructor(prefix = `c${randomBytes(4).toString("hex")}-`, logRef = DEFAULT_LOG) {
     this.prefix = prefix;
-    this.named = named;
+    this.logRef = logRef;
   }
 
   get acknowledged(): number {
@@ -42,8 +47,8 @@ export class RunHistory {
 
   /** Returns the client's handle for the log of this history. */
   logOf(client: Client): Log {
-    const { named } = this;
-    return named === undefined ? client : client.log(named.name, { id: named.id });
+    const { id, name } = this.logRef;
+    return id === DEFAULT_LOG.id ? client : client.log(name, { id });
   }
 
   /**
@@ -61,7 +66,7 @@ export class RunHistory {
 
   /** Adds an append of `count` records whose outcome is unknown until it is set. */
   begin(client: string, number: number, count: number, sequence?: number): AppendOperation {
-    const log = this.named === undefined ? "" : `${sequenceOf(this.named.id)}.`;
+    const log = isDefaultLog(this.logRef) ? "" : `${sequenceOf(this.logRef.id)}.`;
     const values = Array.from(
       { length: count },
       (_, i) => `${this.prefix}${log}${client}-${number}-${i}`,

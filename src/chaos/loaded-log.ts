@@ -1,4 +1,5 @@
 import type { NodeId } from "../common/brand.ts";
+import { isDefaultLog } from "../common/log-id.ts";
 import { uncheckedIn } from "../sim/checkers/index.ts";
 import type { ReadLog, Recovery, RunRecord, SealedFile } from "../sim/observations/history.ts";
 import { namedLogPath } from "../storage/disk/layout.ts";
@@ -124,14 +125,14 @@ export class LoadedLog implements Disposable {
 
   async #sealedFiles(): Promise<readonly SealedFile[]> {
     const { cluster, dataDirectories = [] } = this.#options;
-    const { named } = this.history;
+    const { logRef } = this.history;
     const files: SealedFile[] = [];
     for (const [nodeId, data] of dataDirectories) {
       const address = cluster.nodes.find((node) => node.nodeId === nodeId)?.client ?? "";
       const status = await this.calls.status(address).catch(() => undefined);
       const segments = status?.segments.filter(({ state }) => state === "sealed") ?? [];
       const names = new Set(segments.map(({ file }) => file));
-      const directory = named === undefined ? data : namedLogPath(data, named.id);
+      const directory = isDefaultLog(logRef) ? data : namedLogPath(data, logRef.id);
       if (names.size > 0) files.push(...sealedFilesOf(nodeId, directory, names));
     }
     return files;

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { LogError } from "../client/index.ts";
 import type { NodeId } from "../common/brand.ts";
 import { payloadOf } from "../common/frame.ts";
+import { DEFAULT_LOG } from "../common/log-id.ts";
 import { offsetAt } from "../sim/checkers/final-log.ts";
 import type {
   AppendOperation,
@@ -105,7 +106,7 @@ export class NodeCalls implements Disposable {
       { ...request, brief: true },
       signal,
     );
-    return logs.filter(({ id }) => id !== "");
+    return logs.filter(({ id }) => id !== DEFAULT_LOG.id);
   }
 
   [Symbol.dispose](): void {
@@ -113,7 +114,7 @@ export class NodeCalls implements Disposable {
   }
 
   #channel(address: string): Channel {
-    return this.#connections.channel(address, undefined, this.#history.named?.id);
+    return this.#connections.channel(address, undefined, this.#history.logRef.id);
   }
 
   *#entriesOf(frames: Uint8Array): Iterable<ReadEntry> {

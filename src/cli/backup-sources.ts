@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, Log } from "../client/index.ts";
 import { LogError } from "../common/errors.ts";
-import { DEFAULT_LOG_NAME, type LogId, type NamedLog } from "../common/log-id.ts";
+import { isDefaultLog, type LogId, type LogRef } from "../common/log-id.ts";
 import { Scope } from "../common/scope.ts";
 import { systemScheduler } from "../common/system-ports.ts";
 import type { BackupSource, BackupSources } from "../storage/backup/copy-log.ts";
@@ -44,17 +44,17 @@ export async function logsToCopy(
     notes.push("the default log is corrupt, so one node lists the logs: it may not know them all");
   const all: LogToCopy[] = [];
   for (const { id, name } of logs) {
-    const named = id === "" ? undefined : { id, name };
-    const handle = named === undefined ? client : client.log(name, { id });
+    const logRef = { id, name };
+    const handle = isDefaultLog(logRef) ? client : client.log(name, { id });
     // A local call resolves the name without the default log. The copy reports any failure.
     if (isStopped) await handle.admin.status().catch(() => undefined);
     const sources = async () => {
       const { firstIndex } = await handle.admin.roll({ withoutRecords: true });
-      return findSources(access, named, firstIndex);
+      return findSources(access, logRef, firstIndex);
     };
     const read = logs.length === 1 ? [] : await sourcesOfGroups(handle);
     const reads = logs.filter((log) => read.includes(log.name)).map((log) => log.id);
-    all.push({ named, reads, sources });
+    all.push({ logRef, reads, sources });
   }
   return all;
 }
@@ -91,18 +91,18 @@ async function sourcesOfGroups(log: Log): Promise<readonly string[]> {
  */
 export async function findSources(
   { args, connections, wanted }: BackupAccess,
-  named: NamedLog | undefined,
+  logRef: LogRef,
   firstIndex: number,
 ): Promise<BackupSources> {
   const { endpoints, timeout } = args;
   const deadlineMs = Date.now() + timeout;
   const sourceOf = ({ nodeId, clientAddress }: WireNodeStatus) =>
-    new NodeFiles(nodeId, clientAddress, named?.id, connections, args);
+    new NodeFiles(nodeId, clientAddress, logRef.id, connections, args);
   do {
     const all = await args.connection.askFullStatus(
       resolveEndpoints(endpoints),
       timeout,
-      named?.id,
+      logRef.id,
     );
     const names = all.map(({ nodeId }) => nodeId);
     if (wanted !== undefined && !names.includes(wanted)) {
@@ -122,7 +122,7 @@ export async function findSources(
     await sleep(POLL_MS);
   } while (Date.now() < deadlineMs);
   const who = wanted === undefined ? "no follower has" : `${wanted} has not`;
-  const name = named?.name ?? DEFAULT_LOG_NAME;
+  const { name } = logRef;
   throw new LogError(
     "TIMEOUT",
     `${who} sealed the log ${name} before entry ${firstIndex} in time`,
@@ -150,14 +150,14 @@ function hasSealed(segments: WireNodeStatus["segments"], firstIndex: number): bo
 class NodeFiles implements BackupSource {
   readonly nodeId: string;
   readonly #address: string;
-  readonly #logId: LogId | undefined;
+  readonly #logId: LogId;
   readonly #connections: NodeConnections;
   readonly #args: ClusterArguments;
 
   constructor(
     nodeId: string,
     address: string,
-    logId: LogId | undefined,
+    logId: LogId,
     connections: NodeConnections,
     args: ClusterArguments,
   ) {

@@ -1,7 +1,7 @@
 import { DoublingDelay } from "../common/doubling-delay.ts";
 import { LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
-import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import { DEFAULT_LOG, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { Clock, Random, Scheduler } from "../common/ports.ts";
 import { Scope, sleep } from "../common/scope.ts";
 import type { CallNetwork, RequestOf, ResponseOf, UnaryName } from "../wire/call-network.ts";
@@ -140,7 +140,7 @@ export async function logIdOf(context: ClientContext, options?: CallOptions): Pr
     const cluster = forLog(DEFAULT_LOG_NAME);
     binding.resolved((await callCluster(cluster, "read", "ResolveLog", request, options)).id);
   }
-  return binding.id ?? "";
+  return binding.id ?? DEFAULT_LOG.id;
 }
 
 /**

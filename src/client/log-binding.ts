@@ -2,7 +2,7 @@ import { reasonOf } from "../common/error-reasons.ts";
 import { LogError } from "../common/errors.ts";
 import { deletedLog } from "../common/log-errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
-import { DEFAULT_LOG_NAME, type LogId } from "../common/log-id.ts";
+import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
 import type { Scheduler, SinceCongested } from "../common/ports.ts";
 import { Scope } from "../common/scope.ts";
 import type { Channel } from "../wire/call-network.ts";
@@ -31,26 +31,28 @@ export class LogBinding {
     this.#cluster = cluster;
     this.#scheduler = scheduler;
     this.#expected = expected;
+    if (name === DEFAULT_LOG.name) this.#id = DEFAULT_LOG.id;
   }
 
   get clusterId(): string | undefined {
     return this.#cluster.clusterId;
   }
 
-  /** Undefined for the default log, and until the name is resolved. */
+  /** Undefined until the name is resolved. */
   get id(): LogId | undefined {
     return this.#id;
   }
 
   get isResolved(): boolean {
-    return this.#id !== undefined || this.name === DEFAULT_LOG_NAME;
+    return this.#id !== undefined;
   }
 
   /** Records the id that a node returned for the name. Later ids do not replace the first. */
   resolved(id: LogId): void {
     if ((this.#expected ?? id) !== id) throw deletedLog(this.name);
     if (this.isResolved) return;
-    if (id === "") throw new LogError("UNAVAILABLE", `the node gave no id for "${this.name}"`);
+    if (id === DEFAULT_LOG.id)
+      throw new LogError("UNAVAILABLE", `the node gave no id for "${this.name}"`);
     this.#id = id;
   }
 

@@ -1,4 +1,5 @@
 import { LogError } from "../common/errors.ts";
+import { idIfNamed } from "../common/log-id.ts";
 import { type Admin, createAdmin } from "./admin.ts";
 import { checkProducerOptions } from "./append-arguments.ts";
 import { PRODUCER_OPTIONS, type ProducerOptions } from "./append-buffer.ts";
@@ -80,7 +81,8 @@ export class LogHandle implements Log {
   }
 
   get id(): string | undefined {
-    return this.#context.binding.id;
+    const { id } = this.#context.binding;
+    return id === undefined ? undefined : idIfNamed(id);
   }
 
   producer<V = string | Uint8Array>(options: ProducerOptions<V> = {}): Producer<V> {

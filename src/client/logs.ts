@@ -1,6 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import { deletedLog } from "../common/log-errors.ts";
-import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import { checkLogName, DEFAULT_LOG, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { randomHex } from "../common/ports.ts";
 import type { WireListedLog } from "../wire/messages/log-messages.ts";
 import { type LogSettings, toWireChanges } from "./admin.ts";
@@ -84,7 +84,7 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
     list,
     async describe(name, options) {
       const id = await logIdOf(cluster.forLog(name), options);
-      const found = (await list(options)).find((log) => (log.id ?? "") === id);
+      const found = (await list(options)).find((log) => (log.id ?? DEFAULT_LOG.id) === id);
       if (found !== undefined) return found;
       throw deletedLog(name);
     },

@@ -1,6 +1,6 @@
 import type { LogIndex, Offset, Term } from "../common/brand.ts";
 import { FIRST_NAMED_ID, type FrameHeader } from "../common/frame.ts";
-import { isLogId, type LogId } from "../common/log-id.ts";
+import { DEFAULT_LOG, isLogId, type LogId } from "../common/log-id.ts";
 
 /** A log remembers at most this many named producers, and as many consumer groups. */
 export const MAX_NAMES = 2048;
@@ -252,7 +252,7 @@ function openedOf(value: unknown): OpenedCursor | undefined {
   if (!isCount(next) || !isCount(holder)) return undefined;
   if (typeof hash !== "string" || typeof name !== "string" || typeof encrypted !== "boolean")
     return undefined;
-  if (source !== undefined && source !== "" && !isLogId(source)) return undefined;
+  if (source !== undefined && source !== DEFAULT_LOG.id && !isLogId(source)) return undefined;
   const opened = { kind: kind as CursorKind, id, epoch, hash, name, encrypted, holder, next };
   return { ...opened, ...sourceField(source) };
 }

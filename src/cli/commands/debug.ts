@@ -2,7 +2,7 @@ import { closeSync, fstatSync, openSync, readdirSync, readSync, statSync } from 
 import { open } from "node:fs/promises";
 import { basename, join, resolve } from "node:path";
 import { gzipSync } from "node:zlib";
-import { type NamedLog, sequenceOf } from "../../common/log-id.ts";
+import { DEFAULT_LOG, isDefaultLog, type LogRef, sequenceOf } from "../../common/log-id.ts";
 import { bytesText, parsePath } from "../../runtime/config/quantity.ts";
 import type { Method } from "../../wire/method.ts";
 import { allSegments } from "../../wire/answers/segment-pages.ts";
@@ -124,12 +124,12 @@ class BundleFiles {
 function addCluster(files: BundleFiles, args: ClusterArguments): Promise<Error | undefined> {
   return files.collect("the cluster", async () => {
     await requireReachable(resolveEndpoints(args.endpoints));
-    await addLog(files, args, undefined);
+    await addLog(files, args, DEFAULT_LOG);
     await files.collect("the other logs", async () => {
       const { hidden, logs } = await askLogs(args, "local");
       if (hidden > 0) files.missing.push(`${hidden} of the logs: you have no right to them`);
-      for (const named of logs.filter(({ id }) => id !== ""))
-        await files.collect(`the log ${named.name}`, () => addLog(files, args, named));
+      for (const log of logs.filter(({ id }) => id !== DEFAULT_LOG.id))
+        await files.collect(`the log ${log.name}`, () => addLog(files, args, log));
     });
   });
 }
@@ -137,22 +137,22 @@ function addCluster(files: BundleFiles, args: ClusterArguments): Promise<Error |
 async function addLog(
   files: BundleFiles,
   { connection, endpoints, timeout }: ClusterArguments,
-  named: NamedLog | undefined,
+  log: LogRef,
 ): Promise<void> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService } = await import("../../wire/protos.ts");
   const { Diagnostics, GetSettings, Members, Segments, Snapshots } = adminService();
   // The name of a log may be too long for a path in the archive, so it is stored in `log.json`.
-  const folder = named === undefined ? "" : `logs/${sequenceOf(named.id)}/`;
-  if (named !== undefined) files.add(`${folder}log.json`, { id: named.id, name: named.name });
-  const nodes = await connection.askFullStatus(resolveEndpoints(endpoints), timeout, named?.id);
+  const folder = isDefaultLog(log) ? "" : `logs/${sequenceOf(log.id)}/`;
+  if (!isDefaultLog(log)) files.add(`${folder}log.json`, { id: log.id, name: log.name });
+  const nodes = await connection.askFullStatus(resolveEndpoints(endpoints), timeout, log.id);
   files.add(`${folder}status.json`, nodes);
-  const access = await connection.access(named?.id);
+  const access = await connection.access(log.id);
   const up = nodes.filter(({ role }) => role !== "down");
   for (const { clientAddress, nodeId } of up) {
     const ask = <Answer>(method: Method<object, Answer>) =>
       callNode(clientAddress, method, {}, timeout, access);
-    if (named === undefined)
+    if (isDefaultLog(log))
       await files.collect(`metrics and configuration of ${nodeId}`, async () => {
         const { configuration, metrics } = await ask(Diagnostics);
         files.add(`${nodeId}/metrics.txt`, metrics);

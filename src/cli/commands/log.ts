@@ -1,6 +1,6 @@
 import type { LogInfo, LogSettings } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
-import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+import { DEFAULT_LOG, DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { WireListedLog } from "../../wire/messages/log-messages.ts";
 import {
   type ClusterArguments,
@@ -84,7 +84,7 @@ export const list = defineCommand({
     const { hidden, logs } = await askLogs(args);
     const { logInfo } = await import("../../client/logs.ts");
     const [only] = logs;
-    const isOld = logs.length === 1 && only?.id === "" && only.status === null;
+    const isOld = logs.length === 1 && only?.id === DEFAULT_LOG.id && only.status === null;
     const shown = isOld ? [{ ...only, ...(await statusOfOnlyLog(args)) }] : logs;
     const rows = shown.map(logInfo);
     await printRows(args.writeOut, rows, rows.some(noteOn) ? [...COLUMNS, NOTE] : COLUMNS);

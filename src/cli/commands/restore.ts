@@ -1,4 +1,4 @@
-import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
+import { DEFAULT_LOG_NAME, isDefaultLog, type NamedLog } from "../../common/log-id.ts";
 import { systemRandom } from "../../common/system-ports.ts";
 import { InvalidValue, parseName, parsePath } from "../../runtime/config/quantity.ts";
 import { firstOffsetOf, isCompacted } from "../../runtime/restore/best-copy.ts";
@@ -155,7 +155,9 @@ function planLines({ clusterId, leftOut, logs }: Restored): readonly string[] {
   const which = logs.length + leftOut.length === 1 ? "log" : "default log";
   return [
     ...logs.flatMap((log) => [
-      log.id === "" ? `${verb} the ${which} ${extentOf(log)}` : `  ${log.name}: ${extentOf(log)}`,
+      isDefaultLog(log)
+        ? `${verb} the ${which} ${extentOf(log)}`
+        : `  ${log.name}: ${extentOf(log)}`,
       ...log.missing.map((text) => `    MISSING: ${text}`),
     ]),
     ...leftOut.map(({ name, why }) => `  ${name}: NOT RESTORED: ${why}`),

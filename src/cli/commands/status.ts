@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
+import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
@@ -70,7 +71,7 @@ async function askStatusOfLog(
     args.timeout,
     logId,
   );
-  return { nodes, log: logId === undefined ? undefined : chosenLog(args) };
+  return { nodes, log: logId === DEFAULT_LOG.id ? undefined : chosenLog(args) };
 }
 
 /**

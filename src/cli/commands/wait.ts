@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterMember } from "../../client/admin.ts";
 import { LogError } from "../../common/errors.ts";
-import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+import { DEFAULT_LOG_NAME, idIfNamed } from "../../common/log-id.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { namingLog } from "../../common/log-hints.ts";
@@ -114,7 +114,7 @@ async function look(
 ): Promise<Leading | string> {
   const { timeout: timeoutMs } = args;
   try {
-    const id = await logIdOf(args);
+    const id = idIfNamed(await logIdOf(args));
     const nodes = await args.connection.askStatus(endpoints, timeoutMs, id);
     const leader = leaderOf(nodes);
     const stopped = whyStopped(condition === "healthy" || leader === undefined ? nodes : [leader]);

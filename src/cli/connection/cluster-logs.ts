@@ -1,7 +1,7 @@
 import type { Client, Log } from "../../client/index.ts";
 import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
-import { DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
+import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
 import type { CatalogueConsistency } from "../../runtime/node-api.ts";
 import type { Access } from "../../wire/tls/identity.ts";
 import type { ListLogsResponse, WireConsistency } from "../../wire/messages/log-messages.ts";
@@ -39,14 +39,14 @@ export function withLog<T>(
 }
 
 /**
- * Returns the id of the log that the command line names, or undefined for the default log.
+ * Returns the id of the log that the command line names.
  * @throws LogError LOG_NOT_FOUND
  */
-export async function logIdOf(args: LogCommandArguments): Promise<LogId | undefined> {
+export async function logIdOf(args: LogCommandArguments): Promise<LogId> {
   const { logIds } = args.connection;
   const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
-  if (name === DEFAULT_LOG_NAME || logIds.has(name)) return logIds.get(name);
-  const id = await askLogId(args, name);
+  if (name === DEFAULT_LOG_NAME) return DEFAULT_LOG.id;
+  const id = logIds.get(name) ?? (await askLogId(args, name));
   logIds.set(name, id);
   return id;
 }
@@ -88,7 +88,7 @@ export async function askLogs(
     return isLocal ? { ...answer, logs: marked } : answer;
   } catch (thrown) {
     if (!isOfOldNode(thrown)) throw thrown;
-    return { logs: [{ id: "", name: DEFAULT_LOG_NAME, status: null, bytes: 0 }], hidden: 0 };
+    return { logs: [{ ...DEFAULT_LOG, status: null, bytes: 0 }], hidden: 0 };
   }
 }
 

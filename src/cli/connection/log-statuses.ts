@@ -1,6 +1,6 @@
 import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
-import { type NamedLog, sequenceOf } from "../../common/log-id.ts";
+import { DEFAULT_LOG, type NamedLog, sequenceOf } from "../../common/log-id.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import type { ClusterConnection } from "./cluster-connection.ts";
 
@@ -45,7 +45,7 @@ export async function askLogsOnNodes(
           access,
         );
         if (answer.hidden > 0) hidden = `this client has no right to ${answer.hidden} of them`;
-        return answer.logs.filter(({ id }) => id !== "");
+        return answer.logs.filter(({ id }) => id !== DEFAULT_LOG.id);
       } catch (thrown) {
         const { message } = LogError.from(thrown);
         if (reasonOf(thrown) !== "nodeTooOld") failure = `${nodeId} does not list them: ${message}`;

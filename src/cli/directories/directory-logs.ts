@@ -1,5 +1,5 @@
 import { dirname } from "node:path";
-import { DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
+import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
 import { nameOf } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { storedIdentity, storedLogs } from "../../storage/recovery/stored-logs.ts";
@@ -53,11 +53,11 @@ export async function pathOfLog(path: string, args: LogArguments): Promise<strin
   return first?.path ?? path;
 }
 
-/** Returns the id of the named log whose directory is `path` or contains it. */
-export async function logIdAt(path: string): Promise<LogId | undefined> {
+/** Returns the id of the log whose directory is `path` or contains it. */
+export async function logIdAt(path: string): Promise<LogId> {
   for (const directory of [path, dirname(path), dirname(dirname(path))]) {
     const identity = await storedIdentity(nodeFileSystem, directory);
-    if (identity !== undefined) return identity.log?.id;
+    if (identity !== undefined) return (identity.log ?? DEFAULT_LOG).id;
   }
-  return undefined;
+  return DEFAULT_LOG.id;
 }

@@ -1,3 +1,4 @@
+import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { type ClusterArguments, withClient } from "../connection/cluster-client.ts";
 import { askEveryLog } from "../connection/cluster-logs.ts";
 import { logsIn } from "./directory-logs.ts";
@@ -35,7 +36,7 @@ function allOn(member: string | undefined, args: ClusterArguments): Promise<Segm
   return withClient(args, async (client) => {
     const all: Segments = new Map();
     for (const { id, name } of await askEveryLog(args)) {
-      const { admin } = id === "" ? client : client.log(name, { id });
+      const { admin } = id === DEFAULT_LOG.id ? client : client.log(name, { id });
       all.set(name, (await admin.segments({ member })).segments);
     }
     return all;

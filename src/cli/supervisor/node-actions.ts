@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import type { ClusterConnection } from "../connection/cluster-connection.ts";
 import { connectError } from "../connection/reachability.ts";
@@ -207,7 +208,7 @@ export class NodeActions {
       requester.signal.throwIfAborted();
       remind(`waiting for ${name} to catch up${where}`);
       const nodes = await this.#askStatus();
-      if (hasCaughtUp({ id: "", nodes })) {
+      if (hasCaughtUp({ id: DEFAULT_LOG.id, nodes })) {
         const { logs, unseen } = await askLogsOnNodes(connection, nodes, POLL_TIMEOUT_MS);
         const behind = logs.filter((log) => !hasCaughtUp(log)).map((log) => log.name);
         if (behind.length === 0 && unseen === undefined) return;

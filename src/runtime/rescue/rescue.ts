@@ -1,5 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
+import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { randomHex } from "../../common/ports.ts";
 import { applyCatalogue, type CatalogueControl, hasDeleted } from "../../statemachine/catalogue.ts";
 import type { Control } from "../../statemachine/control.ts";
@@ -208,7 +209,8 @@ export class Rescue {
 
 function stopsOf({ state }: LogRescue, { kept, main }: Decided): readonly Control[] {
   const endOf = (source: string) =>
-    (source === "" ? main : kept.find(({ id }) => id === source)?.rescue)?.choice.log.nextOffset;
+    (source === DEFAULT_LOG.id ? main : kept.find(({ id }) => id === source)?.rescue)?.choice.log
+      .nextOffset;
   return stopsOfGroups(state.cursors, endOf);
 }
 

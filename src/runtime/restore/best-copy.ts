@@ -1,5 +1,6 @@
 import { FatalError } from "../../common/errors.ts";
 import { timeText } from "../../common/event-text.ts";
+import { DEFAULT_LOG } from "../../common/log-id.ts";
 import type { Cursor } from "../../statemachine/cursors.ts";
 import { decodeStateImage, LogState } from "../../statemachine/log-state.ts";
 import { compacts } from "../../statemachine/settings.ts";
@@ -63,7 +64,7 @@ export async function findBestCopy(
   if (found === undefined || found instanceof FatalError || found.endsAtPoint) return found;
   const next = copies.find(({ log }) => !reaches(log, to));
   // The later state of the default log would have a later catalogue.
-  const hasCatalogue = id === "" && backups.some(({ logs }) => logs !== undefined);
+  const hasCatalogue = id === DEFAULT_LOG.id && backups.some(({ logs }) => logs !== undefined);
   if (next === undefined || to === undefined || "offset" in to || hasCatalogue) return found;
   const compacted = await compactedAfter(place, next, found, to.timestamp).catch(corruptionOf);
   return compacted === undefined || compacted instanceof FatalError ? found : compacted;

@@ -2,7 +2,7 @@ import { Offset } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
 import { timeText } from "../../common/event-text.ts";
 import { MAX_LOGS } from "../../common/limits.ts";
-import { DEFAULT_LOG_NAME, type NamedLog, sequenceOf } from "../../common/log-id.ts";
+import { DEFAULT_LOG, type NamedLog, sequenceOf } from "../../common/log-id.ts";
 import { hasDeleted } from "../../statemachine/catalogue.ts";
 import { LogState } from "../../statemachine/log-state.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../../statemachine/settings.ts";
@@ -44,8 +44,6 @@ export interface RestorePlan {
   readonly logs: readonly [PlannedLog, ...PlannedLog[]];
   readonly leftOut: readonly LeftOutLog[];
 }
-
-const DEFAULT_LOG: NamedLog = { id: "", name: DEFAULT_LOG_NAME };
 
 /**
  * Decides which logs come back, and chooses the best backups for each. It verifies every file that
@@ -118,9 +116,9 @@ class Planner {
     const { backups: all, to } = this.#request;
     const { id = "", name } = chosen ?? {};
     // A catalogue that has deleted a log can never have it again.
-    const isDeleted = id !== "" && !this.#current.has(id);
+    const isDeleted = id !== DEFAULT_LOG.id && !this.#current.has(id);
     const backups = isDeleted ? all.slice(0, all.findLastIndex((one) => logOf(one, id)) + 1) : all;
-    const found = await this.#find(backups, DEFAULT_LOG, id === "" ? to : undefined);
+    const found = await this.#find(backups, DEFAULT_LOG, id === DEFAULT_LOG.id ? to : undefined);
     const log = { ...DEFAULT_LOG, isYounger: false, settings: DEFAULT_LOG_SETTINGS };
     if (typeof found === "string")
       return { ...log, ...emptyCopy(), missing: [`all its records: ${found}`], corruption: found };
@@ -212,7 +210,7 @@ class Planner {
     const asked = logs.filter(({ id }) => id === (chosen?.id ?? id));
     // A named log may be cut before its first record.
     if (asked.some((log) => reachesPoint(log) || (chosen?.id && !log.isLater))) return;
-    const [log = this.#leftOut.get(chosen?.id ?? "")] = asked;
+    const [log = this.#leftOut.get(chosen?.id ?? DEFAULT_LOG.id)] = asked;
     if (log === undefined || "why" in log || log.backups[0] === undefined) {
       const why = log !== undefined && "why" in log ? log.why : logs[0].corruption;
       const message = `the log ${log?.name} cannot be restored: ${why}`;

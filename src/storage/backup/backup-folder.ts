@@ -2,7 +2,13 @@ import { createHash } from "node:crypto";
 import { LogIndex, Offset } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
 import { timeText } from "../../common/event-text.ts";
-import { DEFAULT_LOG_NAME, isLogId, isLogName, type NamedLog } from "../../common/log-id.ts";
+import {
+  DEFAULT_LOG,
+  DEFAULT_LOG_NAME,
+  isLogId,
+  isLogName,
+  type NamedLog,
+} from "../../common/log-id.ts";
 import { isCount, isPlainObject, isText, type JsonFields } from "../../common/json-fields.ts";
 import { isCompactedName, manifestIndex } from "../compaction/manifest.ts";
 import { type File, type FileSystem, ioError, withFile } from "../disk/file-system.ts";
@@ -109,7 +115,7 @@ export function logsOf(backup: Backup): readonly (BackupLog & Partial<NamedLog>)
 
 /** Returns the backup's copy of the log with this id. The id of the default log is "". */
 export function logOf(backup: Backup, id: string): BackupLog | undefined {
-  return logsOf(backup).find((log) => (log.id ?? "") === id);
+  return logsOf(backup).find((log) => (log.id ?? DEFAULT_LOG.id) === id);
 }
 
 function lacks({ missing = [] }: Backup, id: string): boolean {
@@ -273,7 +279,10 @@ function decodeBackup(bytes: Uint8Array): Backup | string {
 function isMissingLog(value: unknown): value is MissingLog {
   if (!isPlainObject(value)) return false;
   const { id, name, why } = value;
-  return isText(why) && (id === "" ? name === DEFAULT_LOG_NAME : isLogId(id) && isLogName(name));
+  return (
+    isText(why) &&
+    (id === DEFAULT_LOG.id ? name === DEFAULT_LOG_NAME : isLogId(id) && isLogName(name))
+  );
 }
 
 function namedLogsIn(value: unknown): readonly (BackupLog & NamedLog)[] | string {

@@ -1,5 +1,11 @@
 import { type ErrorCode, FatalError, LogError } from "../../common/errors.ts";
-import { DEFAULT_LOG_NAME, type NamedLog, sequenceOf } from "../../common/log-id.ts";
+import {
+  DEFAULT_LOG,
+  isDefaultLog,
+  type LogRef,
+  type NamedLog,
+  sequenceOf,
+} from "../../common/log-id.ts";
 import type { FileSystem } from "../disk/file-system.ts";
 import {
   type Backup,
@@ -14,9 +20,9 @@ import {
 import { type BackupSources, copyLog } from "./copy-log.ts";
 
 export interface LogToCopy {
-  /** Undefined for the default log. */
-  readonly named?: NamedLog | undefined;
-  /** The ids of the logs that this log's consumer groups read. The id of the default log is "". */
+  /** If omitted, this is the default log. */
+  readonly logRef?: LogRef | undefined;
+  /** The ids of the logs that this log's consumer groups read. */
   readonly reads?: readonly string[];
   /**
    * Rolls the active segment and finds the nodes that have sealed it. The backup calls this just
@@ -81,15 +87,15 @@ async function copyAll(
   const missing: MissingLog[] = [];
   let firstError: unknown;
   for (const log of outputsFirst(options.logs)) {
-    const { named } = log;
+    const { logRef = DEFAULT_LOG } = log;
     try {
-      if (named === undefined)
+      if (isDefaultLog(logRef))
         defaultLog = await copyLog({ ...options, sources: await log.sources() });
-      else logs.push(...(await copyNamed(options, log, named)));
+      else logs.push(...(await copyNamed(options, log, logRef)));
     } catch (thrown) {
       if (!isFaultOfLog(thrown)) throw thrown;
       firstError ??= thrown;
-      missing.push({ ...(named ?? { id: "", name: DEFAULT_LOG_NAME }), why: thrown.message });
+      missing.push({ ...logRef, why: thrown.message });
     }
   }
   logs.sort((one, other) => sequenceOf(one.id) - sequenceOf(other.id));
@@ -154,7 +160,8 @@ function outputsFirst(logs: readonly LogToCopy[]): readonly LogToCopy[] {
   const place = (log: LogToCopy): void => {
     if (seen.has(log)) return;
     seen.add(log);
-    for (const output of logs) if (output.reads?.includes(log.named?.id ?? "")) place(output);
+    for (const output of logs)
+      if (output.reads?.includes((log.logRef ?? DEFAULT_LOG).id)) place(output);
     ordered.push(log);
   };
   for (const log of logs) place(log);

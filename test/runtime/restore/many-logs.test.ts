@@ -62,7 +62,7 @@ function toCopy(cluster: ManyLogsCluster, named?: NamedLog, before?: () => Promi
       { nodeId: node.nodeId, segments, read: (...at) => cluster.result(fileServer.read(...at)) },
     ];
   };
-  return { named, sources };
+  return { logRef: named, sources };
 }
 
 function lastTimestamp({ nodes }: ManyLogsCluster): number {
@@ -273,7 +273,7 @@ describe("a restore from several backups", () => {
   }
 
   const corruptLog = (named?: NamedLog): LogToCopy => ({
-    named,
+    logRef: named,
     sources: () => Promise.reject(new LogError("CORRUPT", "entry 7 is corrupt")),
   });
 

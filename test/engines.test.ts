@@ -16,7 +16,7 @@ const { "": root, ...dependencies } = (
   JSON.parse(read("package-lock.json")) as { packages: Record<string, Package> }
 ).packages;
 
-/** Whether a range admits version `major.minor.0`. It throws on a form that it does not know. */
+/** Tells whether a range includes version `major.minor.0`. It throws on an unknown syntax. */
 function admits(range: string, major: number, minor: number): boolean {
   const holds = (comparator: string) => {
     const found = /^(>=|\^|)(\d+)(?:\.(\d+|[x*]))?(?:\.(\d+|[x*]))?$/.exec(comparator);

@@ -7,7 +7,7 @@ import { readTree } from "./support/tidy/source-file.ts";
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 const source = readTree(ROOT, "src").filter(({ path }) => !/^src\/(sim|chaos|view)\//.test(path));
 
-/** In bytes or milliseconds, as the constants are. */
+/** The value of each unit in bytes or milliseconds, which the constants use. */
 const UNITS: Readonly<Record<string, number>> = {
   KiB: 2 ** 10,
   MiB: 2 ** 20,
@@ -18,14 +18,14 @@ const UNITS: Readonly<Record<string, number>> = {
   days: 86_400_000,
 };
 
-/** The numbers in a text, such as `65 536` and `4 MiB`. */
+/** Returns the numbers in a text, such as `65 536` and `4 MiB`. */
 function numbersIn(text: string): number[] {
   return [...text.matchAll(/(\d+(?: \d{3})*)(?: (\w+))?/g)].map(
     ([, digits = "", unit = ""]) => Number(digits.replaceAll(" ", "")) * (UNITS[unit] ?? 1),
   );
 }
 
-/** The value of a constant. It is read from the source, because most are private to their file. */
+/** Reads the value of a constant from the source, because most constants are not exported. */
 function constantOf(name: string, folder = ""): number {
   const definition = new RegExp(`^(?:export )?const ${name}(?:: number)? =([^;]+);`, "m");
   const values = source.flatMap(({ path, text }) => {
@@ -53,7 +53,7 @@ describe("the table of limits", () => {
     const folder = / in (\S+)$/.exec(names)?.[1];
     const values = (names.match(/[A-Z][A-Z_]+/g) ?? []).map((name) => constantOf(name, folder));
     expect(values).not.toEqual([]);
-    // Every number of the limit has its constant. Further constants explain what happens beyond.
+    // Each number of the limit has a constant. Further constants belong to what happens beyond it.
     const stated = numbersIn(limit);
     expect(values.slice(0, stated.length)).toEqual(stated);
     expect(numbersIn(beyond)).toEqual(expect.arrayContaining(values.slice(stated.length)));

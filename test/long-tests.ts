@@ -1,4 +1,4 @@
-/** The long tests that take most time. They begin first. */
+/** The long tests that take the most time. They are started first. */
 export const LONGEST_TESTS: readonly string[] = [
   "test/chaos/run-chaos.test.ts",
   "test/cli/append-and-tail.test.ts",

@@ -29,7 +29,7 @@ import { LineSplitter } from "../src/wire/records/line-splitter.ts";
 import { mutateBytes } from "./support/mutate.ts";
 import { rounds, SEED } from "./support/seed.ts";
 
-/** A parser, with a valid input from which the others are made. */
+/** A parser, with a valid input from which the other inputs are derived. */
 type Parser = readonly [name: string, sample: string | Buffer, parse: (input: Buffer) => unknown];
 
 function ofText(parse: (text: string) => unknown): (input: Buffer) => unknown {
@@ -92,7 +92,7 @@ const LARGE_BYTES = 128 << 10;
 const MAX_CPU_MS = 4_000;
 const MAX_GROWTH_BYTES = 256 << 20;
 
-/** The errors of the language: a parser that throws one has not checked its input. */
+/** The built-in errors of JavaScript. A parser that throws one has not checked its input. */
 const SLIPS = [TypeError, RangeError, SyntaxError, URIError];
 
 function usedBytes(): number {
@@ -109,7 +109,10 @@ function expectNoSlip(parse: Parser[2], input: Buffer): void {
   }
 }
 
-/** Bounds CPU time, which other processes do not lengthen, and what the work leaves allocated. */
+/**
+ * Limits the memory that `work` leaves allocated, and its CPU time, which other load does not
+ * change.
+ */
 function expectCheap(what: string, work: () => void): void {
   const [bytesBefore, cpuBefore] = [usedBytes(), process.cpuUsage()];
   work();
@@ -140,7 +143,7 @@ describe.each(PARSERS)("The parser of %s", (name, text, parse) => {
       const length = [1, randomInteger(random, 2, 12), sample.length][round % 3] ?? 1;
       const part = sample.subarray(from, from + length);
       const repeated = Buffer.alloc(largeBytes - (largeBytes % part.length), part);
-      // A wrong end makes a regular expression try everything again.
+      // An invalid ending makes a regular expression backtrack.
       const end = round % 2 === 0 ? sample.subarray(from) : Buffer.from("!");
       const input = Buffer.concat([sample.subarray(0, from), repeated, end]);
       expectCheap(`${printable(part)} at ${from}`, () => expectNoSlip(parse, input));
@@ -148,7 +151,7 @@ describe.each(PARSERS)("The parser of %s", (name, text, parse) => {
   });
 });
 
-describe("Input that was costly", () => {
+describe("Input that could be costly", () => {
   const read = (line: string) => new JsonRecords().read(Buffer.from(line), "line 1");
   const headers = Array.from({ length: 160_000 }, (_, i) => `"${i}":""`).join();
 

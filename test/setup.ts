@@ -1,4 +1,4 @@
-// Runs before each test file, so that a test gives the same verdict in every run and terminal.
+// This runs before each test file, so that a test gives the same result in every run and terminal.
 import { mkdtempSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
@@ -8,7 +8,7 @@ import { isolate, USER_ENVIRONMENT } from "./support/environment.ts";
 import "./support/property-settings.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "balsa-user-"));
-// The PATH of the previous file in this process names a folder that is deleted.
+// The previous test file in this process left a PATH that names a deleted folder.
 process.env["PATH"] = USER_ENVIRONMENT["PATH"];
 isolate(process.env, folder);
 const require = createRequire(import.meta.url);

@@ -22,7 +22,7 @@ const top = readTop(ROOT).filter(({ path }) => path !== "package-lock.json");
 const everything = [...src, ...tests, ...scripts, ...folders, ...top];
 const markdown = everything.filter(({ path }) => path.endsWith(".md"));
 const typeScript = everything.filter(({ path }) => path.endsWith(".ts"));
-/** Tests tell stories as long as they need; their helpers, and what ships, are short. */
+/** Only test files may have long functions. Their helpers and the shipped code may not. */
 const shortFunctions = typeScript.filter(({ path }) => !path.endsWith(".test.ts"));
 const architecture = markdown.find(({ path }) => path === "docs/internals/architecture.md");
 
@@ -47,7 +47,7 @@ describe("imports", () => {
     expectNone(importCycles(src, parts)),
   );
 
-  it("are caught when a core reaches for storage", () => {
+  it("are caught when the core imports storage", () => {
     const planted = file("src/raft/raft.ts", "", 'import { Wal } from "../storage/wal.ts";');
     expectOne(layerFaults([planted]), "src/raft/raft.ts:2 raft may not import storage");
   });
@@ -68,7 +68,7 @@ describe("imports", () => {
     ]);
   });
 
-  it("are caught when a value comes where only types may", () => {
+  it("are caught when they import a value where only types are allowed", () => {
     const types = file("src/storage/a.ts", 'import type { EntryId } from "../raft/types.ts";');
     const value = file("src/storage/b.ts", 'import { Raft } from "../raft/raft.ts";');
     expectOne(
@@ -77,7 +77,7 @@ describe("imports", () => {
     );
   });
 
-  it("are caught when a folder is unknown, a package foreign, an adapter in the simulator", () => {
+  it("are caught for an unknown folder or package, or an adapter in the simulator", () => {
     const faults = layerFaults([
       file("src/utils/all.ts", 'import { x } from "../common/assert.ts";'),
       file("src/storage/log.ts", 'import pino from "pino";'),
@@ -92,7 +92,7 @@ describe("imports", () => {
     ]);
   });
 
-  it("are caught when they go round, types included", () => {
+  it("are caught when they form a cycle, including type imports", () => {
     const between = [
       file("src/raft/a.ts", 'import type { B } from "../storage/b.ts";'),
       file("src/storage/b.ts", 'import type { C } from "../wire/c.ts";'),
@@ -115,7 +115,7 @@ describe("sizes", () => {
 
   it("of lines stay below 100 columns", () => expectNone(longLines(typeScript)));
 
-  it("are not reached by packing", () => {
+  it("are not kept down by packing several fields into a line", () => {
     expectNone(packedLiterals(src));
     expectOne(
       packedLiterals([file("a.ts", "const a = { ...{ b, c }, d };")]),
@@ -146,7 +146,7 @@ describe("sizes", () => {
 });
 
 describe("words", () => {
-  it("that are banned are nowhere", () => expectNone(bannedWords(everything)));
+  it("that are banned do not occur", () => expectNone(bannedWords(everything)));
 
   it.each([
     ["work that is left open belongs in an issue", `// ${"TO" + "DO"}: later`],
@@ -163,7 +163,7 @@ describe("words", () => {
 });
 
 describe("file calls that block", () => {
-  it("are nowhere in a running node", () => expectNone(blockingFileCalls(src)));
+  it("do not occur in a running node", () => expectNone(blockingFileCalls(src)));
 
   it("are caught in the storage, and allowed in a command", () => {
     const call = "const bytes = fs.writevSync(fd, chunks, position);";
@@ -199,7 +199,7 @@ describe("tests", () => {
     );
   });
 
-  it("are caught when one is left out or alone", () => {
+  it("are caught when one is skipped or is the only one to run", () => {
     const planted = ["it." + "only", "describe." + "skip", "test." + "todo"];
     const faults = narrowedTests([file("test/a.test.ts", ...planted.map((call) => `${call}(1)`))]);
     expect(faults.map(describeFault)).toEqual([
@@ -211,11 +211,11 @@ describe("tests", () => {
 });
 
 describe("docs", () => {
-  it("link to what is there", () => expectNone(brokenLinks(markdown, exists)));
+  it("link only to targets that exist", () => expectNone(brokenLinks(markdown, exists)));
 
-  it("name only paths that are there", () => expectNone(namedButAbsent(markdown, exists)));
+  it("name only paths that exist", () => expectNone(namedButAbsent(markdown, exists)));
 
-  it("are there where the code names them", () => {
+  it("exist wherever the code names them", () => {
     const naming = [...src, ...scripts, ...folders, ...readTree(ROOT, "deploy")];
     expectNone(absentPages(naming, exists));
     const stale = file("src/a.ts", "// See docs/guide/gone.md.");

@@ -21,7 +21,7 @@ afterAll(async () => {
   await single[Symbol.asyncDispose]();
 });
 
-/** Offset of the next record. */
+/** Returns the offset of the next record. */
 async function end(): Promise<number> {
   return (await client.offsets()).highWatermark;
 }
@@ -127,7 +127,7 @@ describe("append", () => {
     expect(bad.stderr).toContain("line 2 has a key that is neither a text nor");
   });
 
-  it("waits for sent records before it reports such a line", async () => {
+  it("waits for the records already sent before it reports an invalid line", async () => {
     const from = await end();
     const before = Array.from({ length: 20_000 }, (_, at) => `${at}\n`).join("");
     const input = `${before}${"x".repeat(3 * MAX_RECORD_BYTES)}\nnever\n`;
@@ -325,7 +325,7 @@ describe("get", () => {
     }
   });
 
-  it("does not wait for a record that is not there", async () => {
+  it("does not wait for a record that does not exist", async () => {
     const { code, stderr } = await single.balsa(["get", "999999999"]);
     expect(code).toBe(3);
     expect(stderr).toContain("there is no record at offset 999999999 yet");

@@ -29,7 +29,7 @@ async function jsonOf<T>(words: readonly string[]): Promise<T> {
   return JSON.parse((await succeed([...words, "--json"])).stdout.toString()) as T;
 }
 
-/** All records with offset, time and key. */
+/** Returns all records with offset, time and key. */
 async function records(): Promise<readonly string[]> {
   const { stdout } = await succeed(["tail", "-o", "start", "-e", "-f", "%o %T %k %v\\n"]);
   return stdout.toString().split("\n").slice(0, -1);
@@ -87,7 +87,7 @@ describe("a cluster that is backed up while clients append", () => {
   it("is restored as it was before an offset, and with --keep-all without retention", async () => {
     const words = ["restore", "store", "--data-dir", "earlier", "--nodes", "n1", "--to", "3500"];
     const made = await jsonOf<{ nextOffset: number }>([...words, "--keep-all"]);
-    // Whole batches only.
+    // The restored log has only whole batches.
     expect(made.nextOffset).toBeGreaterThanOrEqual(3_000);
     expect(made.nextOffset).toBeLessThanOrEqual(3_500);
     const { stdout } = await succeed(["dump", "earlier/n1", "-w", "ndjson"]);
@@ -97,7 +97,7 @@ describe("a cluster that is backed up while clients append", () => {
     expect(again.stderr).toContain("earlier/n1 is not empty");
   });
 
-  it("has a backup that verify calls corrupt after one flipped byte", async () => {
+  it("has a backup that verify reports as corrupt after one flipped byte", async () => {
     await succeed(["backup", "verify", "store"]);
     const files = cluster.path("store", "files");
     const path = join(files, readdirSync(files)[1] ?? "");

@@ -21,7 +21,7 @@ beforeAll(async () => {
   writeFileSync(join(directory, "typo.yaml"), "node: { data-dir: d }\nlog:\n  segment.byte: 1\n");
 });
 
-/** What a new user may type, the exit code, and the line that answers. */
+/** Lines that a new user may type, each with its exit code and its answer. */
 const TABLE: readonly (readonly [line: string, code: number, answer: string])[] = [
   ["", 128, "say what to do: balsa <command>"],
   ["tial", 128, 'unknown command "tial", did you mean tail?'],
@@ -87,7 +87,7 @@ describe("bad input", () => {
   const printed = new Map<string, Printed>();
 
   beforeAll(async () => {
-    // A process for each line would take half a minute. Those that connect must end by themselves.
+    // A process for each line would take half a minute. Only lines that connect get their own.
     const lines = TABLE.map(([line]) => line).filter(
       (line) => line !== "" && !line.includes("NOWHERE"),
     );
@@ -130,7 +130,7 @@ describe("bad input", () => {
     expect(stderr).toMatch(/^\s+at /m);
   });
 
-  it("such as the port of another service is called that", async () => {
+  it("such as the port of another service is reported as a wrong port", async () => {
     const other = createServer((_, response) => response.end("hello"));
     await new Promise<void>((done) => other.listen(0, "127.0.0.1", done));
     const address = `127.0.0.1:${(other.address() as AddressInfo).port}`;
@@ -169,7 +169,7 @@ describe("bad input", () => {
 });
 
 describe("config print", () => {
-  it("prints YAML that reads back to the same", async () => {
+  it("prints YAML that parses to the same configuration", async () => {
     const first = await balsa(["config", "print", "--config", "cluster/n2.yaml"]);
     expect(first.code).toBe(0);
     writeFileSync(join(directory, "again.yaml"), first.stdout);

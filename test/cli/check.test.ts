@@ -17,7 +17,7 @@ import { SingleNode } from "./single-node.ts";
 
 const LAST = 5000;
 
-/** Three voters that n1 leads, with what is said to be different. */
+/** Returns three voters that n1 leads, with the given differences. */
 function cluster({
   down = [],
   lacks = {},
@@ -70,7 +70,7 @@ function found(name: string, observed: Observed): string | readonly string[] | u
   return result.map(({ level, what }) => `${level}: ${what}`);
 }
 
-/** These appear only with a program's state, with a group in trouble, or with an access file. */
+/** The omitted checks need a program's state, a group with a problem, or an access file. */
 const OF_EVERY_CLUSTER = Object.keys(CHECKS).filter(
   (name) => !["state", "groups", "access"].includes(name),
 );
@@ -96,7 +96,7 @@ it("parses labels that contain what looks like the end of a sample", () => {
 
 const hash = (file: string, value: number) => `balsa_file_hash{file="${file}"} ${value}\n`;
 
-describe("a cluster in which all is well", () => {
+describe("a healthy cluster", () => {
   it.each(OF_EVERY_CLUSTER)("passes the check %s, which says so in a sentence", (name) => {
     expect(found(name, cluster({ metrics: { n1: DISK, n2: DISK } }))).toMatch(
       /^[a-z].* .*[a-z0-9]$/,
@@ -113,8 +113,8 @@ describe("without a leader, the check", () => {
     return typeof result === "string" ? result : result?.[0]?.fix;
   }
 
-  // `members replace` needs a leader: it was proposed to those who had lost two of three disks.
-  it("leads to `balsa rescue` when most voters run on new disks", () => {
+  // `members replace` needs a leader, so it cannot help after two of three disks are lost.
+  it("recommends `balsa rescue` when most voters run on new disks", () => {
     expect(advice({ n2: { role: "nonVoter" }, n3: { role: "nonVoter" } })).toContain(
       "balsa rescue",
     );
@@ -253,7 +253,7 @@ describe("a check finds", () => {
 });
 
 describe("a node may be stopped", () => {
-  it("when a majority goes on, and also when it is down already", () => {
+  it("when a majority remains, and also when it is already down", () => {
     expect(mayStop(cluster(), "n1")).toMatch(/^n2 and n3 go on without n1; no other voter may/);
     expect(mayStop(cluster({ down: ["n3"] }), "n3")).toMatch(/^n1 and n2 go on/);
     const five = cluster({ members: { n4: "voter", n5: "voter" } });
@@ -276,12 +276,12 @@ describe("a node may be stopped", () => {
       cluster({ status: { n3: { problems: problemsOf({ diskStalled: "it hangs" }) } } }),
     ],
     ["n3 may need n2 to repair an entry", cluster({ metrics: { n3: "balsa_raft_damaged 1\n" } })],
-  ])("not when %s", (reason, observed) => {
+  ])("but not when %s", (reason, observed) => {
     const what = `the log would stop without n2: ${reason}`;
     expect(mayStop(observed, "n2")).toEqual([expect.objectContaining({ level: "critical", what })]);
   });
 
-  it("not while the members change, nor when no node leads", () => {
+  it("but not while the members change, or while no node leads", () => {
     const changing = cluster({ members: { n4: "becomes a voter" } });
     expect(mayStop(changing, "n2")).toMatchObject([{ what: "the members are changing" }]);
     const stopped = cluster({ status: { n1: { role: "follower", leaderId: "" } } });
@@ -298,7 +298,7 @@ describe("balsa check", () => {
   });
   afterAll(() => single[Symbol.asyncDispose]());
 
-  it("ends with 0 when all is well, and with 5 when the only node must not stop", async () => {
+  it("exits with 0 when healthy, and with 5 when the only node must not stop", async () => {
     const well = await single.balsa(["check", "--json"]);
     const results = JSON.parse(well.stdout.toString()) as readonly { readonly name: string }[];
     expect(results.map(({ name }) => name)).toEqual(OF_EVERY_CLUSTER);
@@ -327,7 +327,7 @@ describe("balsa check", () => {
   });
 });
 
-it("says what a node waits for before its cluster is founded", async () => {
+it("says what a node waits for before the cluster bootstrap", async () => {
   const directory = mkdtempSync(join(tmpdir(), "balsa-waiting-"));
   const [address = "", ...others] = (await freePorts(4)).map((port) => `127.0.0.1:${port}`);
   const clients = ["--clients", `n1=${address},n2=${others[0]}`];
@@ -350,7 +350,7 @@ describe("the checks with named logs", () => {
     named: Object.entries(logs).map(([name, log]) => ({ name, ...log })),
   });
 
-  it("let no node stop that any log needs", () => {
+  it("do not let a node stop if any log needs it", () => {
     const behind = cluster({ lacks: { n3: 2000 } });
     const seen = withLogs(cluster(), { a: cluster(), orders: behind });
     expect(inEveryLog((log) => mayStop(log, "n2"))(seen)).toMatchObject([
@@ -367,7 +367,7 @@ describe("the checks with named logs", () => {
     ]);
   });
 
-  it("say each finding once, and name the log in the command that helps", () => {
+  it("report each finding once, and name the log in the suggested command", () => {
     const down = cluster({ down: ["n3"] });
     const astray = cluster({ down: ["n3"], status: { n2: { leaderId: "" } } });
     const seen = withLogs(down, { a: astray, b: astray, c: astray, d: astray, e: down });

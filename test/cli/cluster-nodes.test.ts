@@ -28,9 +28,9 @@ async function promote(cluster: TemporaryCluster, nodeId: string, peer: string):
   });
 }
 
-// What depends on the operating system is in cluster.test.ts.
+// The tests that depend on the operating system are in cluster.test.ts.
 describe("a local cluster with nodes that are secured, new or down", () => {
-  it("prints what commands need to know where the nodes use TLS", async () => {
+  it("prints the options that commands need if the nodes use TLS", async () => {
     await using cluster = await TemporaryCluster.create();
     await cluster.secure();
     const { output } = await cluster.up();
@@ -80,8 +80,8 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     expect(killed.stdout.toString()).toMatch(/^n4 got SIGKILL/);
   });
 
-  // It said that no node leads, and `cluster up --detach` failed.
-  it("knows that a node leads which was started elsewhere", async () => {
+  // Otherwise `cluster up --detach` would find no leader, and fail.
+  it("recognizes a leader that was started elsewhere", async () => {
     await using cluster = await TemporaryCluster.create();
     await cluster.up();
     const peer = await addNode(cluster, "n4", (command) => void cluster.start(...command));
@@ -90,7 +90,7 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     expect(refused.stderr).toContain("n4 leads, and was started elsewhere");
   });
 
-  it("restarts in turn as the Procfile says now, but not while another node is down", async () => {
+  it("restarts node by node from the current Procfile, but not while a node is down", async () => {
     await using cluster = await TemporaryCluster.create();
     await cluster.up();
     await cluster.balsa(["cluster", "kill", "n3"]);
@@ -121,7 +121,7 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     for (const { code, stderr } of both)
       if (code !== 0) expect(stderr).toContain("a rolling restart is under way");
 
-    // Half an edit keeps no node down, and a missing file changes none.
+    // A half-edited Procfile does not keep a node down, and a missing one changes nothing.
     for (const text of ["n1 balsa start", "web: other program"]) {
       writeFileSync(cluster.path("Procfile"), text);
       await cluster.balsa(["cluster", "kill", "n3"]);
@@ -138,7 +138,7 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     await using cluster = await TemporaryCluster.create();
     await cluster.up();
     await cluster.balsa(["cluster", "kill", "n1", "n2"]);
-    // The survivor may be the leader, which goes on saying so until its quorum check ends.
+    // The survivor may be the leader, and reports that role until its quorum check ends.
     let status = await cluster.balsa(["status"]);
     await eventually("the survivor leads no more", async () => {
       status = await cluster.balsa(["status"]);

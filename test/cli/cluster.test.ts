@@ -11,7 +11,7 @@ async function appends(cluster: TemporaryCluster, value: string): Promise<void> 
 }
 
 describe("a local cluster in the foreground", () => {
-  it("is found by `wait` from before, prints commands to try, and leaves only data/", async () => {
+  it("is found by an earlier `wait`, prints commands to try, and leaves only data/", async () => {
     await using cluster = await TemporaryCluster.create();
     const waiting = cluster.start("wait", "--for", "leader", "--timeout", "5m");
     await new Promise((resolve) => setTimeout(resolve, 500));
@@ -54,7 +54,7 @@ describe("a local cluster in the foreground", () => {
     });
   });
 
-  it("names a used port before it starts any node", async () => {
+  it("reports a port that is in use before it starts any node", async () => {
     await using cluster = await TemporaryCluster.create();
     const taken = createServer();
     await new Promise<void>((done) => taken.listen(cluster.ports[4], "127.0.0.1", done));
@@ -111,7 +111,7 @@ describe("a running local cluster", () => {
     await appends(cluster, "after");
   });
 
-  it("offers its nodes to the shell, and stops a paused node too", async () => {
+  it("offers its nodes to shell completion, and also stops a paused node", async () => {
     await cluster.balsa(["cluster", "pause", "n2"]);
     expect(cluster.file().nodes[1]).toMatchObject({ name: "n2", state: "paused" });
     const offered = await cluster.balsa([

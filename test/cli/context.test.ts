@@ -18,7 +18,7 @@ afterAll(async () => {
   rmSync(home, { recursive: true });
 });
 
-/** Runs a command where no cluster is, as somebody with contexts of their own. */
+/** Runs a command in a folder without a cluster, as a user who has their own contexts. */
 function run(words: readonly string[], env: Readonly<Record<string, string>> = {}) {
   return balsa(words, { cwd: home, env: { XDG_CONFIG_HOME: home, BALSA_CONTEXT: "", ...env } });
 }
@@ -55,7 +55,7 @@ describe("a context", () => {
     expect(unknown.stderr).toContain("contexts: local, prod");
   });
 
-  it("that is removed is used no more", async () => {
+  it("is not used after it was removed", async () => {
     await succeeds("context", "add", "prod", "--endpoints", single.address);
     await succeeds("context", "use", "prod");
     const { stdout } = await succeeds("context", "remove", "prod");
@@ -63,13 +63,13 @@ describe("a context", () => {
     expect(await run(["context", "use", "prod"])).toMatchObject({ code: 3 });
   });
 
-  it("cannot be named local, nor be without endpoints", async () => {
+  it("cannot be named local, and must have endpoints", async () => {
     expect(await run(["context", "add", "local", "--endpoints", "a:1"])).toMatchObject({ code: 3 });
     expect(await run(["context", "add", "prod"])).toMatchObject({ code: 128 });
     expect(await run(["context", "add", "prod", "--endpoints", "a"])).toMatchObject({ code: 3 });
   });
 
-  it("is never guessed when the file is broken", async () => {
+  it("is never guessed when the file is invalid", async () => {
     await succeeds("context", "add", "prod", "--endpoints", single.address);
     writeFileSync(file, "{");
     const { code, stderr } = await run(["status"]);

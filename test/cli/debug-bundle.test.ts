@@ -20,7 +20,7 @@ const VARIABLE = "DATABASE_PASSWORD";
 const home = mkdtempSync(join(tmpdir(), "balsa-debug-"));
 const place = (name: string) => join(home, name);
 let single: SingleNode;
-/** All that must not be found, by where it was. */
+/** The secrets that the bundle must not contain, by their origin. */
 const secrets = new Map([["records and variables", SECRET]]);
 /** Every file of the bundle, by its name within the folder. */
 const bundle = new Map<string, string>();
@@ -61,7 +61,7 @@ beforeAll(async () => {
   expect(await single.balsa(words, { env })).toMatchObject({ code: 0 });
 
   const out = place("bundle.tar.gz");
-  // One that is replaced was readable for everybody.
+  // The bundle replaces a file that everybody can read.
   writeFileSync(out, "", { mode: 0o644 });
   const made = await single.balsa(
     ["debug", "bundle", single.dataDirectory, "--out", out, "--json"],
@@ -110,7 +110,7 @@ describe("a debug bundle", () => {
     }
   });
 
-  it("is made of a stopped node's directory, and says what is missing", async () => {
+  it("can be made from a stopped node's directory, and says what is missing", async () => {
     const out = join(single.directory, "stopped.tar.gz");
     const nowhere = ["--endpoints", "127.0.0.1:1", "--out", out];
     const made = await balsa(["debug", "bundle", single.dataDirectory, ...nowhere]);

@@ -29,7 +29,7 @@ function filesWith(text: string): readonly string[] {
 }
 
 describe("a node with a key", () => {
-  it("serves the records, and has none of them in its files", async () => {
+  it("serves the records, and has none of them as plain text in its files", async () => {
     const { stdout } = await single.balsa(["get", "299", "-w", "simple"]);
     expect(stdout.toString()).toBe("secret 299");
     expect(filesWith("secret")).toEqual([]);

@@ -6,13 +6,13 @@ import { PROBLEM_KINDS, type ProblemKind } from "../../src/runtime/problems.ts";
 import { FAULT_KINDS } from "../../src/sim/faults/mixes.ts";
 
 /**
- * What needs a person shows in `balsa check` and has a metric. A new trace event, warning or fault
- * of the simulator fails this test until it is listed here: under the sign by which an operator
- * learns of it if it lasts, or as something that needs nobody.
+ * Everything that needs an operator must show in `balsa check` and have a metric. A new trace
+ * event, warning or simulated fault fails this test until it is listed here: either under the sign
+ * by which an operator learns of it if it lasts, or as something that needs nobody.
  */
 type Sign = ProblemKind | `${string}: balsa_${string}` | "needs nobody";
 
-/** Names, separated by white space, for each sign: a problem, or a check with its metric. */
+/** The names, separated by white space, for each sign: a problem, or a check with its metric. */
 type Decisions = Partial<Record<Sign, string>>;
 
 const EVENTS: Decisions = {
@@ -51,7 +51,7 @@ const FAULTS: Decisions = {
     duplication reorder short-write late-sync old-denial transfer resign demote-member
     remove-member recreate-unseen
     client-crash client-pause client-slow client-cut narrow-link address-taken cluster-replaced`,
-  // Only while the clocks differ: no node can know that all of them are equally wrong.
+  // This shows only while the clocks differ. No node can know that all are equally wrong.
   clock: "clock-jump clock-years-ahead all-clocks-wrong",
   "leader: balsa_raft_has_leader": "power-loss-of-all kill-of-all split",
   "members: balsa_peer_reachable": `
@@ -78,9 +78,9 @@ const FAULTS: Decisions = {
 const WARNINGS: Decisions = {
   // Settings without an effect are reported at the start, to the person who starts the node.
   "needs nobody": "notice",
-  // The problems `accessFile` and `certificateFiles`.
+  // This warning shows as the problem `accessFile` or `certificateFiles`.
   accessFile: "what",
-  // A stranger at the port for nodes needs nobody, but a member that is refused there does.
+  // A stranger at the peer port needs no operator, but a member that is refused there does.
   "members: balsa_peer_reachable": "message",
   "certificates: balsa_certificate_expiry_seconds": "file",
 };
@@ -91,16 +91,16 @@ function namesIn(decisions: Decisions): readonly string[] {
 
 const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
 
-describe("it is decided how an operator learns of", () => {
-  it("every trace event", () => {
+describe("the list of signs for operators", () => {
+  it("covers every trace event", () => {
     expect(namesIn(EVENTS).toSorted()).toEqual(TRACE_EVENT_NAMES.toSorted());
   });
 
-  it("every fault of the simulator", () => {
+  it("covers every fault of the simulator", () => {
     expect(namesIn(FAULTS).toSorted()).toEqual(FAULT_KINDS.map(({ name }) => name).sort());
   });
 
-  it("every warning of a node's process", () => {
+  it("covers every warning of a node's process", () => {
     const files = readdirSync(new URL("../../src/server", import.meta.url));
     const users = files.filter((file) => file !== "node-logger.ts");
     const calls = users.flatMap((file) => [
@@ -120,7 +120,7 @@ it("names only checks and metrics that exist", () => {
     }
 });
 
-it("explains every kind of problem in the guide", () => {
+it("has an explanation in the guide for every kind of problem", () => {
   const guide = read("docs/guide/troubleshooting.md");
   for (const kind of Object.keys(PROBLEM_KINDS)) expect(guide).toContain(`\`${kind}\``);
 });

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { balsa, RunningBalsa } from "./run-balsa.ts";
 import { eventually } from "../support/until.ts";
 
-/** A file system of its own in a file; to mount and to freeze it takes the superuser of Linux. */
+/** A file system inside a file. Mounting and freezing it requires root on Linux. */
 class LoopDisk {
   readonly #folder = mkdtempSync(join(tmpdir(), "balsa-frozen-"));
   readonly path = join(this.#folder, "disk");

@@ -17,7 +17,7 @@ import { BALSA, balsa } from "./run-balsa.ts";
 import { eventually } from "../support/until.ts";
 import { TemporaryCluster } from "./temporary-cluster.ts";
 
-/** Every write to it fails with ENOSPC. */
+/** Every write to this device fails with ENOSPC. */
 const FULL = "/dev/full";
 
 describe.runIf(process.platform === "linux")("on a full disk", () => {

@@ -7,7 +7,7 @@ import { freePorts } from "../../src/chaos/free-ports.ts";
 import { connect } from "../../src/index.ts";
 import { SingleNode } from "./single-node.ts";
 
-/** Each token is its name. */
+/** The rights of each token. The name of a token is also its secret. */
 const TOKENS = {
   billing: ["read:orders", "read:bills", "append:bills"],
   "not-orders": ["read:bills", "append:bills"],

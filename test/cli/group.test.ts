@@ -18,7 +18,7 @@ async function stdoutOf(...words: readonly string[]): Promise<string> {
 }
 
 describe("balsa append --producer", () => {
-  it("can be repeated with the same lines: only those that are missing are appended", async () => {
+  it("appends only the missing lines when it is repeated with the same input", async () => {
     const words = ["append", "--producer", "import", "--sequence", "0", "--json"];
     const first = JSON.parse(await stdoutOf(...words, "a", "b")) as object;
     expect(first).toMatchObject({ records: 2, firstOffset: 0 });
@@ -27,7 +27,7 @@ describe("balsa append --producer", () => {
     expect(await stdoutOf("tail", "-o", "start", "-e")).toBe("a\nb\nc\n");
   });
 
-  it("needs a name for numbers", async () => {
+  it("needs a producer name to use sequence numbers", async () => {
     const { code, stderr } = await node.balsa(["append", "--sequence", "0", "a"]);
     expect([code, stderr]).toEqual([3, expect.stringContaining("--producer")]);
   });
@@ -44,7 +44,7 @@ describe("balsa append --expect-next-offset", () => {
 });
 
 describe("a group", () => {
-  it("reads, shows where it is, and can be set and deleted", async () => {
+  it("reads, shows its position, and can be moved and deleted", async () => {
     expect(await stdoutOf("tail", "--group", "billing", "-n", "2")).toBe("a\nb\n");
     expect(await stdoutOf("tail", "--group", "billing", "-n", "1")).toBe("c\n");
     expect(await stdoutOf("group", "list", "-w", "simple")).toMatch(/^billing\t3\t1\t/);
@@ -59,7 +59,7 @@ describe("a group", () => {
     expect([gone.code, gone.stderr]).toEqual([3, expect.stringContaining('no group "billing"')]);
   });
 
-  it("is warned about when it is set beyond the end of the log, and only then", async () => {
+  it("causes a warning only when it is moved beyond the end of the log", async () => {
     const seek = (to: string) => node.balsa(["group", "seek", "audit", "--to", to]);
     const { code, stderr } = await seek("20");
     expect(code).toBe(0);
@@ -72,7 +72,7 @@ describe("records that a trim deleted before a group read them", () => {
   it.each([
     ["its own log", "events", []],
     ["its source", "clicks", ["--source", "clicks"]],
-  ])("are lost and no lag in %s, until a seek accepts that", async (_, read, source) => {
+  ])("count as lost, not as lag, in %s until a seek accepts that", async (_, read, source) => {
     const log = ["--log", "events"];
     await stdoutOf("log", "create", read);
     await stdoutOf("append", "--log", read, "a", "b", "c", "d", "e");

@@ -70,7 +70,7 @@ describe("version", () => {
 });
 
 describe("completion", () => {
-  it("prints a script that asks for the commands, and later for the flags", async () => {
+  it("prints a script that completes commands first, and then their flags", async () => {
     const { code, stdout } = await balsa(["completion"]);
     expect(code).toBe(0);
     expect(stdout.toString()).toContain("balsa --get-yargs-completions");

@@ -15,7 +15,7 @@ async function valuesOf(key: string): Promise<string> {
 }
 
 describe("balsa append", () => {
-  it("stores a file of Excel byte for byte, with one warning that names the way out", async () => {
+  it("stores a file from Excel byte for byte, with one warning that names the fix", async () => {
     const input = "\uFEFFo-1,tea\r\no-2,coffee\r\n";
     const { code, stderr } = await single.balsa(["append", "-q", "-k", "excel"], { input });
     expect(code).toBe(0);
@@ -30,7 +30,7 @@ describe("balsa append", () => {
     expect(stderr).toContain("warning: 2 records got no key, first line 2");
   });
 
-  it("leaves a prefix when its node is paused, and completes it when repeated", async () => {
+  it("writes a prefix when its node is paused, and the rest when it is repeated", async () => {
     const lines = Array.from({ length: 24_000 }, (_, at) => `${`${at}`.padEnd(1000)}\n`);
     const words = ["append", "-k", "paused", "--producer", "paused", "--sequence", "0"];
     const running = single.run([...words, "--timeout", "3s", "--print-acks"]);
@@ -67,13 +67,13 @@ describe("balsa append", () => {
     expect(await valuesOf("ended")).toBe("before\na\nb\nc\n");
   });
 
-  it("names the record to continue with when it has no name", async () => {
+  it("names the record to continue with when the producer has no name", async () => {
     const input = '{"value":"a"}\n{"value":"b"}\nnonsense\n';
     const { code, stderr } = await single.balsa(["append", "-J"], { input });
     expect([code, stderr]).toEqual([3, expect.stringContaining("continue with record 3")]);
   });
 
-  it("warns of an input that is shorter than what the log knows, or begins later", async () => {
+  it("warns if the input ends before the known sequence, or begins after a gap", async () => {
     const words = ["append", "-q", "--producer", "short", "--sequence"];
     await single.balsa([...words, "0", "a", "b", "c"]);
     const short = await single.balsa([...words, "0", "x"]);

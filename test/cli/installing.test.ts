@@ -24,7 +24,7 @@ const folder = mkdtempSync(join(tmpdir(), "balsa-installing-"));
 const clone = join(folder, "clone");
 const INSTALL = ["install", "--prefer-offline", "--no-audit", "--no-fund"];
 
-/** As in a user's terminal: `npm test` puts this checkout's compiler on the path. */
+/** The PATH of a user's terminal, without the compiler that `npm test` adds to it. */
 const PATH = process.env["PATH"]?.split(":").filter((entry) => !entry.endsWith("/.bin"));
 const env = { ...process.env, PATH: PATH?.join(":") };
 
@@ -37,7 +37,7 @@ function newFolder(name: string): string {
   return join(folder, name);
 }
 
-/** A cluster of one, which the installed `program` runs. */
+/** Starts a cluster of one node with the installed `program`. */
 async function startNode(program: string) {
   const [endpoint = "", peer = "", http = ""] = (await freePorts(3)).map((n) => `127.0.0.1:${n}`);
   const cwd = mkdtempSync(join(folder, "node-"));
@@ -63,18 +63,18 @@ async function appendAndTail({ balsa }: Node): Promise<string> {
   return balsa("tail", "-o", "start", "-e");
 }
 
-/** Saves an install; the one from git shows that missing tools are fetched. */
+/** Links the dependencies, to save an install. The test with git checks that tools are fetched. */
 function lendDependencies(): void {
   mkdirSync(join(clone, "node_modules"));
   for (const name of readdirSync(join(ROOT, "node_modules"))) {
     const [from, to] = [join(ROOT, "node_modules", name), join(clone, "node_modules", name)];
-    // It is bundled, and npm packs no links.
+    // This package is bundled, and npm does not pack links.
     if (name === "reflect-metadata") cpSync(from, to, { recursive: true });
     else symlinkSync(from, to);
   }
 }
 
-/** A repository of the files as they are now, with nothing installed or built. */
+/** Creates a repository from the current files, with nothing installed or built. */
 beforeAll(async () => {
   const files = await run(ROOT, "git", "ls-files", "--cached", "--others", "--exclude-standard");
   for (const file of files.trimEnd().split("\n"))
@@ -88,7 +88,7 @@ beforeAll(async () => {
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe("a checkout that is not built", () => {
-  it("has a program that says so", async () => {
+  it("has a program that reports the missing build", async () => {
     await expect(run(clone, join(clone, "bin/balsa"), "status")).rejects.toMatchObject({
       code: 1,
       stderr: expect.stringContaining("Balsa was not built") as string,

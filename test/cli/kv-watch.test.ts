@@ -3,7 +3,7 @@ import { codecs, connect } from "../../src/index.ts";
 import { eventually } from "../support/until.ts";
 import { SingleNode } from "./single-node.ts";
 
-it("kv watch says to list again behind a dropped deletion, and only there", async () => {
+it("kv watch asks for a new listing only if it missed a dropped deletion", async () => {
   const rules = ["--delete-retention-ms", "0", "--min-cleanable-dirty-ratio", "0"];
   await using node = await SingleNode.start("--cleanup-policy", "compact", ...rules);
   await using client = await connect(node.address);

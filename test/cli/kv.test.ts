@@ -37,7 +37,7 @@ describe("kv", () => {
     await kv("del", "binary");
   });
 
-  it("ends with exit code 1 where there is no such key", async () => {
+  it("exits with 1 if the key does not exist", async () => {
     await kv("put", "gone", "1");
     await kv("del", "gone");
     const { code, stderr } = await single.balsa(["kv", "get", "gone", "--json"]);
@@ -59,7 +59,7 @@ describe("kv", () => {
     expect(await kv("ls", "nothing", "--json")).toBe("[]\n");
   });
 
-  it("changes a key only if nobody else has, where that is asked for", async () => {
+  it("changes a key only if nobody else has changed it, when asked to", async () => {
     const first = (await kv("put", "lock", "mine", "-i", "none", "-w", "simple")).trim();
     const { code, stderr } = await single.balsa(["kv", "put", "lock", "yours", "-i", "none"]);
     expect(code).toBe(4);
@@ -74,7 +74,7 @@ describe("kv", () => {
     expect(await kv("watch", "w/", "-o", from, "-n", "2")).toBe("put\tw/a\t1\ndel\tw/a\n");
   });
 
-  it("says how to use it where the log is not compacted by key", async () => {
+  it("explains how to use it if the log is not compacted by key", async () => {
     await single.balsa(["config", "set", "cleanup.policy=delete"]);
     const { code, stderr } = await single.balsa(["kv", "get", "a"]);
     expect(code).toBe(3);

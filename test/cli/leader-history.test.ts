@@ -19,7 +19,7 @@ const FIRST = [
   at(13, "n2", 1, "leader.followed", { leaderId: "n1" }),
 ];
 
-/** The history of the leader of term 2, which begins after these events. */
+/** Returns the reason that the history gives for term 2, which begins after these events. */
 function whyTerm2(...events: readonly TraceEvent[]): string | undefined {
   const won = at(2000, "n2", 2, "election.won");
   return leadershipsOf([...FIRST, ...events, won]).at(-1)?.why;
@@ -40,7 +40,7 @@ describe("the history of leaders", () => {
     ]);
   });
 
-  it("tells a transfer, also when only a voter remembers it", () => {
+  it("reports a transfer, even if only a voter remembers it", () => {
     const vote = { candidateId: "n2", transfer: true };
     expect(whyTerm2(at(1950, "n2", 2, "election.started", { transfer: true }))).toBe(
       "n1 handed over",
@@ -48,7 +48,7 @@ describe("the history of leaders", () => {
     expect(whyTerm2(at(1960, "n3", 2, "vote.granted", vote))).toBe("n1 handed over");
   });
 
-  it("tells a process that ended from one that was silent, cut off, or had a stuck disk", () => {
+  it("tells whether a leader exited, was silent, was cut off, or had a stuck disk", () => {
     const closed = at(1890, "n2", 1, "stream.closed", { peer: "n1" });
     expect(whyTerm2(closed, ...CAMPAIGN)).toBe("the process or the connection of n1 ended");
     expect(whyTerm2(...CAMPAIGN)).toBe("n1 was silent");

@@ -55,7 +55,7 @@ async function run(line: string, more = {}) {
   return { code, stdout: stdout.toString(), stderr };
 }
 
-/** One append as a client makes it that was generated from the schema. Resolves with its status. */
+/** Appends as a client generated from the schema would. Resolves with the gRPC status. */
 function stockAppend(address: string, service: string, logId?: string): Promise<number> {
   const { Append } = loadProto(LOG_PROTO)[`balsa.log.v1.${service}`] as ServiceDefinition;
   const { path, requestSerialize, responseDeserialize } = Append ?? expect.unreachable();
@@ -111,7 +111,7 @@ describe("The commands", () => {
     expect(empty.code).not.toBe(0);
   });
 
-  it("have --log wherever a hint adds it", async () => {
+  it("accept --log wherever a hint adds it", async () => {
     const lacking: string[] = [];
     const visit = async ({ commands }: CommandGroup, path: string): Promise<void> => {
       for (const [name, entry] of Object.entries(commands)) {
@@ -171,7 +171,7 @@ describe("HTTP", () => {
     expect(await answer.json()).toMatchObject({ outcome: "failed", records: 0 });
   });
 
-  it("says that the path names the log, and no parameter", async () => {
+  it("says that the log is named in the path, not in a parameter", async () => {
     const answer = await fetch(await urlOf("n1", "/records?log=web"), {
       method: "POST",
       body: "x",
@@ -249,7 +249,7 @@ describe("A stock gRPC client", () => {
     const { program } = new PreviousRelease("58ebfe4e");
     const words = ["backup", "create", join(directory, "old"), "--endpoints"];
     const { status, stderr } = spawnSync("node", [program, ...words, single.endpoints.join()]);
-    // That program takes every refusal for a missing file.
+    // That program treats every refusal as a missing file.
     expect(stderr.toString()).toContain("has no segment file any more");
     expect(status).not.toBe(0);
   });
@@ -273,7 +273,7 @@ describe("A stock gRPC client", () => {
         outcome: "failed",
       });
     expect((await client.offsets()).highWatermark).toBe(0);
-    // Such a node speaks only for itself: a backup would leave out the logs that it does not know.
+    // Such a node answers only for itself, so a backup would omit the logs that it does not know.
     const namesAt = async (endpoints: readonly string[]) => {
       const args = {
         connection: new ClusterConnection(),

@@ -15,7 +15,7 @@ import { balsa, RunningBalsa } from "./run-balsa.ts";
 
 const VALUES = [0, 1, 2, 3, 4].map((at) => `record-${at}-${"x".repeat(20)}`);
 
-/** One node with five records in small segments, which is stopped and started again. */
+/** A node with five records in small segments, which the tests stop and restart. */
 class Node implements AsyncDisposable {
   readonly directory = mkdtempSync(join(tmpdir(), "balsa-lost-"));
   #running: RunningBalsa | undefined;
@@ -78,7 +78,7 @@ const ends = (code: number, text: string) => ({ code, text: expect.stringContain
 const lines = (values: readonly string[]) => ({ code: 0, text: `${values.join("\n")}\n` });
 
 describe("a single node with a corrupt record", { timeout: 120_000 }, () => {
-  it("in a sealed segment takes appends, refuses its readers, and can trim it", async () => {
+  it("in a sealed segment accepts appends, refuses to read it, and can trim it", async () => {
     await using node = await Node.filled();
     await node.stop();
     node.corrupt(1);
@@ -115,7 +115,7 @@ describe("a single node with a corrupt record", { timeout: 120_000 }, () => {
     expect(await node.run("tail", "-o", "start", "-e")).toEqual(lines(VALUES));
   });
 
-  it("backs up its other logs, and no command takes that backup for whole", async () => {
+  it("backs up its other logs, and no command treats that backup as complete", async () => {
     await using node = await Node.filled();
     await node.run("log", "create", "orders");
     await node.run("append", "one", "--log", "orders");

@@ -61,7 +61,7 @@ describe("the commands for the files of a cluster with many logs", () => {
     ]);
   });
 
-  it("show the choice for each log before a rescue, and wipe all", async () => {
+  it("show the choice for each log before a rescue, and wipe all logs", async () => {
     const plan = await succeed("rescue old/n1 old/n2 --dry-run");
     expect(plan).toMatch(/^Best log orders: old\/n\d\/logs\/1-.*^- The log orders .* offset 2\./ms);
     await succeed("cluster wipe --yes");

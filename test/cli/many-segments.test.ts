@@ -10,7 +10,7 @@ import { eventually, PATIENT } from "../support/until.ts";
 import { balsa } from "./run-balsa.ts";
 
 const COUNT = 30_000;
-/** With names and sentences as long as real ones, neither list fits into a message. */
+/** The names and sentences are as long as real ones, so neither list fits into one message. */
 const SEGMENTS = segmentsOf(COUNT).map((segment) => ({
   ...segment,
   file: segment.file.padStart(44, "0"),
@@ -41,7 +41,7 @@ const run = (...words: string[]) =>
   balsa([...words, "--endpoints", cluster.addressOf("n1"), "--timeout", "4m"]);
 
 describe("a cluster with 30 000 segments", () => {
-  it("lists none of them for a connect, or a call that does not show them", async () => {
+  it("lists none of them on connect, or for a call that does not show them", async () => {
     await using client = await connect({ endpoints: cluster.addresses, retry: PATIENT });
     await client.admin.settings();
     await client.admin.members();
@@ -54,7 +54,7 @@ describe("a cluster with 30 000 segments", () => {
 
   it("gives a program all of them", async () => {
     await using client = await connect({ endpoints: cluster.addresses, retry: PATIENT });
-    // On a slow machine a member may miss its second.
+    // On a slow machine a member may not answer within its one second.
     const { members } = await eventually("all members answer", async () => {
       const status = await client.admin.status();
       return status.members.every(({ role }) => role !== "down") && status;
@@ -73,7 +73,7 @@ describe("a cluster with 30 000 segments", () => {
     expect(list.stdout.toString().split("\n"), list.stderr).toHaveLength(COUNT + 1);
   });
 
-  it("names all of them to a backup", async () => {
+  it("lists all of them for a backup", async () => {
     const connections = new NodeConnections();
     const args = {
       connection: new ClusterConnection(),

@@ -37,7 +37,7 @@ function run(...words: readonly string[]): Promise<Finished> {
   return balsa(words, { env: { BALSA_ENDPOINTS: clientOf("n1") } });
 }
 
-/** The members that the command has printed, with their roles. */
+/** Returns the members that the command has printed, with their roles. */
 function rolesIn({ code, stdout, stderr }: Finished): readonly string[] {
   if (code !== 0) throw new Error(stderr);
   const members: { nodeId: string; role: string }[] = JSON.parse(stdout.toString());

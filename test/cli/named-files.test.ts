@@ -8,11 +8,11 @@ import { BALSA, balsa } from "./run-balsa.ts";
 const cwd = mkdtempSync(join(tmpdir(), "balsa-named-"));
 afterAll(() => rmSync(cwd, { recursive: true }));
 
-/** A process that reads without a limit ends, and does not fill the machine's memory. */
+/** With a small heap, a process that reads without limit dies before it fills the memory. */
 const SMALL_HEAP = "--max-old-space-size=256";
 const START = "start --data-dir d --listen-client 127.0.0.1:0";
 
-describe("a file without an end", () => {
+describe("an endless file", () => {
   it.each([
     "config print --config /dev/zero",
     `${START} --access-file /dev/zero`,
@@ -36,7 +36,7 @@ describe("a configuration", () => {
     expect(printed).toMatch(/data-dir: piped\n[^]*retention.ms: -1\n/);
   });
 
-  it("is refused when ~ was once taken as the name of its directory", async () => {
+  it("is refused if a directory named ~ exists from an earlier run", async () => {
     mkdirSync(join(cwd, "~", "old"), { recursive: true });
     const env = { HOME: join(cwd, "home") };
     const { code, stderr } = await balsa(["config", "print", "--data-dir=~/old"], { cwd, env });
@@ -50,7 +50,7 @@ describe("the parsers of files", () => {
   const lines = (count: number, line: (at: number) => string) =>
     Array.from({ length: count }, (_, at) => line(at)).join("\n");
   const bomb = lines(30, (at) => `a${at + 1}: &a${at + 1} [${`*a${at}, `.repeat(9)}]`);
-  /** Each with the end of the answer of the configuration's parser. */
+  /** Hostile texts, each with the end of the configuration parser's answer. */
   const HOSTILE: readonly (readonly [text: string, answer: string])[] = [
     [`a0: &a0 x\n${bomb}`, "aliases expand to more than 2 MiB"],
     [`a: &a ${"x".repeat(500_000)}\nb: [${"*a,".repeat(20_000)}]`, "aliases expand"],
@@ -64,7 +64,7 @@ describe("the parsers of files", () => {
     [`node.data-dir: d\nlog.segment.bytes: 1${fill(" ")}1`, "is not a size"],
   ];
 
-  it("refuse hostile ones in a small heap, and in a time that is not quadratic", () => {
+  it("refuse hostile input in a small heap, and in less than quadratic time", () => {
     writeFileSync(join(cwd, "texts.json"), JSON.stringify(HOSTILE.map(([text]) => text)));
     const from = (path: string) => JSON.stringify(new URL(`../../dist/${path}`, import.meta.url));
     const program = `
@@ -94,7 +94,7 @@ describe("the parsers of files", () => {
     );
     for (const answer of answers.flat())
       expect(answer).toMatch(/^(|(--token-file: )?f:[^]{1,5000})$/);
-    // It takes a few seconds. Quadratic work on one of these texts takes minutes.
+    // The parsing takes a few seconds. Quadratic work on one of these texts takes minutes.
     expect(cpuSeconds).toBeLessThan(60);
   }, 300_000);
 });

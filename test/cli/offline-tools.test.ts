@@ -17,7 +17,7 @@ interface Segment {
   readonly baseOffset: number;
 }
 
-/** The node's directory as it is now: the node would repair what is corrupt in its own. */
+/** Copies the node's directory, because the node would repair corruption in its own. */
 function copyOf(name: string): string {
   const copy = join(single.directory, name);
   copyDataDirectory(single.dataDirectory, copy);
@@ -100,7 +100,7 @@ describe("dump --hexdump", () => {
     return lines.map((line) => JSON.parse(line) as Structure);
   }
 
-  it("leaves out no byte of a sealed segment, nor of its rows", async () => {
+  it("shows every byte of a sealed segment and of its index entries", async () => {
     for (const file of [sealed, sealed.replace(".log", ".index")]) {
       const found = await structures(join(log, file));
       const bytes = found.flatMap(({ fields, payload = "" }) => [
@@ -161,7 +161,7 @@ describe("verify", () => {
     expect(JSON.parse(json.stdout.toString())).toMatchObject({ paths: [{ path, ok: true }] });
   });
 
-  it("refuses a path that is no log", async () => {
+  it("refuses a path that is not a log", async () => {
     const file = await balsa(["verify", "package.json"]);
     expect([3, 6]).toContain(file.code);
     const folder = await balsa(["verify", "cluster"]);
@@ -172,7 +172,7 @@ describe("verify", () => {
 });
 
 describe("verify of a log whose older part is in the remote storage", () => {
-  it("says how much, reads it where told to, and exits with 8 for a missing object", async () => {
+  it("reports its size, reads it on request, and exits with 8 for a missing object", async () => {
     const store = mkdtempSync(join(tmpdir(), "balsa-verify-"));
     const where = ["--remote-storage-location", store];
     const small = ["--segment-bytes", "64KiB", "--local-retention-bytes", "64KiB"];

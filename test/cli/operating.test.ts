@@ -147,7 +147,7 @@ describe("snapshots", () => {
     expect(await jsonOf(["segments", "roll"])).toEqual(once);
   });
 
-  it("are listed alike from the node and from its directory", async () => {
+  it("are listed in the same way from the node and from its directory", async () => {
     type Row = { readonly kind: string; readonly file: string };
     const live = await jsonOf<Row[]>(["snapshot", "list"]);
     const files = await jsonOf<Row[]>(["snapshot", "list", single.dataDirectory]);
@@ -155,7 +155,7 @@ describe("snapshots", () => {
     expect(live).toEqual(files);
   });
 
-  it("show their settings, and a flipped byte is found", async () => {
+  it("show their settings, and are reported as corrupt after a flipped byte", async () => {
     const info = await single.balsa(["snapshot", "info", single.dataDirectory]);
     expect(info.stdout.toString()).toMatch(/\nretention\.bytes +64KiB\n/);
     const path = join(single.directory, "copy");

@@ -36,7 +36,7 @@ describe("a follower whose leader's address leads to another cluster", () => {
 });
 
 describe("programs that outlive a restore", () => {
-  it("end with one error, and leave no hole in the new cluster", async () => {
+  it("exit with one error, and leave no gap in the new cluster", async () => {
     await using cluster = await TemporaryCluster.create();
     const first = await cluster.up();
     const words = ["append", "--producer", "imp", "--sequence", "0", "--print-acks"];

@@ -39,7 +39,7 @@ describe("Text with control characters", () => {
     expect(await printed("group", "describe", "\u001B[2J")).toContain('no group "\\u001b[2J"');
   });
 
-  it("stays byte for byte where it is meant for a pipe", async () => {
+  it("is not changed when it is written to a pipe", async () => {
     expect(await printed("kv", "ls", "-v", "-w", "simple")).toBe(`${RAW}\t${RAW}\n`);
     expect(await printed("kv", "get", RAW)).toBe(`${RAW}\n`);
     expect(await printed("tail", "-e")).toBe(`${RAW}\n`);

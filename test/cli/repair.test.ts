@@ -17,7 +17,7 @@ beforeAll(async () => {
 
 afterAll(() => single[Symbol.asyncDispose]());
 
-/** A copy of the stopped node's directory. */
+/** Copies the stopped node's directory. */
 function copyOf(name: string): string {
   const copy = join(single.directory, name);
   copyDataDirectory(single.dataDirectory, copy);
@@ -30,7 +30,7 @@ function flip(path: string, byte: number): void {
   writeFileSync(path, bytes);
 }
 
-/** Every file and its bytes. */
+/** Returns every file with its bytes. */
 function contents(directory: string): Record<string, string> {
   const files = readdirSync(directory, { recursive: true, withFileTypes: true });
   return Object.fromEntries(
@@ -84,7 +84,7 @@ describe("repair", () => {
     expect(new Set(report.findings.map(({ kind }) => kind))).toEqual(new Set(["peers"]));
   });
 
-  it("refuses a directory that is no data directory", async () => {
+  it("refuses a directory that is not a data directory", async () => {
     const other = join(single.directory, "other");
     mkdirSync(other);
     const wrong = await balsa(["repair", other]);

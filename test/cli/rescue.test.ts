@@ -15,7 +15,7 @@ afterAll(() => cluster[Symbol.asyncDispose]());
 const peerOf = (at: number) => `127.0.0.1:${cluster.ports[at]}`;
 const clientOf = (at: number) => `127.0.0.1:${cluster.ports[3 + at]}`;
 
-/** Asks these nodes only. */
+/** Runs a command against only these nodes. */
 function at(nodes: readonly number[], words: readonly string[], input = ""): Promise<Finished> {
   const env = { BALSA_ENDPOINTS: nodes.map(clientOf).join(",") };
   return cluster.balsa(words, { env, input });
@@ -39,7 +39,7 @@ const numbers = (from: number, to: number) =>
 
 const records = (nodes: readonly number[]) => succeed(nodes, ["tail", "-o", "start", "-e"]);
 
-/** Every file of a directory but those of the lock. */
+/** Returns the bytes of every file in a directory, except the files of the lock. */
 function bytesIn(directory: string): Record<string, string> {
   const files = readdirSync(directory, { recursive: true, withFileTypes: true });
   const paths = files
@@ -49,7 +49,7 @@ function bytesIn(directory: string): Record<string, string> {
 }
 
 describe("a cluster that lost two of three disks", () => {
-  it("goes on from the third one, and takes two new nodes", async () => {
+  it("continues from the third disk, and accepts two new nodes", async () => {
     const old = ["n1", "n2", "n3"].map(start);
     await succeed([0, 1, 2], ["wait"]);
     await succeed([0, 1, 2], ["append", "-q"], numbers(0, 3000));
@@ -73,7 +73,7 @@ describe("a cluster that lost two of three disks", () => {
     const n1 = start("n1");
     await succeed([0], ["wait"]);
     await succeed([0], ["append", "-q"], numbers(3000, 3100));
-    // A lost disk turns up again.
+    // A lost disk is found again.
     renameSync(cluster.path("lost-n2"), cluster.path("data/n2"));
     const lost = start("n2");
     await eventually("n2 learns it", async () =>
@@ -97,7 +97,7 @@ describe("a cluster that lost two of three disks", () => {
     expect(await records([1, 2])).toBe(numbers(0, 3200));
   });
 
-  it("can be backed up and restored: the log does not name the old members any more", async () => {
+  it("can be backed up and restored, and its log does not name the old members", async () => {
     await succeed([1, 2], ["backup", "create", "store"]);
     await succeed([1, 2], ["restore", "store", "--data-dir", "restored", "--nodes", "m1"]);
     const where = ["--node-id", "m1", "--data-dir", "restored/m1", "--listen-client", clientOf(0)];

@@ -3,16 +3,16 @@ import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import { eventually } from "../support/until.ts";
 
-/** The built program: processes under test run from `dist/`, which `pretest` makes. */
+/** The built program. Processes under test run from `dist/`, which `pretest` builds. */
 export const BALSA = fileURLToPath(new URL("../../dist/bin/balsa.js", import.meta.url));
 
 export interface RunOptions {
   readonly cwd?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly input?: string | Uint8Array;
-  /** Flags of Node itself. */
+  /** The flags for Node itself. */
   readonly nodeFlags?: readonly string[];
-  /** How many files it may have open; default: as many as this process. */
+  /** The limit of open files. If omitted, it is the limit of this process. */
   readonly openFiles?: number;
 }
 
@@ -59,7 +59,7 @@ export class RunningBalsa {
     return this.stdoutBytes.toString() + this.#stderr;
   }
 
-  /** Resolves when what it printed contains `text`; rejects when it ends before that. */
+  /** Resolves when the output contains `text`. Rejects if the process exits before that. */
   async says(text: string): Promise<void> {
     let ended = false;
     void this.finished.then(() => (ended = true));

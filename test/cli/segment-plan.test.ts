@@ -29,7 +29,7 @@ describe("a plan for segments", () => {
     }
   });
 
-  it("is the same for a time and for the size that it stands for", () => {
+  it("is the same for a retention time and for the equivalent size", () => {
     const byTime = planSegments(ASKED);
     const bySize = planSegments({ ...ASKED, retention: { bytes: byTime.retentionBytes } });
     expect(bySize).toEqual(byTime);
@@ -38,7 +38,7 @@ describe("a plan for segments", () => {
     expect(byTime.rollSeconds * 5e6).toBe(byTime.segmentBytes);
   });
 
-  it("names wishes that exclude one another", () => {
+  it("reports goals that conflict", () => {
     expect(planSegments(ASKED).conflicts).toEqual([]);
     const hurried = planSegments({ ...ASKED, writeBytesPerSecond: 100e6, recoveryMs: 100 });
     expect(hurried.conflicts[0]).toContain("rolls more often than every 10 s");

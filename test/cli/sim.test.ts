@@ -76,7 +76,7 @@ describe("balsa sim", () => {
 });
 
 describe("balsa trace", () => {
-  it("prints what happened, of some nodes, of some kinds, of some time", async () => {
+  it("prints the events, filtered by node, kind and time", async () => {
     const rows = async (...flags: readonly string[]) =>
       text(await balsa(["trace", trace, "-w", "ndjson", ...flags]))
         .trimEnd()

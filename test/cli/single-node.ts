@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { balsa, type Finished, RunningBalsa, type RunOptions } from "./run-balsa.ts";
 
-/** `balsa start --data-dir d` on a free port: all that most commands need. */
+/** Runs `balsa start --data-dir d` on a free port, which is all that most commands need. */
 export class SingleNode implements AsyncDisposable {
   readonly directory: string;
   readonly address: string;

@@ -17,7 +17,7 @@ beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), "balsa-snapshots-"));
 });
 
-/** The directory of a node that compacted its log, as a clean stop left it. */
+/** Writes the directory of a node that compacted its log and then stopped cleanly. */
 beforeEach(() => {
   rmSync(join(directory, "data"), { recursive: true, force: true });
   for (const [path, bytes] of image.disks.get("n1") ?? []) {
@@ -62,7 +62,7 @@ describe("verify", () => {
     expect(stderr).toMatch(new RegExp(`corruption: ${at(path)} at byte [0-9]+`));
   });
 
-  it("lists an incoming snapshot, which is no corruption", async () => {
+  it("lists an incoming snapshot, and does not call it corrupt", async () => {
     writeFileSync(at("data/snapshots/incoming"), "abc");
     const { code, stdout } = await balsa(["verify", at("data")]);
     expect(code).toBe(0);
@@ -83,7 +83,7 @@ describe("dump", () => {
     expect(stdout.toString()).toMatch(/ data +4 .* compacted$/m);
   });
 
-  it("shows a single file, and of a range only its entries", async () => {
+  it("shows a single file, and only the entries in a given range", async () => {
     expect(await rowsOf("dump", at(CHECKPOINT))).toMatchObject([{ kind: "checkpoint" }]);
     expect(await rowsOf("dump", at(MANIFEST))).toMatchObject([{ kind: "manifest" }]);
     expect(await rowsOf("dump", at("data"), "--from", "7", "--to", "7")).toMatchObject([

@@ -9,26 +9,26 @@ const columns: readonly Column<string>[] = [
 ];
 
 describe("a table", () => {
-  it("continues below itself in a narrow terminal, with the first column again", () => {
+  it("wraps its columns in a narrow terminal, and repeats the first column", () => {
     expect(asTable(["n1", "n2"], columns, 18)).toBe(
       "NODE  ROLE\nn1    follower\nn2    follower\n\n" +
         "NODE  END  NOTE\nn1     42  a long text\nn2     42  a long text\n",
     );
   });
 
-  it("is one table where there is room", () => {
+  it("is not wrapped if the terminal is wide enough", () => {
     expect(asTable(["n1"], columns, 80)).toBe(
       "NODE  ROLE      END  NOTE\nn1    follower   42  a long text\n",
     );
   });
 
-  it("shows the characters that would steer a terminal or begin a row", () => {
+  it("escapes characters that would control a terminal or begin a row", () => {
     expect(asTable(["a\n\t\u001B[2J\u009B\u202E"], columns.slice(0, 2), 80)).toBe(
       `${"NODE".padEnd(26)}  ROLE\n${String.raw`a\n\t\u001b[2J\u009b\u202e`}  follower\n`,
     );
   });
 
-  it("has more rows than a call has arguments", () => {
+  it("can have more rows than a function call can have arguments", () => {
     const rows = Array.from({ length: 150_000 }, () => "n1");
     expect(asTable(rows, columns.slice(0, 1), 80)).toHaveLength("NODE\n".length + 3 * rows.length);
   });

@@ -45,7 +45,7 @@ describe("balsa tail --group", () => {
     ["SIGINT", 130],
   ] as const)("commits exactly what a full pipe has taken, on %s", async (signal, code) => {
     const { child, exited, pipe } = member(signal);
-    // With this listener nothing is read, and nothing is dropped at the exit.
+    // With this listener, Node neither reads the pipe nor drops its data when the child exits.
     pipe.on("readable", () => {});
     await eventually("the pipe is full", async () => (await positionOf(signal)) > 0);
     child.kill(signal);

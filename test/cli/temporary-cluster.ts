@@ -14,12 +14,12 @@ import type { ClusterFile } from "../../src/cli/supervisor/cluster-file.ts";
 import { signalGroup, survivorsOf } from "../../src/cli/supervisor/processes.ts";
 import { BALSA, balsa, type Finished, RunningBalsa, type RunOptions } from "./run-balsa.ts";
 
-/** A directory with a Procfile and three config files on free ports, and what runs there. */
+/** A directory with a Procfile and three config files on free ports, and its processes. */
 export class TemporaryCluster implements AsyncDisposable {
   readonly directory: string;
   readonly ports: readonly number[];
   readonly #running: RunningBalsa[] = [];
-  /** Every file `up` has written: what it names must be gone in the end. */
+  /** Every cluster file that `up` has written. The processes in them must be gone at the end. */
   readonly #seen: ClusterFile[] = [];
 
   private constructor(directory: string, ports: readonly number[]) {
@@ -73,7 +73,7 @@ export class TemporaryCluster implements AsyncDisposable {
     return running;
   }
 
-  /** `cluster up` in the foreground, once it has a leader. */
+  /** Runs `cluster up` in the foreground. Resolves when the cluster has a leader. */
   async up(): Promise<RunningBalsa> {
     const supervisor = this.start("cluster", "up");
     await supervisor.says("try, in another terminal");
@@ -92,7 +92,7 @@ export class TemporaryCluster implements AsyncDisposable {
     return file;
   }
 
-  /** Process ids of nodes that were started and still run, paused or not. */
+  /** Returns the process ids of the nodes that still run, paused or not. */
   async survivors(): Promise<readonly number[]> {
     const nodes = this.#seen.flatMap((file) => file.nodes);
     const processes = nodes.flatMap(({ process }) => process ?? []);

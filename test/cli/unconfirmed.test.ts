@@ -8,7 +8,7 @@ import { balsa } from "./run-balsa.ts";
 
 const BILLS = { id: "1-0123456789abcdef", name: "bills" };
 
-/** One node that knows only the log bills. It has no majority until `hasMajority` is set. */
+/** Starts a node that knows only the log `bills`. It has no majority until `hasMajority` is set. */
 async function behind() {
   const cluster = await startFakeCluster(1);
   const state = { hasMajority: false };
@@ -37,7 +37,7 @@ describe("A log that a node without a majority does not know", () => {
     );
   });
 
-  it("is unavailable over HTTP, and an event stream is asked for again", async () => {
+  it("is unavailable over HTTP, and the client of an event stream must retry", async () => {
     await using node = await behind();
     const http = await startHttp(node.cluster.services[0]?.log ?? expect.unreachable(), ":0");
     const statusOf = async (log: string, headers = {}) => {

@@ -9,7 +9,7 @@ import { loadConfig } from "../../src/server/node-config.ts";
 const URL_TEXT = "gs://user:secret@bucket/x";
 const REFUSAL = "gs://… is a URL";
 
-/** Names that commands give to a path which they write, or read as a directory. */
+/** Matches the names of arguments that are a path to write, or a directory to read. */
 const PATH_NAME = /^(data-dir|dir|directory|file|folder|out|output|path|procfile|trace|where)$/;
 
 async function* flagsOf({ commands }: CommandGroup, path = ""): AsyncIterable<[string, Flag]> {
@@ -23,7 +23,7 @@ async function* flagsOf({ commands }: CommandGroup, path = ""): AsyncIterable<[s
 }
 
 describe("a URL in place of a path", () => {
-  it("is told from paths that only look like one, and its password is not shown", () => {
+  it("is distinguished from similar paths, and its password is not shown", () => {
     for (const path of ["./s3://bucket", "s3:/bucket", "backups/12:00", "C://data"])
       expect(urlProblem(path), path).toBeUndefined();
     expect(urlProblem(URL_TEXT)).not.toContain("secret");

@@ -5,7 +5,7 @@ import { SceneHistory } from "../../src/view/history.ts";
 import { eventually } from "../support/until.ts";
 import { TemporaryCluster } from "./temporary-cluster.ts";
 
-/** A page as a program: the scene that it receives, and its requests. */
+/** A stand-in for the page, which receives the scene and makes the page's requests. */
 class Page implements AsyncDisposable {
   readonly history = new SceneHistory();
   readonly #address: URL;
@@ -83,7 +83,7 @@ describe("the page of a running cluster", () => {
     await eventually("all nodes", () => page.now(leader)?.process === "up");
   });
 
-  // The page once appended as a node, which no node accepts.
+  // The page must not append with a node's certificate, because no node accepts that.
   it("appends as a client where the nodes use TLS", async () => {
     await using cluster = await TemporaryCluster.create();
     await cluster.secure();
@@ -96,7 +96,7 @@ describe("the page of a running cluster", () => {
     expect(page.history.appends[0]).toMatchObject({ outcome: "acknowledged" });
   });
 
-  it("only looks where the cluster is not its own, and records what it sees", async () => {
+  it("is read-only for a cluster that is not local, and records what it sees", async () => {
     await using cluster = await TemporaryCluster.create();
     await cluster.up();
     const endpoints = cluster.file().endpoints.join();
@@ -106,7 +106,7 @@ describe("the page of a running cluster", () => {
     const leader = await eventually("a leader on the page", () => page.leader);
     const refused = await page.post("act", { verb: "kill", node: leader });
     expect(refused.status).toBe(403);
-    // The first entry of a leader has no records, but bytes.
+    // The first entry of a leader has no records, but it has bytes to show.
     await eventually("a committed entry", () => (page.now(leader)?.commitIndex ?? 0) > 0);
     const file = page.now(leader)?.segments?.[0]?.file;
     const answer = await page.post("inspect", { node: leader, file, index: 1 });

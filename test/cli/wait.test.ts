@@ -4,7 +4,7 @@ import { startFakeCluster } from "../support/fake-cluster.ts";
 import { withinSomeLimit } from "../support/until.ts";
 import { balsa } from "./run-balsa.ts";
 
-it("calls no cluster healthy whose logs a node does not list", async () => {
+it("does not call a cluster healthy if a node does not list its logs", async () => {
   await using cluster = await startFakeCluster(1);
   const wait = (timeout: string) =>
     balsa([

@@ -51,7 +51,7 @@ describe("status --watch", () => {
     expect(await watching.finished).toMatchObject({ code: 130 });
   });
 
-  it("refuses an interval that is no duration", async () => {
+  it("refuses an interval that is not a duration", async () => {
     const { code, stderr } = await single.balsa(["status", "--watch", "often"]);
     expect(code).toBe(3);
     expect(stderr).toContain('--watch: "often" is not a duration');
@@ -86,7 +86,7 @@ describe("trace of running nodes", () => {
     expect(replay.stderr).toContain("the trace of running nodes");
   });
 
-  it("knows its nodes, and which flags are of files", async () => {
+  it("refuses unknown nodes, and flags that apply only to files", async () => {
     const stranger = await single.balsa(["trace", "n9"]);
     expect(stranger).toMatchObject({ code: 3 });
     expect(stranger.stderr).toContain('there is no node "n9"');

@@ -12,7 +12,7 @@ import { eventually, PATIENT } from "../support/until.ts";
 
 /** `IDLE_CLIENTS=10000 npx vitest run test/cluster/backpressure.test.ts` opens more. */
 const IDLE_CLIENTS = Number(process.env["IDLE_CLIENTS"] ?? 500);
-/** More than a node may keep for all of them, several times. */
+/** This is several times more than a node may keep in memory for all its clients. */
 const WRITTEN_BYTES = 256 << 20;
 const BATCH = encodeRecordBatch(
   Array.from({ length: 64 }, () => ({ key: undefined, value: Buffer.alloc(16_000), headers: [] })),
@@ -24,7 +24,7 @@ function memoryKb(pid: number | undefined): number {
   return Number(/VmRSS:\s+(\d+)/.exec(status)?.[1]);
 }
 
-/** A connection that has made one call, and keeps quiet. */
+/** Opens a connection that makes one call and then stays idle. */
 async function idleClient(address: string): Promise<ClientHttp2Session> {
   const session = connectHttp2(`http://${address}`);
   session.on("error", () => undefined);
@@ -34,7 +34,7 @@ async function idleClient(address: string): Promise<ClientHttp2Session> {
     "content-type": "application/grpc",
     te: "trailers",
   });
-  // An empty message: no compression, length 0.
+  // This is an empty message: no compression, and length 0.
   call.end(Buffer.alloc(5));
   call.on("error", () => undefined);
   call.resume();

@@ -6,7 +6,7 @@ import { eventually } from "../support/until.ts";
 
 const PRODUCERS = 4;
 const RECORDS = 60_000;
-/** Acknowledgements to see before the next change: the cluster is under load. */
+/** The number of acknowledgements to wait for before the next change. */
 const PROGRESS = 1000;
 
 it(
@@ -46,7 +46,7 @@ it(
     await cluster.balsa("leader", "transfer", "--to", "n2");
     await progress();
 
-    // The first leader that dies comes back, the second is lost for good.
+    // The first killed leader comes back, and the second is lost forever.
     cluster.start(await killTheLeader());
     await progress();
     const lost = await killTheLeader();
@@ -54,7 +54,7 @@ it(
     await cluster.removed(lost);
     await progress();
 
-    // This one still runs while another node takes its place.
+    // This node still runs while another node takes its place.
     const [old = ""] = await voters();
     await members("replace", old, "n7", await cluster.startNew("n7"));
     expect(await cluster.removed(old)).toBe(0);

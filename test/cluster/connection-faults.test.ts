@@ -64,7 +64,7 @@ async function identities(server: Name, caller: Name): Promise<LinkIdentities> {
   return { server: await load(server), caller: await load(caller) };
 }
 
-/** The ports of all nodes, drawn at once because the nodes start at the same time. */
+/** The ports of all nodes are chosen at once, because the nodes start at the same time. */
 const ports = [...(await freePorts(60))];
 const freeAddress = () => `127.0.0.1:${ports.pop()}`;
 
@@ -86,7 +86,7 @@ async function startNode(nodeId: Name, hasTls: boolean, flags: Record<string, st
   return { address: running.config.listenClient, [Symbol.asyncDispose]: () => running.close() };
 }
 
-/** Connects, however often the first connection fails. */
+/** Connects, and retries however often the first connection fails. */
 function reach(endpoints: string, hasTls: boolean): Promise<Client> {
   const options = { endpoints, tls: hasTls ? FILES.admin : undefined, retry: PATIENT };
   const attempt = () => connect(options, { timeoutMs: PATIENT.maxElapsedMs }).catch(asExpected);
@@ -130,7 +130,7 @@ async function work(client: Client, key: string, signal?: AbortSignal): Promise<
   return read;
 }
 
-/** Makes one request, and leaves an answer that has no end after its first piece. */
+/** Makes one request. If the answer is an endless stream, it stops after the first piece. */
 function ask(options: RequestOptions, body?: string): Promise<number | undefined> {
   return new Promise((resolve) => {
     const request = (options.protocol === "https:" ? httpsRequest : httpRequest)(options);
@@ -188,8 +188,8 @@ function aborted(signal: AbortSignal): Promise<unknown> {
 }
 
 /**
- * Lets only a few cases work towards their faults at a time; any number may wait after theirs. With
- * more, a slow machine would miss the product's time limits, and each retry would add to the load.
+ * Limits how many cases run before their fault has hit; any number may wait after it. With more, a
+ * slow machine would miss Balsa's time limits, and each retry would add to the load.
  */
 async function paced<T>(pace: Semaphore, run: () => Promise<T>, hit?: AbortSignal): Promise<T> {
   await pace.acquire();
@@ -213,7 +213,7 @@ describe.concurrent("a connection that is reset, closed or stalled at any stage"
       await using node = await startNode("n1", hasTls);
       const tls = hasTls ? await identities("n1", "admin") : undefined;
       const runs = faultsAt(HTTP2_STAGES, hasTls, random).map(async (fault, number) => {
-        // Half of the programs give up and close the client, before it has noticed a stall.
+        // Half of the programs give up and close the client before it has noticed a stall.
         const [givesUp, patienceMs] = [random.next() < 0.5, 1000 * random.next()];
         const givenUp = new AbortController();
         fault.hit.addEventListener("abort", () => setTimeout(() => givenUp.abort(), patienceMs));

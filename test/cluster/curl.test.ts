@@ -13,17 +13,17 @@ const run = promisify(execFile);
 /** `--disable` ignores the user's `.curlrc`, if it comes first. */
 const PLAIN = ["--disable", "--silent"];
 
-/** Runs `curl`; answers its stdout. @throws when it exits with anything but 0 */
+/** Runs `curl`, and returns its stdout. @throws if it does not exit with 0 */
 async function curl(...words: readonly string[]): Promise<string> {
   const { stdout } = await run("curl", [...PLAIN, ...words], { maxBuffer: 64 << 20 });
   return stdout;
 }
 
 const LINES = Array.from({ length: 40_000 }, (_, at) => `line ${at} of a file`);
-/** Lines of a batch. */
+/** The number of lines in a batch. */
 const BATCH = 10_000;
 
-it("writes each line once when curl repeats a request that broke with the leader", async () => {
+it("writes each line once when curl repeats a request that failed with the leader", async () => {
   const directory = mkdtempSync(join(tmpdir(), "balsa-curl-"));
   const file = join(directory, "lines");
   writeFileSync(file, LINES.join("\n"));

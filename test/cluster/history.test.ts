@@ -22,13 +22,13 @@ const honest: History = {
   copies: [copyOf("n1", "a", "b", "c"), copyOf("n2", "a", "b", "c"), copyOf("n3", "a", "b", "c")],
 };
 
-/** The honest history with one node's copy tampered with. */
+/** Returns the correct history, with one node's copy replaced by these values. */
 function withCopy(...values: readonly string[]): History {
   return { ...honest, copies: [...honest.copies.slice(0, 2), copyOf("n3", ...values)] };
 }
 
-describe("the proof of a history", () => {
-  it("accepts what was kept", () => expect(contradictions(honest)).toEqual([]));
+describe("the check of a history", () => {
+  it("accepts a correct history", () => expect(contradictions(honest)).toEqual([]));
 
   it("accepts an append of unknown outcome, written or not", () => {
     const maybe = { value: "x", startedMs: 0, endedMs: 9, offset: undefined };
@@ -67,7 +67,7 @@ describe("the proof of a history", () => {
     expect(contradictions(withCopy("a", "b", "c", "d"))).toContain("n3: d at 3 was never appended");
   });
 
-  it("catches a record whose append was answered failed", () => {
+  it("catches a record whose append had the outcome failed", () => {
     const refused = { value: "d", startedMs: 0, endedMs: 9, offset: undefined };
     const history = withCopy("a", "b", "c", "d");
     expect(
@@ -85,7 +85,7 @@ describe("the proof of a history", () => {
     );
   });
 
-  it("catches an append that was put before one acknowledged before it began", () => {
+  it("catches an append that was ordered before one that had already been acknowledged", () => {
     const late = { ...acknowledged("a", 0), startedMs: 100, endedMs: 110 };
     const history: History = { ...honest, appends: [late, ...appends.slice(1)] };
     expect(contradictions(history)).toEqual([

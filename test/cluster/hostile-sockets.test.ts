@@ -12,7 +12,7 @@ import { RawLogClient } from "../support/raw-log-client.ts";
 import { rounds, SEED } from "../support/seed.ts";
 
 const MESSAGES = Number(process.env["FUZZ_SOCKET_MESSAGES"] ?? rounds(15_000));
-/** What a node is to do with, and as much again for whatever the collector has not looked at. */
+/** The memory that a node may need, doubled to allow for garbage that is not yet collected. */
 const MAX_MEMORY_KB = 400 << 10;
 
 function memoryKb(pid: number): number {
@@ -25,7 +25,7 @@ describe("a node whose ports a stranger reaches", () => {
 
   afterEach(async () => cluster?.remove());
 
-  /** The others are down: nobody contradicts the stranger, who can make the node believe a lot. */
+  /** The other nodes are down, so nobody contradicts what the stranger tells the node. */
   it(`takes ${MESSAGES} hostile messages, stays small, and starts again`, async () => {
     const directory = mkdtempSync(join(tmpdir(), "balsa-hostile-"));
     cluster = await LocalCluster.create({ directory, segmentBytes: "64KiB" });
@@ -46,7 +46,7 @@ describe("a node whose ports a stranger reaches", () => {
       largestKb = Math.max(largestKb, memoryKb(pid));
     }
     client.close();
-    // The client once named no cluster version. The node refused every call, and the test passed.
+    // Without this check, the test would also pass if the node refused every call.
     expect(client.believed).toBeGreaterThan(MESSAGES / 1000);
     expect(largestKb).toBeLessThan(MAX_MEMORY_KB);
 

@@ -7,7 +7,7 @@ import type { ClusterMember } from "../../src/client/admin.ts";
 import { balsa, RunningBalsa } from "../cli/run-balsa.ts";
 import { eventually } from "../support/until.ts";
 
-/** Processes on one data directory each, which a test starts and stops by itself. */
+/** Node processes with one data directory each, which the test starts and stops itself. */
 class Nodes implements AsyncDisposable {
   readonly #directory = mkdtempSync(join(tmpdir(), "balsa-joining-"));
   readonly #running: RunningBalsa[] = [];
@@ -32,7 +32,7 @@ class Nodes implements AsyncDisposable {
   }
 }
 
-/** The words of the `balsa` command that a node tells its operator to run. */
+/** Returns the words of the `balsa` command that a node tells its operator to run. */
 function commandIn({ output }: RunningBalsa, verb: string): readonly string[] {
   const [, command = ""] = new RegExp(`run \`balsa (${verb} [^\`]*)\``).exec(output) ?? [];
   return command.split(" ");
@@ -61,7 +61,7 @@ describe("a node that is started with --join", () => {
     });
     await n2.says("waiting to be added");
     expect(await member("n2")).toBeUndefined();
-    // Without the variable: the command that it prints is complete.
+    // The printed command is complete, so it needs no environment variable.
     expect(await balsa(commandIn(n2, "members add"))).toMatchObject({ code: 0 });
     await n2.says("joined cluster");
     const at = (peerAddress: string, clientAddress: string) =>

@@ -7,7 +7,7 @@ import { sealedHashes, segmentDifferences } from "../support/cluster-segments.ts
 
 const CLIENTS = 4;
 const LEADER_KILLS = 5;
-/** New acknowledgements to see before the next blow: the cluster works again. */
+/** The number of new acknowledgements to wait for before the next kill. */
 const PROGRESS = 300;
 
 async function progress(clients: AppendingClients): Promise<void> {

@@ -14,7 +14,7 @@ import { writeNumberedLines } from "../support/real-input.ts";
 
 const MIB = 1 << 20;
 const FILE_MIB = 20;
-/** So often at least the file is fed. `FEED_MIB=200` feeds the full size. */
+/** How often the file is appended, at least. `FEED_MIB=200` runs the full size. */
 const FEEDS = Number(process.env["FEED_MIB"] ?? 80) / FILE_MIB;
 const KILLS = 5;
 const LAST_KEY = "the end";
@@ -31,7 +31,7 @@ function logStartBeyond(cluster: ProcessCluster, offset: number): Promise<number
   });
 }
 
-/** What a node answers to a reader who comes too late. */
+/** Returns the error that a node gives to a reader whose records are already deleted. */
 async function tooLate(address: string): Promise<LogError | undefined> {
   await using client = await connect({ endpoints: [address] });
   try {
@@ -42,7 +42,7 @@ async function tooLate(address: string): Promise<LogError | undefined> {
   }
 }
 
-/** All is applied everywhere, and what may go has gone from the disks. */
+/** Waits until all nodes have applied everything, and deleted what they need not keep. */
 async function quiet(cluster: ProcessCluster, keptBytes = Number.POSITIVE_INFINITY): Promise<void> {
   await eventually("nothing is left that may go", async () => {
     const members = await cluster.members();
@@ -59,7 +59,7 @@ async function quiet(cluster: ProcessCluster, keptBytes = Number.POSITIVE_INFINI
   });
 }
 
-/** Every node holds the same sealed files, byte for byte, and `balsa verify` finds nothing. */
+/** Checks that all nodes have identical sealed files, and that `balsa verify` passes. */
 async function expectEqualLogs(cluster: ProcessCluster, atLeast: number): Promise<void> {
   await cluster.stop();
   await cluster.verify();
@@ -69,7 +69,7 @@ async function expectEqualLogs(cluster: ProcessCluster, atLeast: number): Promis
   expect(hashes.get("n1")?.size).toBeGreaterThanOrEqual(atLeast);
 }
 
-/** What every node serves: the file's lines, fed often enough, from the log start on. */
+/** Checks that every node serves the repeated lines of the file, from the log start on. */
 async function expectLines(cluster: ProcessCluster, lines: number, fed: number): Promise<void> {
   const start = (await cluster.members())[0]?.logStartOffset ?? 0;
   const end = fed * lines;
@@ -122,10 +122,10 @@ describe("three processes with segments of 1 MiB that keep 8 MiB", () => {
   });
 });
 
-/** 8 MiB kept, 16 held back for followers and transfers, what clients have on its way, and some. */
+/** The sum of 8 MiB kept, 16 for followers and transfers, pending appends, and a margin. */
 const MAX_DISK_BYTES = 48 * MIB;
 
-/** Waits until these nodes no longer hold the log's entries up to `index`: compacted, and gone. */
+/** Waits until these nodes have compacted and deleted the log's entries up to `index`. */
 async function compactedTo(cluster: ProcessCluster, index: number, nodeIds: readonly string[]) {
   await eventually(`${nodeIds.join()} compacted to ${index}`, async () => {
     const members = (await cluster.members()).filter(({ id }) => nodeIds.includes(id));
@@ -135,8 +135,8 @@ async function compactedTo(cluster: ProcessCluster, index: number, nodeIds: read
 }
 
 /**
- * Compacts on all nodes up to the end, and waits until each has. However little of it is dirty: a
- * node may have compacted just before, and the rest would then rightly wait for more.
+ * Compacts the whole log on all nodes, however little of it is dirty, and waits for that. A node
+ * may have compacted just before, and would otherwise rightly wait for more records.
  */
 async function compactAll(cluster: ProcessCluster): Promise<void> {
   await using client = await connect({ endpoints: [...cluster.endpoints], retry: PATIENT });
@@ -149,7 +149,7 @@ async function compactAll(cluster: ProcessCluster): Promise<void> {
 const ROUNDS = 25;
 const WIPED_AFTER = 12;
 
-/** The node starts again with an empty disk, once the others lack the first entry of the log. */
+/** Restarts the node with an empty disk, once the others lack the first entry of the log. */
 async function loseDisk(cluster: ProcessCluster, nodeId: string): Promise<void> {
   await cluster.killHard(nodeId);
   cluster.wipe(nodeId);
@@ -169,7 +169,7 @@ describe("three processes that compact a package database", () => {
       "snapshot.max.record.bytes.between": "2MiB",
     });
 
-  /** Every node's records, and those of one who followed all the time, come to the input's map. */
+  /** Checks that the records of every node result in the map that the writer has. */
   async function expectMap(cluster: ProcessCluster, writer: KeyedWriter): Promise<void> {
     for (const id of cluster.nodeIds) {
       const { state, records, faults } = await mapOf(cluster, id);

@@ -41,7 +41,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-/** Every node has deleted what the settings do not keep. */
+/** Waits until every node has deleted what the settings do not keep. */
 async function moved(): Promise<void> {
   await eventually("each node keeps a small part", async () => {
     const members = await cluster.members();
@@ -50,7 +50,7 @@ async function moved(): Promise<void> {
   });
 }
 
-/** The files in these directories that hold `text`. */
+/** Returns the files in these directories that contain `text`. */
 function filesWith(text: string, directories: readonly string[]): readonly string[] {
   const found = directories.flatMap((path) =>
     readdirSync(path, { recursive: true, withFileTypes: true }),

@@ -6,9 +6,9 @@ import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";
 import { eventually } from "../support/until.ts";
 
-/** Calls to see before the next node is stopped: the cluster is under load. */
+/** The number of calls to wait for before the next node is stopped. */
 const PROGRESS = 300;
-/** Between calls: less than a handover takes. */
+/** The pause between calls, which is shorter than a leadership transfer. */
 const PAUSE_MS = 10;
 
 /** A client that makes one linearizable read after the other. */
@@ -61,7 +61,7 @@ describe("a rolling restart", () => {
     };
 
     await progress();
-    // The leader each time, so that the leadership moves three times.
+    // Each round restarts the leader, so that the leadership moves three times.
     for (let round = 0; round < 3; round++) {
       const leader = await cluster.leader();
       await cluster.stopNode(leader);

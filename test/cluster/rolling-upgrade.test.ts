@@ -7,13 +7,15 @@ import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";
 import { type Library, PreviousRelease, RELEASES } from "../support/previous-release.ts";
 
-/** The cluster version since which a release has named logs. */
+/** The first cluster version that has named logs. */
 const NAMED_LOGS_VERSION = 7;
-/** New acknowledgements to see before the next node is restarted: the cluster works again. */
+/** The number of new acknowledgements to wait for before the next node is restarted. */
 const PROGRESS = 50;
-/** Less than the progress: the older program ends at a checkpoint from after the upgrade. */
+/**
+ * A segment fills within `PROGRESS`, so the older program meets a checkpoint of the new version.
+ */
 const SEGMENT_BYTES = "12KiB";
-/** Appends are on their way during every restart, and leave the processor to it. */
+/** Appends are pending during every restart, but they leave the processor to the restart. */
 const LOAD = { inFlight: 2, pauseMs: 30 };
 
 async function progress(...all: readonly AppendingClients[]): Promise<void> {
@@ -23,7 +25,7 @@ async function progress(...all: readonly AppendingClients[]): Promise<void> {
   );
 }
 
-/** What a client of `library` sees: the first records, the members and the settings. */
+/** Returns what a client of `library` sees: the first records, the members and the settings. */
 async function seenBy({ connect, codecs }: Library, cluster: ProcessCluster) {
   await using client = await connect({ endpoints: [...cluster.endpoints] });
   const records = [];
@@ -58,7 +60,7 @@ async function loadOn(cluster: ProcessCluster, library: Library, log = "default"
 
 describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersion }) => {
   it("is upgraded node by node under load, can go back, and reaches the next version", async () => {
-    // `.ci/run` says so where this clone lacks that commit, and leaves this file out.
+    // If this clone lacks the commit, `.ci/run` says so and skips this file.
     const previous = new PreviousRelease(commit);
     const library = await previous.library();
     await using cluster = await ProcessCluster.start(SEGMENT_BYTES, {}, previous.program);
@@ -81,7 +83,7 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
       await progress(...clients);
     };
     for (const nodeId of cluster.nodeIds) await restart(nodeId);
-    // Nothing that it cannot read has been written: one node goes back, and comes again.
+    // The old release can still read everything, so one node is downgraded and upgraded again.
     await restart("n2", previous.program);
     await using client = await present.connect({ endpoints: [...cluster.endpoints] });
     if (hasNamedLogs) {
@@ -115,7 +117,7 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
       await restart("n3");
     }
 
-    // Beside another log, the older client still means the default one.
+    // Although another log exists, the older client still uses the default log.
     const orders = await client.logs.create("orders");
     expect(await orders.producer().append({ value: "first" })).toMatchObject({ offset: 0 });
     await progress(...clients);

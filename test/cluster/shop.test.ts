@@ -37,7 +37,7 @@ class Shop implements AsyncDisposable {
     this.billing = [1, 2].map(() => new CrashingProgram([SHOP, "bill"], cluster.endpoints));
   }
 
-  /** Kills the program that takes orders, and starts one that goes on up to `total`. */
+  /** Kills the program that takes orders, and starts one that continues up to `total`. */
   async takeOrders(total: number): Promise<void> {
     await this.#checkout?.[Symbol.asyncDispose]();
     this.#checkout = new CrashingProgram([SHOP, "order", `${total}`], this.#cluster.endpoints);
@@ -55,7 +55,7 @@ class Shop implements AsyncDisposable {
   }
 }
 
-/** The log has the numbers from 0 up to `ORDERS`, each once, in order, and with this amount. */
+/** Checks that the log has the numbers from 0 up to `ORDERS`, once, in order, with this amount. */
 async function expectEachOnce(log: Log, cents: number): Promise<void> {
   const codec = codecs.json<{ number: number; cents: number }>();
   let count = 0;
@@ -104,7 +104,7 @@ describe("The shop", () => {
     await using shop = new Shop(cluster, client);
 
     let total = 0;
-    /** Resolves when the first of 10 000 further orders is billed: the next fault strikes work. */
+    /** Waits until the first of 10 000 more orders is billed, so that the next fault hits work. */
     const workGoesOn = async () => {
       await shop.takeOrders(total + 10_000);
       await shop.billed(total + 1);
@@ -139,7 +139,7 @@ describe("The shop", () => {
     expect(cluster.casualties()).toEqual([]);
   });
 
-  it("goes on from a backup that was made at work", async () => {
+  it("continues from a backup that was made under load", async () => {
     await using cluster = await restored("whole");
     await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
     expect((await client.log("bills").offsets()).highWatermark).toBeGreaterThan(70_000);
@@ -153,7 +153,7 @@ describe("The shop", () => {
     await using cluster = await restored("cut", "--log", "orders", "--to", "1000");
     await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
     const bills = client.log("bills");
-    // The source is longer than the position again before a member comes.
+    // The source grows beyond the group's position again before a member joins.
     const again = Array.from({ length: 50_000 }, () => "new");
     for (const batch of [again, again]) await client.log("orders").producer().appendBatch(batch);
     const firstOffset = async () => {

@@ -9,12 +9,12 @@ import { eventually } from "../support/until.ts";
 import { alone, appendEntries, identityOf, TestPeers } from "../transport/peers.ts";
 import { RecordingHandler } from "../transport/recording-handler.ts";
 
-/** 1 Mbit/s. */
+/** This rate is 1 Mbit/s. */
 const BYTES_PER_SECOND = 125_000;
-/** Takes longer than a ping of a client or a node may. */
+/** Sending this many bytes takes longer than the ping timeout of a client or a node. */
 const BYTES = 900_000;
 const value = new Uint8Array(BYTES);
-/** Every call takes longer than this, too. */
+/** Every call also takes longer than this limit. */
 const retry = { maxElapsedMs: 4000 };
 
 async function slowLink(target: string | undefined): Promise<TcpProxy> {
@@ -26,7 +26,7 @@ async function slowLink(target: string | undefined): Promise<TcpProxy> {
 const PATIENT_CONNECT = { timeoutMs: 120_000 };
 let real: ProcessCluster;
 
-// Not beside the tests: on a busy machine the start of a node stops this process for seconds.
+// The node starts before the tests, because on a busy machine that blocks this process for seconds.
 beforeAll(async () => {
   real = await ProcessCluster.start("8MiB", {}, undefined, 1);
   await using client = await connect({ endpoints: real.endpoints }, PATIENT_CONNECT);
@@ -36,7 +36,7 @@ beforeAll(async () => {
 afterAll(() => real?.[Symbol.asyncDispose]());
 
 describe.concurrent("Over a link of 1 Mbit/s", () => {
-  it("a tail gets its records once, and a status behind them is answered", async ({ expect }) => {
+  it("a tail gets its records once, and a later status call succeeds", async ({ expect }) => {
     await using cluster = await startFakeCluster(1);
     await using near = await connect(cluster.addressOf("n1"), PATIENT_CONNECT);
     await near.producer().append({ value });
@@ -61,7 +61,7 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
     expect(link.connections).toBe(1);
   });
 
-  it("an import waits for a batch that takes longer than its silence", async ({ expect }) => {
+  it("an import waits for a batch that outlasts its limit for silence", async ({ expect }) => {
     await using cluster = await startFakeCluster(1);
     await using link = await slowLink(cluster.addressOf("n1"));
     await using client = await connect(link.address, PATIENT_CONNECT);
@@ -94,7 +94,7 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
     expect(link.bytes).toBeLessThan(1.2 * 2 * BYTES);
   });
 
-  it("a node that stops in the middle of an upload is given up", async ({ expect }) => {
+  it("the client gives up on a node that stops in the middle of an upload", async ({ expect }) => {
     await using cluster = await startFakeCluster(1);
     await using link = await slowLink(cluster.addressOf("n1"));
     await using client = await connect({ endpoints: link.address, retry: false }, PATIENT_CONNECT);
@@ -117,7 +117,7 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
     const isOver = () => n2.handler.messages.length > 1 || n1.handler.streams.length > 1;
     await eventually("the frames have arrived, or the stream has ended", isOver);
     expect(n1.handler.streams).toEqual(["+n2"]);
-    // Both know meanwhile that the other one lives.
+    // Meanwhile each node knows that the other is alive.
     expect([n1.handler.busy[0], n2.handler.busy[0]]).toEqual(["n2", "n1"]);
     expect(link.bytes).toBeLessThan(1.2 * BYTES);
   });

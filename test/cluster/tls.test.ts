@@ -21,7 +21,7 @@ clients:
   admin: [read, append, admin]
   reader: [read]
 `;
-/** Enough appends to see that all nodes still take part. */
+/** The number of appends that shows that all nodes still take part. */
 const PROGRESS = 300;
 const LOAD = { inFlight: 16, pauseMs: 40 };
 const HOSTILE_MESSAGES = 3000;
@@ -46,7 +46,7 @@ beforeEach(async () => {
 
 afterEach(async () => cluster.remove());
 
-/** How often all nodes together said it. */
+/** Counts how often `text` occurs in the output of all nodes. */
 function said(text: string): number {
   const logs = cluster.nodes.map(({ logPath }) => readFileSync(logPath, "utf8"));
   return logs.join("").split(text).length - 1;
@@ -98,7 +98,7 @@ describe("a cluster with TLS", () => {
       await ended;
       await progress();
     }
-    // Nodes once ended all connections of the old authority at once, and elected another leader.
+    // If nodes closed all connections of the old authority at once, an election would follow.
     expect(await newestTerm()).toBe(term);
     await clients.stop();
 
@@ -108,7 +108,7 @@ describe("a cluster with TLS", () => {
     expect(new Set(offsets).size).toBe(clients.appends.length);
     await using client = await connectAs(admin);
     expect((await client.offsets()).highWatermark).toBe(clients.appends.length);
-    // Signed by the old authority.
+    // This certificate is signed by the old authority.
     await expect(connectAs({ ...before, ca: admin.ca })).rejects.toThrow("no authority in");
     expect(cluster.casualties()).toEqual([]);
   });
@@ -146,7 +146,7 @@ describe("a cluster with TLS", () => {
     await expect(ofAdmin.next()).rejects.toThrow("its certificate was revoked");
   });
 
-  it("goes on while strangers try everything that they can send", async () => {
+  it("keeps working while strangers send all kinds of messages", async () => {
     const { peerAddress, clientAddress } = cluster.node("n1");
     const plain = new HostileClient(seededRandom(1), peerAddress, clientAddress);
     const tls = await TlsCredentials.load({ ca: filesOf(certificates, "").ca });
@@ -185,7 +185,9 @@ describe("a cluster with TLS", () => {
   });
 });
 
-/** The first message of a TLS client, which a node answers with the costly part of a handshake. */
+/**
+ * Returns the first message of a TLS client, which makes a node do the costly part of a handshake.
+ */
 function clientHello(): Promise<Buffer> {
   return new Promise((resolve) => {
     const write = (sent: Buffer, _: string, done: () => void) => {
@@ -196,7 +198,7 @@ function clientHello(): Promise<Buffer> {
   });
 }
 
-/** Strangers at many addresses who begin handshakes, finish none, and come again. */
+/** Strangers at many addresses that begin handshakes, never finish them, and reconnect. */
 class Flood {
   opened = 0;
   readonly #targets: readonly string[];
@@ -223,12 +225,12 @@ class Flood {
     socket.on("error", () => undefined);
     socket.once("connect", () => {
       this.opened++;
-      // Some say nothing, some stop in the midst of the message.
+      // Some connections send nothing, and some stop in the middle of the message.
       socket.write(this.#hello.subarray(0, [0, 100, Infinity][at % 3]));
     });
     socket.once("close", () => {
       this.#sockets.delete(socket);
-      // Not at once: the nodes run on the same machine.
+      // The pause spares the processor, which the nodes share.
       if (!this.#stopped) setTimeout(() => this.#connect(at), 200);
     });
   }

@@ -11,7 +11,7 @@ describe("crc32Short", () => {
       fc.property(fc.uint8Array({ maxLength: 120 }), fc.nat(120), seed, (bytes, cut, start) => {
         const at = Math.min(cut, bytes.length);
         const length = bytes.length - at;
-        // zlib forgets the seed over no bytes at all; nobody sums none.
+        // zlib ignores the seed for empty input, which Balsa never checksums.
         fc.pre(length > 0);
         expect(crc32Short(viewOf(bytes), at, length, start)).toBe(crc32(bytes.subarray(at), start));
       }),

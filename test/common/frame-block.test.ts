@@ -41,7 +41,7 @@ describe("a block of frames", () => {
     });
   });
 
-  it("is equal when it is made of its bytes or of its frames", () => {
+  it("is the same whether it is made from bytes or from frames", () => {
     const block = blockOf(30);
     expect(parseBlock(block.bytes, SEED).starts).toEqual(block.starts);
     const again = FrameBlock.of(block.frames());

@@ -11,7 +11,7 @@ describe("a message about a named log", () => {
     ["the log a.b2 or the log axb", "log a.b: the log a.b2 or the log axb"],
     ["run `balsa status`", "log a.b: run `balsa status --log a.b`"],
     ["run `balsa status --log a.b`", "log a.b: run `balsa status --log a.b`"],
-  ])("names it once: %s", (message, named) => {
+  ])("names the log once: %s", (message, named) => {
     expect(messageAbout("a.b", message)).toBe(named);
   });
 

@@ -12,12 +12,12 @@ describe("the nearest word", () => {
     ["FORMAT", "format"],
   ])("to %s is %s", (word, meant) => expect(nearest(word, KNOWN)).toBe(meant));
 
-  it.each(["x", "zebra", "retention.bytes"])("to %s is none", (word) =>
+  it.each(["x", "zebra", "retention.bytes"])("to %s does not exist", (word) =>
     expect(nearest(word, KNOWN)).toBeUndefined(),
   );
 });
 
 describe("the distance of two words", () => {
   it("counts a swap of neighbours once", () => expect(editDistance("ab", "ba")).toBe(1));
-  it("counts what is missing", () => expect(editDistance("kitten", "sitting")).toBe(3));
+  it("counts missing characters", () => expect(editDistance("kitten", "sitting")).toBe(3));
 });

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { TRACE_EVENT_NAMES } from "../../src/common/trace.ts";
 
 const SOURCE = fileURLToPath(new URL("../../src/", import.meta.url));
-/** They only listen, or hold the list itself. */
+/** These files only listen to events, or hold the list itself. */
 const LISTENERS = ["sim/", "cli/", "common/trace.ts", "runtime/trace-logger.ts"];
 
 function toldBy(): string {
@@ -15,7 +15,6 @@ function toldBy(): string {
 }
 
 describe("TRACE_EVENT_NAMES", () => {
-  // Four names were once in the list, although no node traced such an event.
   it("has the events that nodes trace, and no others", () => {
     const source = toldBy();
     expect(TRACE_EVENT_NAMES.filter((name) => !source.includes(`"${name}"`))).toEqual([]);

@@ -43,7 +43,7 @@ const KINDS = {
   },
 } as const;
 
-/** Encrypted records get no smaller, so a log is stored in one of the two ways. */
+/** Encrypted records do not compress, so each log is either compressed or encrypted. */
 const LOGS = [
   { kind: "compacted", stored: "compressed" },
   { kind: "remote", stored: "encrypted" },
@@ -54,7 +54,7 @@ const LOGS = [
 type Log = (typeof LOGS)[number];
 
 describe.each(LOGS)(`a log of release ${RELEASE.commit}, $kind and $stored`, (log) => {
-  it("opens whole after a kill and from a backup, and is upgraded", async () => {
+  it("opens completely after a kill and from a backup, and is upgraded", async () => {
     const release = new PreviousRelease(RELEASE.commit);
     const old = await release.library();
     const nodes = await nodesIn("nodes", log);
@@ -73,7 +73,7 @@ describe.each(LOGS)(`a log of release ${RELEASE.commit}, $kind and $stored`, (lo
     const members = await membersOf(client);
     expect(members.map(({ role }) => role)).toEqual(["voter", "voter"]);
 
-    // A small append is in the journal only, for half a second.
+    // For half a second, a small append is only in the journal.
     await client.producer().append({ key: "last", value: "before the kill" });
     await Promise.all(cluster.nodeIds.map((id) => cluster.killHard(id)));
     for (const directory of cluster.dataDirectories.values())
@@ -109,10 +109,11 @@ function nodesIn(name: string, { stored }: Log): Promise<LocalCluster> {
   return LocalCluster.create({ directory: join(folder, name), size: 1, settings });
 }
 
-/** Records of a named producer, with keys, headers and tombstones; a group; changed settings. */
+/** Writes a named producer's records with keys, headers and tombstones, a group, and settings. */
 async function fill(client: Client, { codecs }: Library, log: Log): Promise<void> {
   const { changes, firstOffset } = KINDS[log.kind];
-  // Nodes keep their copies of older segments until one that began after this change can go.
+  // Nodes keep their copies of older segments until a segment from after this change can be
+  // deleted.
   await client.admin.changeSettings({ segmentBytes: 4096, ...(log.kind === "remote" && changes) });
   await using producer = client.producer({ name: "import", codec: codecs.text });
   for (let first = 0; first < RECORDS - BATCH; first += BATCH)
@@ -168,7 +169,7 @@ async function maintained(client: Client, old: Library, cluster: ProcessCluster,
     });
 }
 
-/** The copy of one node. */
+/** Returns the records in the copy of one node. */
 async function recordsOf({ connect, codecs }: Library, address: string) {
   await using client = await connect({ endpoints: [address], retry: PATIENT });
   const records = [];
@@ -201,7 +202,10 @@ async function membersOf(client: Client) {
   });
 }
 
-/** The present program has `expected`, before and after `balsa upgrade`, and the names work. */
+/**
+ * Checks that the current program has `expected` before and after `balsa upgrade`, and that the
+ * named producer and the group work.
+ */
 async function opensWhole(cluster: ProcessCluster, expected: object): Promise<void> {
   const versions = async () => [...new Set((await cluster.members()).map((n) => n.clusterVersion))];
   await cluster.balsa("wait", "--for", "healthy");

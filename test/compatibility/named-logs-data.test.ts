@@ -30,7 +30,7 @@ beforeEach(() => {
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
 describe.each(["compressed", "encrypted"])(`named logs of release ${COMMIT}, %s`, (stored) => {
-  it("open whole after a kill and from a backup, and their group goes on", async () => {
+  it("open completely after a kill and from a backup, and their group continues", async () => {
     const release = new PreviousRelease(COMMIT);
     const old = await release.library();
     const nodes = await nodesIn("nodes", stored);
@@ -162,7 +162,10 @@ async function versionsOf(cluster: ProcessCluster): Promise<number[]> {
   return versions;
 }
 
-/** The present program has `expected`, before and after `balsa upgrade`, and the names work. */
+/**
+ * Checks that the current program has `expected` before and after `balsa upgrade`, and that the
+ * names work.
+ */
 async function opensWhole(cluster: ProcessCluster, expected: readonly object[]): Promise<void> {
   await cluster.balsa("wait", "--for", "healthy");
   expect(await contentsOf(present, cluster)).toMatchObject(expected);

@@ -8,10 +8,10 @@ import { addExports } from "../support/surface/exports.ts";
 import { Surface } from "../support/surface/surface.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-/** What the releases offer; `UPDATE=1` writes it again from their programs. */
+/** The list of what the releases offer. `UPDATE=1` regenerates it from their programs. */
 const LIST = new URL("surface.txt", import.meta.url);
 
-/** The same questions go to the releases and to the present program. */
+/** Collects the surface in the same way for the releases and for the current program. */
 async function surfaceOf(...roots: readonly string[]): Promise<Surface> {
   const surface = new Surface();
   for (const root of roots) {
@@ -35,7 +35,7 @@ describe("the public surface", () => {
     expect(released.missingIn(await surfaceOf(ROOT))).toEqual([]);
   });
 
-  it("is found to lack a key that has left, and may grow", () => {
+  it("fails the comparison if a key was removed, but not if one was added", () => {
     const [before, after] = [new Surface(), new Surface()];
     before.addKeys("info", { settings: [{ retentionMs: null, segmentBytes: 1 }] });
     after.addKeys("info", { settings: [{ segmentBytes: 1, added: 2 }], more: 3 });

@@ -9,7 +9,7 @@ import { eventually } from "../support/until.ts";
 import { ContainerCluster } from "./support/container-cluster.ts";
 import { buildImage, engineAnswers } from "./support/engine.ts";
 
-/** New acknowledgements after which the cluster counts as working. */
+/** The number of new acknowledgements after which the cluster counts as working. */
 const PROGRESS = 100;
 
 async function progress(history: RunHistory): Promise<void> {
@@ -36,7 +36,7 @@ interface Blow {
   readonly end: "reconnect" | "start" | "resume";
 }
 
-/** Breaks one node, sees that the others go on, repairs it, sees that all go on. */
+/** Breaks one node and checks that the others continue, then repairs it and checks all nodes. */
 async function without(
   role: "leader" | "follower",
   cluster: ContainerCluster,
@@ -65,7 +65,7 @@ async function judged(
   return result;
 }
 
-/** What a client is told that tries once. */
+/** Returns the error that a client gets if it does not retry. */
 async function refusal(cluster: ContainerCluster): Promise<LogError | undefined> {
   const endpoints = cluster.nodes.map(({ client }) => client);
   try {
@@ -77,7 +77,7 @@ async function refusal(cluster: ContainerCluster): Promise<LogError | undefined>
   }
 }
 
-/** Leaves less room than a node wants for what it may still have to write. */
+/** This script leaves less free space than a node reserves for its remaining writes. */
 const FILL = `
   const fs = require("node:fs");
   const { bavail, bsize } = fs.statfsSync("/data");
@@ -90,7 +90,7 @@ const MAKE_ROOM = `require("node:fs").unlinkSync("/data/ballast")`;
 const engine = await engineAnswers();
 
 describe("container tests", () => {
-  it("have an engine to run on, or say that they are left out", () => {
+  it("have a container engine, or report that they are skipped", () => {
     if (!engine) console.log("left out: no container engine answers (scripts/docker-engine.sh)");
     expect(engine || process.env["CI"] !== "true").toBe(true);
   });
@@ -117,7 +117,7 @@ describe.runIf(engine)("three containers on a network of their own", () => {
     });
   });
 
-  it("refuse appends on a full disk, still elect, and go on when there is room again", async () => {
+  it("refuse appends on a full disk, still elect, and resume when space is free", async () => {
     await using cluster = await ContainerCluster.start({ tmpfs: "256m" });
     await judged(cluster, async (history) => {
       await progress(history);

@@ -15,7 +15,7 @@ import { buildImage, engineAnswers, IMAGE } from "./support/engine.ts";
 const authority = await TestAuthority.create();
 afterAll(() => authority[Symbol.dispose]());
 
-/** A command without `balsa`, and what it must print if it is to be refused. */
+/** The arguments of a `balsa` command, and the text that it must print if it must be refused. */
 type Command = readonly [words: string, refusal?: string];
 
 const PATIENCE = { timeout: 120_000, interval: 1000 };
@@ -94,13 +94,13 @@ describe.runIf(await engineAnswers())("nodes with the settings of deploy/", () =
       ([pod, environment]) =>
         [pod, { ...environment, BALSA_ACCESS_FILE: "/certs/access.yaml" }] as const,
     );
-    // `check` wants them to be valid for a month.
+    // `check` requires certificates that stay valid for a month.
     const validity = validFor(365);
     for (const [pod] of pods)
       await authority.files(`balsa:node:${pod}`, { hosts: [hostOf(pod)], validity });
     for (const name of ["writer", "reader"]) await authority.files(`balsa:client:${name}`);
     await authority.files("balsa:client:old", { validity: expired() });
-    // At the address of another machine.
+    // These commands use the address of another machine.
     const there = `--endpoints ${hostOf("balsa-1")}:7101 --timeout 1m`;
     const as = (name: string) =>
       `${there} --tls-ca /certs/ca.crt --tls-cert /certs/${name}.crt --tls-key /certs/${name}.key`;

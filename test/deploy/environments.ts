@@ -38,7 +38,9 @@ export function kubernetesEnvironments(): ReadonlyMap<string, Environment> {
   return new Map(pods.map((pod) => [pod, environmentOf(variables, pod)]));
 }
 
-/** As Kubernetes makes it: fields of the pod, and `$(NAME)` in later values. */
+/**
+ * Builds the environment as Kubernetes does, with fields of the pod and `$(NAME)` in later values.
+ */
 function environmentOf(variables: readonly Variable[], pod: string): Environment {
   const fields: Environment = { "metadata.name": pod };
   const made: Record<string, string> = {};

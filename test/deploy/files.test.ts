@@ -9,12 +9,12 @@ import { EXIT } from "../../src/cli/failure.ts";
 import { type NodeConfig, resolveConfig } from "../../src/runtime/config/config.ts";
 import { composeEnvironments, type Environment, kubernetesEnvironments } from "./environments.ts";
 
-/** The configuration that a node makes of its environment. @throws ConfigError */
+/** Returns the configuration that a node makes from its environment. @throws ConfigError */
 function configOf(environment: Environment): NodeConfig {
   return resolveConfig({ flags: {}, environment, file: undefined }).config;
 }
 
-/** Nodes that each know all others, and listen where these look for them. */
+/** Checks that each node knows all others, and listens at the address that they use for it. */
 function expectCluster(nodes: readonly NodeConfig[], names: readonly string[]): void {
   expect(nodes.map(({ node }) => node.nodeId)).toEqual(names);
   for (const { node, listenClient, listenPeer, listenHttp } of nodes) {
@@ -56,7 +56,8 @@ describe("the ignore files", () => {
     "keep %s out of the repository and out of the image",
     (pattern) => {
       expect(lines(".gitignore")).toContain(pattern);
-      // Git's patterns hold in every folder unless they begin with a slash, Docker's at the root.
+      // Git's patterns match in every folder unless they begin with a slash. Docker's match at the
+      // root.
       const forDocker = pattern.startsWith("/") ? pattern.slice(1) : `**/${pattern}`;
       expect(lines(".dockerignore")).toContain(forDocker);
     },
@@ -65,7 +66,7 @@ describe("the ignore files", () => {
 
 const KINDS = { PodDisruptionBudget, Service, StatefulSet };
 
-/** Fields that the schema's validator never looks at: it does not know them. */
+/** Validates a resource, and returns the unknown fields, which the schema's validator ignores. */
 function validated<Resource extends object>(resource: Resource): readonly string[] {
   const { kind } = resource as { readonly kind: keyof typeof KINDS };
   const unknown = new Set<string>();
@@ -100,7 +101,7 @@ describe("the Kubernetes manifest", () => {
     expect(resources.flatMap(validated)).toEqual([]);
   });
 
-  it("is caught with a misspelled field, and with a wrong value", () => {
+  it("fails this check with a misspelled field, and with a wrong value", () => {
     const broken = (from: string, to: string) => () =>
       parseAllDocuments(text.replace(from, to)).flatMap((one) => validated(one.toJS() as object));
     expect(broken("maxUnavailable", "maxUnavailabel")()).toEqual([
@@ -126,7 +127,7 @@ describe("the systemd unit", () => {
     const has = ["/usr/bin", "/bin"].some((folder) => existsSync(`${folder}/systemd-analyze`));
     if (!has) console.log("left out: there is no systemd-analyze");
     expect(has || process.env["CI"] !== "true").toBe(true);
-    // Some complaints do not change its exit code.
+    // Some warnings of systemd-analyze do not change its exit code.
     const words = ["verify", "deploy/systemd/balsa.service"];
     const verified = has && spawnSync("systemd-analyze", words, { encoding: "utf8" });
     if (verified) expect(verified).toMatchObject({ status: 0, stdout: "", stderr: "" });

@@ -7,7 +7,7 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { parse } from "yaml";
 import { DASHBOARD, dashboardText, metricsOn, metricsPage } from "../../scripts/dashboard.ts";
 
-/** What a node serves, and what Prometheus adds. */
+/** The names of the metrics that a node serves, and of those that Prometheus adds. */
 let served: ReadonlySet<string>;
 let page: string;
 
@@ -19,7 +19,7 @@ beforeAll(async () => {
   served = new Set([...names, "up", "ALERTS"]);
 });
 
-/** What is wrong with an expression: its grammar, and metrics that no node serves. */
+/** Returns the syntax errors of an expression, and the metrics in it that no node serves. */
 function faultsOf(expression: string, recorded: readonly string[] = []): readonly string[] {
   const faults: string[] = [];
   parser.parse(expression).iterate({
@@ -49,7 +49,7 @@ const NODES = ["n1", "n2", "n3"];
 /** The default log has no label. */
 const LOGS = ["", ...Array.from({ length: 10 }, (_, at) => `log-${at}`)];
 
-/** Values by series, one for each minute of an hour. */
+/** The values of each series, one for each minute of an hour. */
 type Series = Record<string, string>;
 
 const ALWAYS = "1x60";
@@ -64,7 +64,7 @@ function inAllLogs(name: string, node: string, values: string, labels = ""): Ser
   return Object.fromEntries(LOGS.map((log) => [of(name, node, `log="${log}",${labels}`), values]));
 }
 
-/** A node that n1 leads in all logs. Its series have `values` where they are 1. */
+/** Returns the series of a node that n1 leads in all logs. `values` replaces the constant 1. */
 function running(node: string, values = ALWAYS): Series {
   return {
     [of("up", node)]: values === ALWAYS ? ALWAYS : ENDS_IN_MINUTE_10,
@@ -85,7 +85,7 @@ const N3_UNREACHED: Series = {
 
 interface Case {
   readonly title: string;
-  /** What differs from three healthy nodes. */
+  /** The series that differ from those of three healthy nodes. */
   readonly series: Series;
   /** All alerts that fire in minute 30, with their summaries if the case checks them. */
   readonly alerts: readonly string[];
@@ -190,7 +190,9 @@ const CASES: readonly Case[] = [
   },
 ];
 
-/** One test for promtool. It compares all annotations, so a case takes the fix from the rules. */
+/**
+ * Returns one test for promtool. That compares all annotations, so the fix comes from the rules.
+ */
 function promtoolTest({ alerts, series, summary, title }: Case, rules: readonly Alert[]): object {
   const all: Series = Object.assign({}, ...NODES.map((node) => running(node)), series);
   const [alertname] = alerts;
@@ -255,7 +257,7 @@ describe("the rules for Prometheus", () => {
     }
   });
 
-  it("are caught with a mistake in the grammar, and with a metric that is gone", () => {
+  it("fail this check with a syntax error, and with a metric that does not exist", () => {
     expect(faultsOf("max(balsa_raft_term) >")).toEqual([expect.stringMatching(/^no PromQL at/)]);
     expect(faultsOf("rate(balsa_gone_total[5m]) > 0")).toEqual(["no node serves balsa_gone_total"]);
   });
@@ -292,7 +294,7 @@ describe("the dashboard for Grafana", () => {
 
   it("has PromQL in every chart, and every metric in one of them", () => {
     const expressions = [...text.matchAll(/"expr": (".*")/g)].map(
-      // Grafana puts an interval where the variable is.
+      // Grafana replaces this variable with an interval.
       ([, expr = ""]) => (JSON.parse(expr) as string).replaceAll("$__rate_interval", "5m"),
     );
     expect(expressions.flatMap((expr) => faultsOf(expr))).toEqual([]);

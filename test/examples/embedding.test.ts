@@ -42,10 +42,10 @@ class Dialogue {
   }
 }
 
-/** As a reader has them: compiled against the built package, run as processes. */
+/** The examples are compiled against the built package and run as processes, as a reader would. */
 describe("The examples of nodes inside a program", () => {
   beforeAll(async () => {
-    // Into a folder of its own: other tests run the examples meanwhile.
+    // They are compiled into a separate folder, because other tests run the examples meanwhile.
     await run("node_modules/.bin/tsc", ["-p", "docs/examples", "--outDir", PROGRAMS], { cwd });
   });
 

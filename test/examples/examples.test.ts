@@ -10,7 +10,7 @@ import { readmeProgram } from "../support/readme-program.ts";
 const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
-/** The examples as a reader has them: compiled against the built package, run as processes. */
+/** The examples are compiled against the built package and run as processes, as a reader would. */
 describe("The examples", () => {
   let cluster: ProcessCluster;
 

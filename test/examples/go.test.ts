@@ -12,7 +12,7 @@ const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const FOLDER = "docs/examples/4-go";
 
-/** The example as a reader has it: nothing in its folder is generated yet. */
+/** The test starts where a reader does: nothing in the example's folder is generated yet. */
 describe("The Go example", () => {
   let directory: string;
 

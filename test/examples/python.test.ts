@@ -11,7 +11,7 @@ import { USER_ENVIRONMENT } from "../support/environment.ts";
 const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
-/** The example as a reader has it, in a new Python environment with its one package. */
+/** The example runs as it does for a reader, in a new Python environment with its one package. */
 describe("The Python example", () => {
   let directory: string;
 

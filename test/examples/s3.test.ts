@@ -13,10 +13,10 @@ import { USER_ENVIRONMENT } from "../support/environment.ts";
 
 const run = promisify(execFile);
 const BUCKET = "segments";
-/** `moto[server]` would bring those of all other services, too. */
+/** `moto[server]` would also install the dependencies of all other services. */
 const PACKAGES = ["moto[s3]", "flask", "flask-cors"];
 
-/** A server of the S3 protocol from PyPI, and a cluster that keeps old segments there. */
+/** These tests use an S3 server from PyPI, and a cluster that keeps old segments there. */
 describe("A cluster with an S3 bucket", () => {
   let directory: string;
   let server: ChildProcess | undefined;

@@ -58,7 +58,7 @@ describe.each(ALL_LABS)("lab $name", (definition) => {
 
   const [first, second] = MISTAKES.filter((mistake) => mistake.lab === name);
 
-  // Without clusters: they need dozens of seeds to meet some of these mistakes.
+  // The clusters are left out, because they need dozens of seeds to find some of these mistakes.
   it(`fails its examples with a typical mistake: ${first.title}`, async () => {
     const path = join(solvedBut(name, first.bodies), `${name}.ts`);
     const compiled = await compile(path, readFileSync(path, "utf8"));
@@ -74,10 +74,10 @@ describe.each(ALL_LABS)("lab $name", (definition) => {
     expect(report).toMatchObject({ passed: true, notes: [] });
   });
 
-  // The rest is the same code for all labs.
+  // The remaining tests run the same code for all labs.
   if (name !== "vote" && !isSampled(name)) return;
 
-  it("fails as it is started", async () => {
+  it("fails with the unchanged skeleton", async () => {
     const folder = newFolder();
     expect((await lab("start", name, "--dir", folder)).code).toBe(0);
     const report = await check(name, folder);
@@ -96,7 +96,7 @@ describe.each(ALL_LABS)("lab $name", (definition) => {
 });
 
 describe("a careless student", () => {
-  it("keeps the work after a second start, and hears that the lab has changed", async () => {
+  it("keeps the work after a second start, and is told that the lab has changed", async () => {
     const text = filledIn("vote", {}).replace(/lab: \w+/, "lab: 00000000");
     const folder = folderWith("vote", text);
     expect((await lab("start", "vote", "--dir", folder)).stdout).toContain("stays as it is");

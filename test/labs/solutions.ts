@@ -4,7 +4,7 @@ import { skeletonOf } from "../../scripts/lab/skeleton.ts";
 /** The bodies of functions, by their names. */
 export type Bodies = Readonly<Record<string, string>>;
 
-/** A lab's skeleton with these bodies. */
+/** Returns a lab's skeleton with these bodies filled in. */
 export function filledIn(name: string, bodies: Bodies): string {
   let text = skeletonOf(findLab(name)!);
   for (const [written, body] of Object.entries(bodies)) {
@@ -14,7 +14,7 @@ export function filledIn(name: string, bodies: Bodies): string {
   return text;
 }
 
-/** Right, and written differently from the production code. */
+/** Correct solutions that are written differently from the production code. */
 export const SOLUTIONS: Readonly<Record<string, Bodies>> = {
   vote: {
     isUpToDate: `return candidate.term > voter.term ||

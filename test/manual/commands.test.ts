@@ -21,7 +21,7 @@ const PLAIN = [
 ];
 const WITH_TLS = ["docs/guide/security.md", "docs/guide/backup-and-rescue.md"];
 
-/** Their commands wait for a person, and have tests of their own. */
+/** The commands on these pages wait for a person, and have their own tests. */
 const INTERACTIVE = /^docs\/guide\/(page|teaching|labs)\.md$/;
 
 const PAGES = ["README.md", ...readTree(".", "docs").map(({ path }) => path)].filter(
@@ -46,7 +46,7 @@ function runnableBlocks(page: string): readonly string[] {
 /** Such a block continues the cluster with TLS, although its page is about the plain one. */
 const needsTls = (block: string): boolean => block.startsWith("# With TLS");
 
-/** A function that replaces the default ports in a text by free ones. */
+/** Returns a function that replaces the default ports in a text with free ones. */
 async function portReplacer(): Promise<(text: string) => string> {
   const defaults = [7100, 7200, 7300].flatMap((base) => [1, 2, 3, 4].map((node) => base + node));
   const free = await freePorts(defaults.length);
@@ -57,7 +57,8 @@ async function portReplacer(): Promise<(text: string) => string> {
 async function follow(blocks: readonly string[]): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), "balsa-guide-"));
   const withFreePorts = await portReplacer();
-  // The nodes that come with Balsa, on other ports: a cluster may be running on the default ones.
+  // These are the nodes that come with Balsa, on other ports, because the default ones may be in
+  // use.
   const lines = ["n1", "n2", "n3"].map((node) => {
     const config = withFreePorts(readFileSync(`cluster/${node}.yaml`, "utf8"));
     writeFileSync(join(folder, `${node}.yaml`), config);
@@ -66,7 +67,7 @@ async function follow(blocks: readonly string[]): Promise<string> {
   writeFileSync(join(folder, "Procfile"), lines.join(""));
 
   const script = withFreePorts(blocks.join(""))
-    // It warns with 5 if the disk of this machine is nearly full.
+    // `balsa check` exits with 5 if the disk of this machine is nearly full.
     .replace(/^balsa check /m, "balsa check || [ $? = 5 ] ");
   const outputFile = join(folder, "output");
   const output = openSync(outputFile, "a");
@@ -78,7 +79,7 @@ async function follow(blocks: readonly string[]): Promise<string> {
   });
   onTestFinished(() => {
     spawnSync(process.execPath, [BALSA, "cluster", "down"], { cwd: folder });
-    // What the commands left in the background is in the shell's process group.
+    // The shell's process group holds everything that the commands left in the background.
     spawnSync("bash", ["-c", `kill -KILL -- -${shell.pid}`]);
     rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
   });
@@ -88,7 +89,7 @@ async function follow(blocks: readonly string[]): Promise<string> {
   return printed;
 }
 
-/** The words after `balsa` of each command in a block. */
+/** Returns the words after `balsa` of each command in a block. */
 function balsaCommands(block: string): readonly (readonly string[])[] {
   const lines = block.replaceAll("\\\n", " ").matchAll(/^balsa ([^#\n]*)/gm);
   return [...lines].map(([, words = ""]) => words.trim().split(/\s+/));
@@ -120,7 +121,7 @@ describe("the commands of the manual", () => {
     expect(new Set(runnable)).toEqual(new Set([...PLAIN, ...WITH_TLS]));
   });
 
-  it("have only commands and flags that exist in the templates", async () => {
+  it("use only existing commands and flags in the templates", async () => {
     const helps = new Map<string, string>();
     const commands = PAGES.flatMap(shellBlocks).filter(isTemplate).flatMap(balsaCommands);
     expect(commands).not.toEqual([]);

@@ -11,7 +11,7 @@ import { Workshop } from "../../scripts/mutants/workshop.ts";
 
 const SOURCE = fileURLToPath(new URL("../../src", import.meta.url));
 
-/** These bugs show within the first seeds. The limit only ends a hunt that finds nothing. */
+/** These bugs show within the first seeds. The limit only ends a search that finds nothing. */
 const BUDGET_SECONDS = 900;
 
 function named(name: string): Mutant {
@@ -68,7 +68,7 @@ describe("the list of planted bugs", () => {
   });
 });
 
-describe("a hunt", () => {
+describe("a search for a planted bug", () => {
   const workshop = new Workshop();
   const guilty: SeedReport[] = [];
   let control: Control;
@@ -86,7 +86,8 @@ describe("a hunt", () => {
   const huntFor = (mutant: Mutant, budgetSeconds: number, firstSeed = 1) =>
     hunt(mutant, { workshop, control, firstSeed, budgetSeconds });
 
-  // Each hunt begins at a seed that has found its bug, and goes on if that no longer does.
+  // Each search begins at a seed that has found its bug before, and continues if that seed fails
+  // to.
   it.each([
     ["import-hole", /imports|aborted/, 13],
     ["wrong-cluster", /right-cluster|lost/, 2],

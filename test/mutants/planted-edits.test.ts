@@ -5,7 +5,7 @@ import { staleEdits } from "../../scripts/mutants/plant.ts";
 
 const SOURCE = fileURLToPath(new URL("../../src", import.meta.url));
 
-// Planted bugs quote the source. This test is a short one, so that a rename breaks it early.
+// Planted bugs quote the source. This is a short test, so that a rename fails it early.
 describe("a planted bug", () => {
   it.each(ALL_MUTANTS)("fits the source: $name", (mutant) => {
     expect(staleEdits(SOURCE, mutant.edits)).toEqual([]);

@@ -4,7 +4,7 @@ import { transform } from "esbuild";
 import { describe, expect, it } from "vitest";
 import { PAGE_FOLDER } from "./support/chromium.ts";
 
-/** A program has the syntax if esbuild writes it in another way for a browser that lacks it. */
+/** A program contains `using` if esbuild's output differs for a browser that lacks it. */
 async function hasUsing(program: string): Promise<boolean> {
   const written = (using: boolean) => transform(program, { supported: { using } });
   const [kept, lowered] = await Promise.all([written(true), written(false)]);

@@ -6,10 +6,10 @@ import { Student } from "./support/student.ts";
 import { isSampled } from "../support/sample.ts";
 
 const browser = await findChromium();
-/** With a folder, a picture of each finished lesson is kept there. */
+/** If this names a folder, a screenshot of each finished lesson is saved there. */
 const SCREENSHOTS = process.env["SCREENSHOTS"];
 
-/** `lessons.test.ts` finishes all of them without a browser. */
+/** Only some lessons are clicked. `lessons.test.ts` finishes all of them without a browser. */
 const CLICKED = COURSE.filter(({ id }, at) => at < 3 || isSampled(id) || SCREENSHOTS !== undefined);
 
 describe.skipIf(browser === undefined)("a student in Chromium", async () => {

@@ -54,7 +54,7 @@ describe("the history of a scene", () => {
     expect(history.endMs).toBe(15);
   });
 
-  it("still knows how things were when it forgets what happened before", () => {
+  it("keeps the state of the nodes when it drops older records", () => {
     const history = historyOf(node(10, { term: 1 }), node(20, { term: 2 }), message(5, 9));
     history.forgetBefore(15);
     expect(history.at("n1", 16)).toEqual({ term: 1 });

@@ -6,13 +6,15 @@ import { COURSE, LessonRun } from "../../src/view/lessons/course.ts";
 import type { Lesson } from "../../src/view/lessons/lesson.ts";
 
 const LOOK_EVERY_MS = 40;
-/** A learner reads before doing something. Meanwhile no step that needs an action may come true. */
+/** The time that a student reads before acting. No step that needs an action may pass meanwhile. */
 const READING_MS = 1500;
-/** Simulated time of a long look at the page. The usual retention has passed a node by then. */
+/**
+ * The simulated time of a long look at the page. By then the usual retention has overtaken a node.
+ */
 const SLOW_READING_MS = Number(process.env["SLOW_READING_MS"] ?? 20_000);
 const APPEND_AGAIN_MS = 300;
 const STEP_MS_MAX = 25_000;
-/** Longer than an election and the repair of a log. */
+/** This time is longer than an election and the repair of a log. */
 const SETTLED_MS = 2500;
 
 type Action = Omit<SandboxAction, "atMs">;
@@ -23,7 +25,7 @@ function lessonNamed(id: string): Lesson {
   return lesson;
 }
 
-/** A learner in front of the sandbox. */
+/** A student who uses the sandbox. */
 class Learner {
   readonly history = new SceneHistory();
   readonly run: LessonRun;
@@ -73,7 +75,7 @@ const on = (verb: Action["verb"], node?: string, value?: string): Action => ({ v
 const ALL = ["n1", "n2", "n3"];
 const APPENDS = Array.from({ length: 8 }, () => [on("append"), 100]).flat();
 
-/** Of each lesson: so many steps done right, then a wrong way. A number is a time to wait. */
+/** For each lesson, the number of correct steps and then the wrong actions. A number is a wait. */
 const WRONG_WAYS: readonly [id: string, what: string, right: number, (Action | number)[]][] = [
   ["leader", "kills two nodes", 0, [on("kill", "n1"), on("kill", "n2")]],
   ["entry", "appends without a majority", 0, [on("kill", "n1"), on("kill", "n3"), on("append")]],
@@ -179,7 +181,7 @@ describe("lessons", () => {
     const { run, history, sandbox } = learner;
     const beforeMs = sandbox.nowMs;
     await learner.solve();
-    // To look at the past changes nothing.
+    // Looking at the past changes nothing.
     run.judge(beforeMs);
     expect(run.stepsDone).toBe(1);
     history.forkAt(beforeMs);

@@ -55,7 +55,7 @@ describe("the scene of running nodes", () => {
     await until(() => history.at("n2", Number.POSITIVE_INFINITY)?.process === "up");
   });
 
-  it("tells that a node does not answer any more, and that it is there again", async () => {
+  it("reports when a node stops answering, and when it answers again", async () => {
     await using cluster = await startFakeCluster(2);
     const { now, history } = watch(nodesOf(cluster, "n1", "n2"));
     await until(() => now("n2")?.process === "up");
@@ -77,7 +77,7 @@ describe("the scene of running nodes", () => {
     expect([now("n1")?.isElsewhere, now("n2")?.isElsewhere]).toEqual([undefined, true]);
   });
 
-  it("believes the supervisor of a process, and tells what was done to it", async () => {
+  it("takes the state of a process from the supervisor, and reports actions on it", async () => {
     await using cluster = await startFakeCluster(1);
     let state: ProcessState = "up";
     let reason: string | undefined;
@@ -96,7 +96,7 @@ describe("the scene of running nodes", () => {
     ]);
   });
 
-  it("asks nobody after it was stopped", async () => {
+  it("makes no calls after it was stopped", async () => {
     await using cluster = await startFakeCluster(1);
     const { now, live, records } = watch(nodesOf(cluster, "n1"));
     await until(() => now("n1")?.process === "up");

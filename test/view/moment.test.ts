@@ -5,7 +5,7 @@ import { Moment } from "../../src/view/moment.ts";
 import { headlineOf } from "../../src/view/story.ts";
 import { why } from "../../src/view/why.ts";
 
-/** Four running nodes; n1 leads, and its log names these members. */
+/** Returns a scene of four running nodes. n1 leads, and its log names these members. */
 function sceneWith(members: Omit<MembersPicture, "index">): SceneHistory {
   const history = new SceneHistory();
   const common = { process: "up", term: 3, commitIndex: 7, lastIndex: 7, durableIndex: 7 } as const;
@@ -23,13 +23,13 @@ function sceneWith(members: Omit<MembersPicture, "index">): SceneHistory {
 }
 
 describe("a majority", () => {
-  it("is counted among the voters, and a learner has no weight", () => {
+  it("is counted among the voters, without the learners", () => {
     const moment = new Moment(sceneWith({ voters: ["n1", "n2", "n3"], learners: ["n4"] }), 0);
     expect(moment.isMajority(["n1", "n4"])).toBe(false);
     expect(moment.isMajority(["n1", "n2"])).toBe(true);
   });
 
-  it("is needed of both groups while the voters change", () => {
+  it("is needed in both groups while the voters change", () => {
     const outgoing = ["n1", "n2", "n3"];
     const history = sceneWith({ voters: ["n1", "n4"], outgoing });
     const moment = new Moment(history, 0);
@@ -44,14 +44,14 @@ describe("a majority", () => {
 });
 
 describe("a node without a vote", () => {
-  it("is a learner, or no member", () => {
+  it("is a learner, or is not a member", () => {
     const history = sceneWith({ voters: ["n1", "n2"], learners: ["n3"] });
     const reason = (node: string) => why(history, 0, { kind: "leader", node }).reason;
     expect(reason("n3")).toBe("It is a learner: it gets the log, and does not vote.");
     expect(reason("n4")).toBe("It is not a member of the cluster any more, or not yet.");
   });
 
-  it("is not missed when it is down and no member", () => {
+  it("is not reported as missing when it is down and not a member", () => {
     const history = sceneWith({ voters: ["n1", "n2", "n3"] });
     history.add({ kind: "node", timeMs: 5, node: "n4", change: { process: "down" } });
     expect(headlineOf(history, 9)).toBe("n1 leads term 3. 7 entries are committed.");

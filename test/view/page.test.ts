@@ -14,7 +14,7 @@ import { Student } from "./support/student.ts";
 
 const browser = await findChromium();
 
-it("has a browser, or says that it is left out", () => {
+it("has a browser, or reports that it is skipped", () => {
   if (browser === undefined) console.log("left out: no Chromium");
   expect(browser !== undefined || process.env["CI"] !== "true").toBe(true);
 });
@@ -126,7 +126,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     expect(page.url()).toContain("answer=2");
   });
 
-  it("keeps step, details and story in sight, and gives a hint and a restart", async () => {
+  it("keeps step, details and story visible, and offers a hint and a restart", async () => {
     await page.goto(`${url}#lesson=kill`);
     await student.lesson.getByRole("radio").first().check();
     await student.click("Begin");
@@ -161,7 +161,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     expect(await valueOf(lost)).toBe(1);
   });
 
-  it("shows an error of one part in its place, and goes on with the others", async () => {
+  it("shows an error in the part that failed, and still draws the others", async () => {
     await show("#seed=1&at=4000", 4000);
     await valueOf(`void (viewer.bytes = () => { throw new Error("planted") })`);
     await student.point("Entry 6, term 1, on n1");
@@ -209,7 +209,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await student.click(/^Look at entry/);
     await student.details.getByText("Frame in the .log file").waitFor();
     await clickAtRandom(page, seededRandom(1), 30);
-    // Another log, chosen by its name and its leader.
+    // The student chooses another log by its name and its leader.
     await run("log create orders");
     await run("append --log orders first second");
     await page.goto("about:blank");
@@ -247,7 +247,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     expect(await valueOf("viewer.history.events.length")).toBeGreaterThan(20);
   });
 
-  it("runs five nodes in the dark, on a phone", async () => {
+  it("runs five nodes in dark mode on a phone", async () => {
     await page.emulateMedia({ colorScheme: "dark" });
     await page.setViewportSize({ width: 390, height: 844 });
     await show("#seed=2&nodes=5&at=3000", 3000);

@@ -11,10 +11,10 @@ import type { Scenario } from "../../src/sim/sandbox/scenario.ts";
 import { findChromium, openPage, serveFolder } from "./support/chromium.ts";
 import { sceneOf } from "./support/sandbox-scene.ts";
 
-/** One of each mix. */
+/** The test runs this one seed for each mix of faults. */
 const SEED = 1;
 
-/** As in a browser that does not know `using`. Chromium's own symbols cannot be deleted. */
+/** This script imitates a browser without `using`. Chromium's own symbols cannot be deleted. */
 const HIDE_DISPOSE_SYMBOLS = `{
   const own = Symbol;
   globalThis.Symbol = (description) => own(description);
@@ -24,7 +24,7 @@ const HIDE_DISPOSE_SYMBOLS = `{
 
 const browser = await findChromium();
 
-// What a person sees in the sandbox is what the simulator judges: the same code, the same bytes.
+// The sandbox must show what the simulator checks: the same code produces the same bytes.
 describe.skipIf(browser === undefined)("the trace of a seed in Chromium", async () => {
   const folder = await mkdtemp(join(tmpdir(), "balsa-traces-"));
   const { url, server } = await serveFolder(folder);
@@ -47,7 +47,7 @@ describe.skipIf(browser === undefined)("the trace of a seed in Chromium", async 
     await rm(folder, { recursive: true });
   });
 
-  // The first two have the faults of `default` and `all`.
+  // The first two mixes include the faults of `default` and `all`.
   it.each(["compressed", "encrypted", "everything"])(
     "is byte for byte that of `balsa sim run`, with the faults `%s`",
     async (faults) => {
@@ -72,7 +72,7 @@ describe.skipIf(browser === undefined)("the trace of a seed in Chromium", async 
   );
 });
 
-it("has a browser, or says that it is left out", () => {
+it("has a browser, or reports that it is skipped", () => {
   if (browser === undefined) console.log("left out: no Chromium");
   expect(browser !== undefined || process.env["CI"] !== "true").toBe(true);
 });

@@ -41,7 +41,7 @@ interface Asked {
   readonly body?: string;
 }
 
-/** Unlike `fetch`, it sends any `Host`. */
+/** Sends a request. Unlike `fetch`, this can send any `Host` header. */
 function ask(server: ViewServer, path: string, asked: Asked = {}): Promise<Answer> {
   const { method = "GET", headers = {}, body } = asked;
   return new Promise((resolve, reject) => {
@@ -122,7 +122,7 @@ describe("the server of the page", () => {
     expect((await ask(server, "/", { headers: own })).status).toBe(200);
   });
 
-  it("leads to the page once from the address that a browser gets as an argument", async () => {
+  it("opens the page only once from the address that is passed to the browser", async () => {
     const server = await serve();
     const { address, addressForOnce } = server.addresses();
     expect(addressForOnce).not.toContain(tokenOf(server)["authorization"]?.slice(7));
@@ -160,7 +160,7 @@ describe("the server of the page", () => {
     expect((await post(server, "/act", `"${"x".repeat(5000)}"`)).status).toBe(413);
   });
 
-  it("refuses actions where the source can only look", async () => {
+  it("refuses actions if the source is read-only", async () => {
     const server = await serve();
     expect((await post(server, "/act", '{"verb":"kill","node":"n1"}')).status).toBe(403);
   });
@@ -192,12 +192,12 @@ describe("the server of the page", () => {
   });
 });
 
-describe("a scene that goes on", () => {
+describe("a running scene", () => {
   const node = (timeMs: number, change: object): SceneRecord => {
     return { kind: "node", timeMs, node: "n1", change };
   };
 
-  it("runs its source only while a page reads, and tells a later page what happened", async () => {
+  it("runs its source only while a page reads, and sends the past to a later page", async () => {
     const calls: string[] = [];
     const source = { start: () => calls.push("start"), stop: () => calls.push("stop") };
     const stream = new SceneStream(HEAD, source);
@@ -217,7 +217,7 @@ describe("a scene that goes on", () => {
     expect(calls).toEqual(["start", "stop"]);
   });
 
-  it("forgets the oldest records when they fill its memory, but not what the nodes are", () => {
+  it("drops the oldest records when its memory is full, but keeps the nodes' state", () => {
     const stream = new SceneStream(HEAD, { start: () => undefined, stop: () => undefined });
     stream.add(node(0, { process: "up" }));
     const reason = "x".repeat(10_000);
@@ -236,7 +236,7 @@ describe("a scene that goes on", () => {
     expect(reader.destroyed).toBe(true);
   });
 
-  it("says in one record what many said of a node", () => {
+  it("merges many records about a node into one", () => {
     const records = [node(1, { term: 1, leaderId: "n2" }), node(2, { term: 2, leaderId: null })];
     expect(lastPictures(records)).toEqual([node(2, { term: 2, leaderId: null })]);
   });

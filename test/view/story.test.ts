@@ -21,7 +21,7 @@ describe("the story of a leader that is isolated and comes back", () => {
     });
   });
 
-  it("tells each turn in words", () => {
+  it("describes each change in words", () => {
     const turns = [
       "n2 won the election of term 1",
       "n1 and n3 follow n2 in term 1",
@@ -47,7 +47,7 @@ describe("the story of a leader that is isolated and comes back", () => {
     expect(wordsOf(item as StoryItem).text).toBe("begin their log at offset 9 now");
   });
 
-  it("says in one sentence how things are", () => {
+  it("sums up the current state in one sentence", () => {
     expect(headlineOf(history, 4900)).toMatch(/^n2 leads term 1\. \d+ entries are committed\.$/);
     expect(headlineOf(history, 5010)).toBe(
       "n2 leads term 1, but reaches no majority: it can commit nothing.",

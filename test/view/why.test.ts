@@ -85,7 +85,7 @@ describe("why a node leads or does not", () => {
     );
   });
 
-  it("counts the votes that a lonely node can get", async () => {
+  it("counts the votes that an isolated node can get", async () => {
     const kill = (node: string) => ({ atMs: 4000, verb: "kill", node }) as const;
     const history = await after(7000, kill("n1"), kill("n2"));
     expect(reason(history, 7000, { kind: "leader", node: "n3" })).toBe(
@@ -101,7 +101,7 @@ describe("why a read waits", () => {
     expect(reason(history, 7000, { kind: "read", node: "n3" })).toMatch(/^No node leads/);
   });
 
-  it("says that it would not, when all is well", async () => {
+  it("says that the read would not wait in a healthy cluster", async () => {
     const history = await after(4000);
     const text = reason(history, 4000, { kind: "read", node: "n2" });
     expect(text).toMatch(/^It would not wait/);
@@ -109,7 +109,7 @@ describe("why a read waits", () => {
 });
 
 describe("why a segment still exists", () => {
-  it("tells the reason that its node has", async () => {
+  it("gives the reason that its node reports", async () => {
     const history = await after(9000);
     const [first] = history.at("n1", 9000)?.segments ?? [];
     const question: Question = { kind: "segment", node: "n1", file: first?.file ?? "" };

@@ -36,7 +36,7 @@ describe("the arguments of a command", () => {
   });
 });
 
-/** The exit code of the line, and what it prints to stderr before `append` would run. */
+/** Returns the exit code of the line, and what it prints to stderr before `append` would run. */
 async function answerTo(line: string): Promise<readonly [code: number, said: string]> {
   using write = vi.spyOn(process.stderr, "write").mockReturnValue(true);
   using _ = vi.spyOn(append, "run").mockResolvedValue(undefined);
@@ -44,7 +44,7 @@ async function answerTo(line: string): Promise<readonly [code: number, said: str
   return [code, write.mock.calls.map(([text]) => String(text)).join("")];
 }
 
-describe("A flag that a command does not follow", () => {
+describe("A flag that a command ignores", () => {
   it("may be empty where the command does not need it", () => {
     expect(() => readArguments("dump", dump, ["n1", "--encryption-key-file", ""])).not.toThrow();
   });
@@ -70,11 +70,11 @@ describe("A flag that a command does not follow", () => {
     ["append -w simple --json x", 0, "warning: --write-out has no effect with --json"],
     ["append --tls-key k x", 0, "warning: --tls-key has no effect without --tls-ca"],
     ["append -q true", 0, 'warning: "true" is taken as the setting of -q'],
-  ])("is named: %s", async (line, code, said) => {
+  ])("is reported: %s", async (line, code, said) => {
     expect(await answerTo(line)).toEqual([code, expect.stringContaining(said)]);
   });
 
-  it("is named where a question of why has its own node", async () => {
+  it("is reported if the question of `why` names its own node", async () => {
     // The wrong address ends the command before it calls a node.
     const said = async (line: string) => (await answerTo(`why ${line} --endpoints x:y:z`))[1];
     expect(await said("leader n1 --node n2")).toContain("warning: --node has no effect");
@@ -83,7 +83,7 @@ describe("A flag that a command does not follow", () => {
   });
 
   it.each(["append -k a -k a x", "append -D ;", "append -w json --json x", "append -q -- true"])(
-    "is not in the line %s",
+    "is not reported for the line %s",
     async (line) => expect(await answerTo(line)).toEqual([0, ""]),
   );
 });

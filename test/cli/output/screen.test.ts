@@ -38,7 +38,7 @@ describe("a screen", () => {
     expect(take()).toBe(`${a}\u001B[H\u001B[2J${b}\u001B[1A\r${c}`);
   });
 
-  it("is appended where there is no terminal", async () => {
+  it("is appended if the output is not a terminal", async () => {
     const { screen, take } = drawnOn({});
     await screen.draw("a\n");
     await screen.draw("b\n");

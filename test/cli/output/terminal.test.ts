@@ -14,7 +14,7 @@ import { TemporaryCluster } from "../temporary-cluster.ts";
 const CTRL_Q = "\u0011";
 const CTRL_S = "\u0013";
 
-/** `balsa` on a terminal of its own, made by `script` of util-linux. */
+/** Runs `balsa` on its own terminal, which `script` of util-linux provides. */
 class OnTerminal implements AsyncDisposable {
   readonly #script: ChildProcess;
   readonly ended: Promise<unknown>;
@@ -41,7 +41,7 @@ class OnTerminal implements AsyncDisposable {
   }
 }
 
-/** The end of each drawing of a `Screen`: it clears what is below. */
+/** This code ends each drawing of a `Screen`. It clears the rest of the terminal. */
 const DRAWN = "\u001B[J";
 
 describe.runIf(process.platform === "linux")("on a terminal", () => {
@@ -59,7 +59,7 @@ describe.runIf(process.platform === "linux")("on a terminal", () => {
     }
   });
 
-  it("`config set` asks before the nodes may delete records, and a script goes on", async () => {
+  it("`config set` asks before nodes may delete records, but does not ask a script", async () => {
     await using node = await SingleNode.start();
     await node.balsa(["append", "-k", "account", "opened"]);
     const set = ["config", "set", "cleanup.policy=compact", "--endpoints", node.address];

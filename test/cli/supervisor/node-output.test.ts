@@ -29,7 +29,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(join(directory, ".."), { recursive: true }));
 
-/** Lines of 20 bytes. */
+/** Returns lines of 20 bytes each. */
 function lines(from: number, to: number): readonly string[] {
   return Array.from(
     { length: to - from },
@@ -86,13 +86,13 @@ describe("a node's log file", () => {
     expect(readFileSync(nodeLogPath(directory, 1), "utf8").split("\n")[0]).not.toBe("");
   });
 
-  it("takes a line that is longer than the limit", async () => {
+  it("accepts a line that is longer than the limit", async () => {
     const long = JSON.stringify({ long: "x".repeat(300) });
     await write([...lines(0, 1), long, ...lines(1, 2)]);
     expect(readNodeLog(directory)).toEqual([...lines(0, 1), long, ...lines(1, 2)]);
   });
 
-  it("loses only lines when it cannot be written", async () => {
+  it("loses lines, but causes no failure, when it cannot be written", async () => {
     await write(lines(0, 1));
     const blocked = openLog(nodeLogPath(directory));
     blocked.write("lost");
@@ -122,7 +122,7 @@ describe("a node's log file", () => {
   );
 });
 
-describe("a place in a node's log", () => {
+describe("a position in a node's log", () => {
   it("is found again after the files were renamed", async () => {
     expect(endOfNodeLog(directory)).toBeUndefined();
     expect(readNodeLog(directory)).toEqual([]);
@@ -133,7 +133,7 @@ describe("a place in a node's log", () => {
     expect(readNodeLog(directory, place)).toEqual(lines(3, 12));
   });
 
-  it("whose file was deleted stands for the beginning", async () => {
+  it("means the beginning if its file was deleted", async () => {
     await write(lines(0, 3));
     const place = endOfNodeLog(directory);
     await write(lines(3, 60));

@@ -7,7 +7,7 @@ import type { ClusterFile } from "../../../src/cli/supervisor/cluster-file.ts";
 import { stopOrphans } from "../../../src/cli/supervisor/processes.ts";
 import { identify, type ProcessIdentity } from "../../../src/storage/node-process-identity.ts";
 
-/** A process that leads a group, as a node does, and repeats its input. */
+/** Starts a process that echoes its input and leads a process group, as a node does. */
 async function startEcho(): Promise<{ child: ChildProcess; identity: ProcessIdentity }> {
   const child = spawn("cat", { detached: true });
   onTestFinished(() => void child.kill("SIGKILL"));
@@ -47,7 +47,7 @@ describe("a program with the port of a former supervisor", () => {
   it.each([
     ["answers something else", (socket: Socket) => socket.end("HTTP/1.1 400 Bad Request\r\n\r\n")],
     ["never answers", () => undefined],
-  ])("is not taken for it if it %s", async (_, serve) => {
+  ])("is not mistaken for the supervisor if it %s", async (_, serve) => {
     const server = createServer((socket) => serve(socket.resume())).listen(0, "127.0.0.1");
     onTestFinished(() => void server.close());
     await once(server, "listening");

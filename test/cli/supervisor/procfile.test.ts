@@ -35,7 +35,7 @@ describe("a Procfile", () => {
       rmSync(folder, { recursive: true });
     });
 
-    it("is left alone: the cluster has the three nodes that come with Balsa", async () => {
+    it("is ignored, and the cluster has the three nodes that come with Balsa", async () => {
       write("web: npm start", "release.1: bin/migrate", "# n1: balsa start");
       const { processes, isProcfileForeign } = await readLocalCluster("Procfile");
       expect(isProcfileForeign).toBe(true);
@@ -44,14 +44,14 @@ describe("a Procfile", () => {
       );
     });
 
-    it("may also start nodes, and those are the cluster", async () => {
+    it("may also start nodes, which then form the cluster", async () => {
       write("web: npm start", "log: exec npx balsa start --data-dir d");
       const { processes, isProcfileForeign } = await readLocalCluster("Procfile");
       expect(isProcfileForeign).toBe(false);
       expect(processes.map(({ name }) => name)).toEqual(["log"]);
     });
 
-    it("is refused when it was named", async () => {
+    it("is refused if the user named it explicitly", async () => {
       write("web: npm start");
       await expect(readLocalCluster("./Procfile")).rejects.toThrow("no line starts a node");
     });

@@ -58,7 +58,7 @@ async function wipe(text: string): Promise<readonly string[]> {
 const LINE = "n1: balsa start --config n1.yaml";
 
 describe("wiping a cluster", () => {
-  it("deletes the directory that a variable of the line names, not that of the file", async () => {
+  it("deletes the directory from the line's variable, not the one in the config file", async () => {
     await wipe("n1: BALSA_DATA_DIR=scratch balsa start --config n1.yaml");
     expect([existsSync(at("scratch")), existsSync(at("real"))]).toEqual([false, true]);
   });
@@ -92,7 +92,7 @@ describe("wiping a cluster", () => {
     for (const name of ["real", "scratch", "web"]) expect(existsSync(at(name, "log"))).toBe(true);
   });
 
-  it("deletes nothing if the line leaves a doubt", async () => {
+  it("deletes nothing if the line is ambiguous", async () => {
     const line = "n1: . ./settings; balsa start --config n1.yaml";
     await expect(wipe(line)).rejects.toThrow("the data directory of n1 is not certain");
     expect(existsSync(at("real", "log"))).toBe(true);

@@ -62,7 +62,7 @@ describe("a line of a Procfile", () => {
     ["env -C sub balsa start --data-dir d", "`-C`"],
     ["node --env-file=.env balsa.js start --data-dir d", "`--env-file=.env`"],
     ["balsa start --data-dir d$ABSENT", "ABSENT"],
-  ])("`%s` leaves a doubt, and none of its programs runs", async (line, cause) => {
+  ])("`%s` is ambiguous, and none of its programs runs", async (line, cause) => {
     expect((await nodeOf(`n1: ${line}\n`))?.doubt).toContain(cause);
     expect(existsSync(join(folder, "ran"))).toBe(false);
   });
@@ -82,7 +82,7 @@ describe("a line of a Procfile", () => {
     expect(existsSync(join(folder, "ran"))).toBe(false);
   });
 
-  // Where /bin/sh is bash, as on macOS, it has most of these.
+  // Where /bin/sh is bash, as on macOS, it supports most of this syntax.
   const isDash = spawnSync("/bin/sh", ["-c", "command -v source"]).status !== 0;
 
   it.each([
@@ -112,7 +112,7 @@ describe("a line of a Procfile", () => {
     else expect([advice, join(folder, "d")].some((text) => result?.includes(text))).toBe(true);
   });
 
-  it("is refused if the terminal gives two nodes one directory", async () => {
+  it("is refused if the environment gives two nodes the same directory", async () => {
     vi.stubEnv("BALSA_DATA_DIR", "one");
     const text = "n1: balsa start --config n1.yaml\nn2: balsa start --config sub/n1.yaml";
     await expect(nodeOf(text)).rejects.toThrow("Procfile:2: n1 and n2 both use");

@@ -24,7 +24,7 @@ describe("worker processes", () => {
     expect(answers.toSorted((a, b) => a - b)).toEqual([2, 4, 6, 8, 10, 12]);
   });
 
-  it("that end before they have answered end the work with an error", async () => {
+  it("fail the work if they exit before they have answered", async () => {
     const work = withWorkers<number, number>(DOUBLING, 2, async (ask) => {
       await ask(-1);
     });

@@ -26,7 +26,7 @@ const PEER_PORT = 7201;
 const STATUS_TIMEOUT_MS = 1000;
 
 export interface ContainerClusterOptions {
-  /** Keeps the log in a tmpfs of this size instead of the container's own layer. */
+  /** If set, the log is kept in a tmpfs of this size instead of the container's own layer. */
   readonly tmpfs?: string | undefined;
 }
 
@@ -79,7 +79,7 @@ export class ContainerCluster implements ChaosCluster, AsyncDisposable {
     return leading.toSorted((a, b) => b.term - a.term)[0]?.nodeId;
   }
 
-  /** One that does not lead. */
+  /** Returns a node that does not lead. */
   async follower(): Promise<NodeId> {
     const leader = await this.leader();
     const found = this.nodes.find(({ nodeId }) => nodeId !== leader);
@@ -113,7 +113,7 @@ export class ContainerCluster implements ChaosCluster, AsyncDisposable {
     await this.#of(nodeId).unpause();
   }
 
-  /** Pulls the plug: neither peers nor clients reach it. */
+  /** Disconnects a node from the network, so that neither peers nor clients reach it. */
   async disconnect(nodeId: NodeId): Promise<void> {
     const { network } = await getContainerRuntimeClient();
     await network.getById(this.#network.getId()).disconnect({

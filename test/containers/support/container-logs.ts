@@ -1,7 +1,7 @@
-/** Length of what stands before each piece: stream, three zeros, size. */
+/** The length of the header before each piece: the stream, three zeros and the size. */
 const HEADER_BYTES = 8;
 
-/** Lines of what the engine keeps of a container's stdout and stderr, all its lives included. */
+/** Returns the lines of a container's stdout and stderr, including those of its earlier runs. */
 export function logLines(multiplexed: Buffer): readonly string[] {
   const pieces: Buffer[] = [];
   for (let at = 0; at + HEADER_BYTES <= multiplexed.length; ) {

@@ -7,10 +7,10 @@ const run = promisify(execFile);
 
 export const IMAGE = "balsa:test";
 
-// The image of the library's reaper lies in a registry; each test removes what it started.
+// The library's cleanup container needs a registry, so each test removes what it started.
 process.env["TESTCONTAINERS_RYUK_DISABLED"] ??= "true";
 
-/** Whether a container engine answers. In CI one must: there its absence is a failure. */
+/** Tells whether a container engine answers. In CI a missing engine is a failure. */
 export async function engineAnswers(): Promise<boolean> {
   try {
     await run("docker", ["info"]);
@@ -21,7 +21,7 @@ export async function engineAnswers(): Promise<boolean> {
   }
 }
 
-/** The image of deploy/Dockerfile, from the source as it is now. */
+/** Builds the image of deploy/Dockerfile from the current source. */
 export async function buildImage(): Promise<void> {
   await run(repositoryPath("test/containers/image/build.sh"), [IMAGE], { env: USER_ENVIRONMENT });
 }

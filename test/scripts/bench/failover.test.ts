@@ -11,7 +11,7 @@ describe("a percentile", () => {
 });
 
 describe("the load under which leaders are killed", () => {
-  it("takes late acknowledgements of the old term for what they are", async () => {
+  it("recognizes late acknowledgements of the old term", async () => {
     const waiting: ((ack: AppendAck) => void)[] = [];
     const append = () => new Promise<AppendAck>((resolve) => waiting.push(resolve));
     const load = new FailoverLoad({ append } as unknown as Producer);

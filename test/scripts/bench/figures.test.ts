@@ -45,7 +45,7 @@ describe("a case of the bench", () => {
   });
 
   it("takes each ratio within one round, so that a slower machine favours nobody", async () => {
-    // Half speed in the second round, a fifth in the third: the ratio is one half in each.
+    // The second round runs at half speed and the third at a fifth. The ratio is one half in each.
     const speeds = [1, 0.5, 0.2];
     let calls = 0;
     const measured = await measureCase(caseOf("batches"), 3, (subject) => {
@@ -76,7 +76,7 @@ describe("a case of the bench", () => {
 describe("an open loop", () => {
   afterEach(() => void vi.useRealTimers());
 
-  it("counts latency from the planned time when the client stood still", async () => {
+  it("counts latency from the planned time when the client was stalled", async () => {
     vi.useFakeTimers({ toFake: ["performance", "setTimeout"] });
     const load = { inFlight: 0, perSecond: 1000, recordsPerAppend: 1, recordBytes: 1, seconds: 1 };
     const meter = new LoadMeter(load);
@@ -123,7 +123,7 @@ describe("a comparison with an earlier run", () => {
     expect(compareFigures([old], [figure([0.5], "beside default-producer")]).regressions).toBe(1);
   });
 
-  it("calls more milliseconds, CPU or memory worse", () => {
+  it("treats more milliseconds, CPU or memory as worse", () => {
     const memory = (mib: number): Figure => ({
       name: "idle",
       what: "memory",

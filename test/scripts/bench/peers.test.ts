@@ -47,7 +47,7 @@ describe("other systems beside Balsa", () => {
         expect(syncing.test(config(NODES[0]!, NODES).join("\n"))).toBe(syncs);
   });
 
-  it("are named once each, with what to get, where they are not installed", () => {
+  it("are each reported once, with what to install, if they are missing", () => {
     const absent = "/nowhere";
     const { found, missing } = findSystems({
       ETCD: absent,

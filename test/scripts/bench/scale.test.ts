@@ -3,7 +3,7 @@ import { shapedEntries } from "../../../scripts/bench/scale/log-shape.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
 
 describe("the bench's long logs", () => {
-  it("hold batches of 1000, or records whose offsets and times grow in leaps", () => {
+  it("hold batches of 1000, or records whose offsets and times have large gaps", () => {
     const random = seededRandom(7);
     const take = (shape: "batches" | "mixed") => {
       const entries = shapedEntries(shape, () => random.next());

@@ -28,7 +28,7 @@ describe("the address of the page", () => {
     expect(shown).toMatchObject({ source: "sandbox", scenario, atMs: undefined });
   });
 
-  it("never has the token", () => {
+  it("never contains the token", () => {
     expect(addressOf(parseAddress("#live&token=secret"), undefined)).toBe("#live");
   });
 });

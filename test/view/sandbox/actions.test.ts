@@ -23,7 +23,7 @@ const textOf = (lookup: LookupRecord | undefined) =>
   lookup?.steps.map(({ text }) => text).join("\n") ?? "";
 
 describe("a lookup", () => {
-  it("tells exactly the reads that the disk sees", async () => {
+  it("reports exactly the reads that the disk sees", async () => {
     const { sandbox, history } = await play("batches", [], 4000);
     const { simulation } = sandbox;
     const seen: string[] = [];
@@ -43,7 +43,7 @@ describe("a lookup", () => {
   it.each([
     ["compact", /compacted segment 1 of 1.*sparse index.*walk.*compaction removed offset 0/s],
     ["remote", /the remote storage has it.*sparse index.*offset 0 is record 1 of 1/s],
-  ] as const)("shows its way into the %s log", async (variant, steps) => {
+  ] as const)("shows its path through the %s log", async (variant, steps) => {
     const { history } = await play(variant, [...APPENDS, find(6000, "0")], 6500);
     expect(textOf(history.lookups[0])).toMatch(steps);
   });
@@ -90,7 +90,7 @@ describe("the sandbox", () => {
     expect(story.join()).toMatch(/The setting stays: .*segmentBytes/);
   });
 
-  it("goes on without a leader that it has removed", async () => {
+  it("continues after it has removed the leader", async () => {
     const { now } = await play(undefined, [{ atMs: 2600, verb: "remove", node: "n2" }], 5000);
     expect(now.members.voters).toEqual(["n1", "n3"]);
     expect(now.isLevel).toBe(true);

@@ -5,7 +5,7 @@ import type { SandboxAction, SandboxVerb } from "../../../src/sim/sandbox/scenar
 import { SceneHistory } from "../../../src/view/history.ts";
 import { sceneOf } from "../support/sandbox-scene.ts";
 
-/** The nodes have a leader by then. */
+/** The time of the fault. The nodes have a leader by then. */
 const FAULT_MS = 3000;
 
 function appendsOf(scene: readonly SceneRecord[]): readonly AppendRecord[] {
@@ -24,7 +24,7 @@ describe("the producer of the sandbox", () => {
       const resolved = acknowledged.filter((append) => append.resolved !== undefined);
       expect(unknown).not.toEqual([]);
       expect(resolved.map(({ number }) => number)).toEqual(unknown.map(({ number }) => number));
-      // Once and in order.
+      // Each record is acknowledged once, and in order.
       expect(acknowledged.map(({ number, offset }) => [number, offset])).toEqual(
         acknowledged.map((_, at) => [at + 1, at]),
       );

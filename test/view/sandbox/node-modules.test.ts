@@ -6,10 +6,10 @@ import * as crypto from "../../../src/view/sandbox/node/crypto.ts";
 import * as zlib from "../../../src/view/sandbox/node/zlib.ts";
 
 // A log has the same bytes in a browser only if these functions give the same results there.
-describe("what a browser has instead of Node's modules", () => {
+describe("the browser's replacements for Node's modules", () => {
   const bytes = fc.uint8Array({ maxLength: 2000, size: "max" });
 
-  it("computes the same CRC-32, also when it continues one", () => {
+  it("compute the same CRC-32, also when they continue one", () => {
     fc.assert(
       fc.property(bytes, fc.nat(0xffff_ffff), (data, seed) => {
         expect(zlib.crc32(data)).toBe(nodeZlib.crc32(data));
@@ -18,7 +18,7 @@ describe("what a browser has instead of Node's modules", () => {
     );
   });
 
-  it("computes the same SHA-256 of several pieces, and goes on after a copy", () => {
+  it("compute the same SHA-256 of several pieces, and continue after a copy", () => {
     fc.assert(
       fc.property(fc.array(bytes, { maxLength: 4 }), (pieces) => {
         const ours = crypto.createHash("sha256");
@@ -33,7 +33,7 @@ describe("what a browser has instead of Node's modules", () => {
     );
   });
 
-  it("compresses to the same bytes, and reads them again", () => {
+  it("compress to the same bytes, and read them again", () => {
     const text = fc.string({ unit: fc.constantFrom("a", "b", "order "), maxLength: 3000 });
     fc.assert(
       fc.property(text, (words) => {
@@ -46,7 +46,7 @@ describe("what a browser has instead of Node's modules", () => {
     );
   });
 
-  it("refuses to inflate more than it may", () => {
+  it("refuse to inflate beyond the limit", () => {
     const deflated = nodeZlib.deflateRawSync(new Uint8Array(1000));
     expect(() => zlib.inflateRawSync(deflated, { maxOutputLength: 999 })).toThrow(RangeError);
   });

@@ -16,7 +16,7 @@ async function prepared(scenario: Scenario, untilMs: number): Promise<Spares> {
   return spares;
 }
 
-/** The scene after `fromMs`, as lines. */
+/** Returns the scene after `fromMs`, as lines. */
 async function sceneOf(sandbox: Sandbox, fromMs: number, untilMs: number): Promise<string[]> {
   const records: SceneRecord[] = [];
   sandbox.emit = (record) => records.push(record);
@@ -38,14 +38,14 @@ describe("a spare simulation", () => {
     expect(forked.join()).toContain('"world.kill"');
   });
 
-  it("is not used when something else was done before its moment", async () => {
+  it("is not used when the actions before its moment differ", async () => {
     const spares = await prepared(CALM, 11_000);
     const other = withActions({ atMs: 6000, verb: "isolate", node: "n1" });
     expect(new Spares(other, spares).take(11_000)?.nowMs).toBeLessThan(6000);
     expect(new Spares({ ...CALM, seed: 2 }, spares).take(11_000)).toBeUndefined();
   });
 
-  it("has the actions of before its moment, and plans the later ones", async () => {
+  it("has the actions from before its moment, and schedules the later ones", async () => {
     const kill = { atMs: 3000, verb: "kill", node: "n1" } as const;
     const start = { atMs: 6000, verb: "start", node: "n1" } as const;
     const scenario = withActions(kill, start);

@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { extname, join, resolve } from "node:path";
 import { type Browser, chromium, type Page } from "playwright-core";
 
-/** Where Debian's packages of these names put it. The first needs less processor time. */
+/** The paths of Debian's two packages. The headless shell needs less processor time. */
 const [SHELL, BROWSER] = ["/usr/bin/chromium-headless-shell", "/usr/bin/chromium"];
 const CHROMIUM = process.env["CHROMIUM"] ?? (existsSync(SHELL) ? SHELL : BROWSER);
 
@@ -18,10 +18,12 @@ const TYPES: Readonly<Record<string, string>> = {
   ".js": "text/javascript",
 };
 
-/** Whether there is a browser. In CI there must be one: there its absence is a failure. */
+/**
+ * Launches Chromium, or returns undefined if there is none. In CI a missing browser is a failure.
+ */
 export async function findChromium(): Promise<Browser | undefined> {
   try {
-    // Tests run as root in CI, where the sandbox of Chromium cannot.
+    // Tests run as root in CI, where the sandbox of Chromium does not work.
     return await chromium.launch({ executablePath: CHROMIUM, args: ["--no-sandbox"] });
   } catch (cause) {
     if (process.env["CI"] !== "true") return undefined;
@@ -52,7 +54,7 @@ export async function serveFolder(folder: string): Promise<{ url: string; server
   return { url: `http://127.0.0.1:${port}/`, server };
 }
 
-/** Ten frames a second: without a graphics card, sixty keep a core busy. */
+/** This script draws ten frames a second. Without a graphics card, sixty keep a core busy. */
 const FEW_FRAMES = `{
   const request = requestAnimationFrame;
   globalThis.requestAnimationFrame = (draw) => setTimeout(request, 90, draw);
@@ -61,7 +63,7 @@ const FEW_FRAMES = `{
 /** Opens a tab; `errors` collects what goes wrong in it. */
 export async function openPage(browser: Browser, errors: string[]): Promise<Page> {
   const page = await browser.newPage({ viewport: { width: 1366, height: 768 } });
-  // The limits of the tests end a hang, also on a slow machine.
+  // Only the tests' own time limits end a hang, so that slow machines pass.
   page.setDefaultTimeout(0);
   await page.addInitScript(FEW_FRAMES);
   page.on("pageerror", (error) => errors.push(error.stack ?? error.message));
@@ -69,8 +71,8 @@ export async function openPage(browser: Browser, errors: string[]): Promise<Page
 }
 
 /**
- * Waits until `expression` has a value in the page. Playwright's own way needs `eval`, which the
- * policy of a served page forbids.
+ * Waits until `expression` has a value in the page. Playwright's own method needs `eval`, which the
+ * security policy of a served page forbids.
  */
 export async function valueWhenThere<T>(page: Page, expression: string): Promise<T> {
   for (;;) {

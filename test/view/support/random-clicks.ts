@@ -4,7 +4,7 @@ import { type Random, randomInteger } from "../../../src/common/ports.ts";
 import type { Spot } from "../../../src/view/page/selection.ts";
 import { valueWhenThere } from "./chromium.ts";
 
-/** All that only looks: what breaks nodes has its own tests. */
+/** The controls that only show something. Actions that break nodes have their own tests. */
 const BUTTONS =
   "#tools [aria-pressed], #inspector button:enabled:not(.actions *), #inspector summary";
 const PAGE_ERROR = /The page cannot|An error in the page|The simulation stopped/;
@@ -20,7 +20,8 @@ export async function clickAtRandom(page: Page, random: Random, clicks: number):
       await page.mouse.click(canvas.x + x + width / 2, canvas.y + y + height / 2);
     } else {
       const buttons = `[...document.querySelectorAll(${JSON.stringify(BUTTONS)})]`;
-      // Not those that leave this log. A table may be drawn again at any moment, so in one go.
+      // This skips buttons that leave the log. It is one call, because a table may be redrawn at
+      // any time.
       await page.evaluate(`{
         const all = ${buttons}.filter((one) => !one.matches("h3 + nav *"));
         all[Math.floor(${random.next()} * all.length)].click();

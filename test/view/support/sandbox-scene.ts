@@ -2,7 +2,7 @@ import type { SceneRecord } from "../../../src/common/scene.ts";
 import { Sandbox } from "../../../src/sim/sandbox/sandbox.ts";
 import type { Scenario } from "../../../src/sim/sandbox/scenario.ts";
 
-/** All that the sandbox shows of a scenario until `endMs`. */
+/** Returns everything that the sandbox shows of a scenario until `endMs`. */
 export async function sceneOf(scenario: Scenario, endMs: number): Promise<readonly SceneRecord[]> {
   const records: SceneRecord[] = [];
   await new Sandbox(scenario, (record) => records.push(record)).runTo(endMs);

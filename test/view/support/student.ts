@@ -33,14 +33,16 @@ export class Student {
     await field.press("Enter");
   }
 
-  /** Clicks on the canvas where the last thing is drawn whose tip has these words. */
+  /** Clicks on the last item of the canvas whose tooltip contains these words. */
   async point(words: string): Promise<void> {
     const spot = `stage.spots.findLast(({ text }) => text.includes(${JSON.stringify(words)}))`;
     const { x, y, width } = await valueWhenThere<Spot>(this.page, spot);
     await this.page.locator("#lanes").click({ position: { x: x + width / 2, y: y + 5 } });
   }
 
-  /** Pauses, and jumps as far as the simulation has got: no check may need the page to play. */
+  /**
+   * Pauses, and jumps to the end of the simulation so far. No check may require the page to play.
+   */
   async skip(): Promise<void> {
     await valueWhenThere(this.page, "viewer.history.endMs > viewer.nowMs + 200");
     await this.page.evaluate("document.activeElement.blur()");
@@ -48,7 +50,7 @@ export class Student {
     await this.page.evaluate("new Promise(requestAnimationFrame)");
   }
 
-  /** Lets time pass until the lesson shows so many steps as done. */
+  /** Lets time pass until the lesson shows this many steps as done. */
   async until(steps: number, again?: () => Promise<void>): Promise<void> {
     const done = this.lesson.locator(`.finished, .steps li:nth-child(${steps}).done`);
     const limitMs = Number(await this.page.evaluate("viewer.nowMs")) + 60_000;

@@ -1,5 +1,5 @@
-// Runs in a browser: `traceSum(options)` is the SHA-256 of the trace that `balsa sim run` writes,
-// and `sceneSum(scenario, endMs)` that of a scene of the sandbox.
+// This file runs in a browser. `traceSum(options)` is the SHA-256 of the trace that `balsa sim run`
+// writes, and `sceneSum(scenario, endMs)` is the SHA-256 of a scene of the sandbox.
 import { traceFileOf, writeTrace } from "../../../src/sim/campaign/trace-file.ts";
 import type { RunOptions } from "../../../src/sim/options.ts";
 import { runSimulation } from "../../../src/sim/run.ts";

@@ -7,17 +7,20 @@ import { PeerConfirmations } from "./peer-confirmations.ts";
 import { DivergenceError, receiveFrames } from "./received-frames.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 
-/** How often a refused message of one peer is traced: anybody may send as many as it likes. */
+/**
+ * The shortest interval between traces of one peer's refused messages. Anyone can send any number
+ * of them.
+ */
 const TRACE_REFUSED_EVERY_MS = 1000;
 
-/** Takes the messages of other nodes: checks their contents, and gives them to the core. */
+/** Receives the messages of other nodes, checks their contents and passes them to the core. */
 export class PeerMessages {
   readonly confirmations: PeerConfirmations;
   readonly #context: ReplicaContext;
   /** When a refused message of each peer was last traced. */
   readonly #refusedMs = new Map<NodeId, number>();
 
-  /** The commit index of the leader, when this process first heard one and when it last did. */
+  /** The leader's commit index, as this process first received it and as it last received it. */
   readonly #leaderCommit = { first: 0, last: 0 };
 
   constructor(context: ReplicaContext) {
@@ -30,15 +33,15 @@ export class PeerMessages {
     return this.#leaderCommit.last;
   }
 
-  /** Whether this node has applied what was committed when it came back. */
+  /** Whether this node has applied all entries that were committed when it started. */
   get hasCaughtUp(): boolean {
     const { first, last } = this.#leaderCommit;
     return this.#context.state.appliedIndex >= Math.min(first, last);
   }
 
   /**
-   * Takes a message that a peer sent, or somebody in its name.
-   * @returns why it cannot be true: the connection that it came on must be closed
+   * Handles a message from a peer, or from someone who uses the peer's name.
+   * @returns the reason if the message cannot be true. The caller must then close the connection.
    */
   received(from: NodeId, message: PeerMessage): string | undefined {
     const { time, validation, leader } = this.#context;
@@ -49,10 +52,11 @@ export class PeerMessages {
       this.#leaderCommit.last = message.message.leaderCommit;
       this.#leaderCommit.first ||= message.message.leaderCommit;
     }
-    // Its leader sends the entries again, as after any lost message.
+    // The message is dropped. The leader sends the entries again, as after any lost message.
     if (!this.#hasRoomFor(message)) return undefined;
     const answeredIn = countedIn(message.message);
-    // An answer of a newer term ends this node's own term at once; it counts for nothing.
+    // Only an answer in this node's term waits for the disk mark. An answer from a newer term
+    // counts for nothing and ends this node's term at once.
     if (answeredIn !== leader.term) return this.#deliver(from, message);
     let refusal: string | undefined;
     validation.marks.whenMarked(from, answeredIn, () => {
@@ -101,14 +105,14 @@ export class PeerMessages {
 }
 
 /**
- * Whether a leader sent this before `term`. The log takes none of its entries, and may have removed
- * the segment that they continue: they are no sign of a fault.
+ * Whether a leader sent this message before `term`. The log accepts none of its entries and may
+ * have removed the segment that they continue, so a mismatch does not indicate a fault.
  */
 function isOutdated({ message }: PeerMessage, term: Term): boolean {
   return message.type === "AppendEntries" && message.term < term;
 }
 
-/** The term in which this answer counts for a leader or candidate; absent if it does not. */
+/** Returns the term in which this answer counts for a leader or candidate, if it counts at all. */
 function countedIn(message: Message): Term | undefined {
   if (message.type === "AppendEntriesResult") return message.term;
   const isVote = message.type === "RequestVoteResult" && message.voteGranted && !message.preVote;

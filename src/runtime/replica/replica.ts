@@ -52,7 +52,7 @@ import { Unrepaired } from "./unrepaired.ts";
 export class Replica implements ReplicaApi {
   readonly core: CoreLoop;
   readonly leader: Leadership;
-  /** The meaning of the entries that are applied. */
+  /** The state that follows from the applied entries. */
   readonly state: LogState;
   readonly messages: PeerMessages;
   readonly proposals: ProposalQueue;
@@ -75,10 +75,10 @@ export class Replica implements ReplicaApi {
   readonly #entryRepair: EntryRepair;
   /** The settings that were last traced. */
   #settings: LogSettings | undefined;
-  /** The newest committed one that was followed. */
+  /** The newest committed configuration that the replica has acted on. */
   #configuration: Configuration | undefined;
   #wasMember: boolean;
-  /** The keys that this node has shown to have. */
+  /** The log's keys, as of the last check that this node has them all. */
   #encryptionKeys: readonly KeyInForce[] = [];
   /** The corruption that was last traced as not repaired. */
   #unrepaired: string | undefined;
@@ -157,7 +157,7 @@ export class Replica implements ReplicaApi {
     if (configuration !== undefined) members.changed(configuration);
     const ignored = members.ignoredVoters;
     if (ignored !== undefined) tracer.trace("voters.ignored", ignored);
-    // A disk that lost its votes has an id since then that nobody counts before the log names it.
+    // A disk that lost its votes has a new id, which no node counts until the log names it.
     const mayVote = validation.marks.mayVoteAtStart(restored.configurations);
     const config = { ...options, mayVote, membership: founding };
     const core = new CoreLoop(node, new Raft(config, random));
@@ -221,11 +221,11 @@ export class Replica implements ReplicaApi {
     this.#entryRepair.start();
     this.fileRepair.repairIfCorrupt();
     this.#context.budgets.scrubber?.add(this.#context);
-    // An only voter has begun the next term by now.
+    // If this node is the only voter, it has already begun the next term.
     tracer.trace("node.ready", { lastIndex: last.index, term: tracer.term });
   }
 
-  /** Calls `listener` whenever `state` may have changed. It must be cheap. */
+  /** Calls `listener` whenever `state` may have changed. The listener must be cheap. */
   onApplied(listener: () => void): void {
     this.#onApplied = listener;
   }
@@ -237,7 +237,7 @@ export class Replica implements ReplicaApi {
     return this.proposals.open || (role === "follower" && leaderId !== undefined);
   }
 
-  /** Why this node could not take the place of another one in a majority now. */
+  /** The reason why this node could not replace another node in a majority right now, if any. */
   get behind(): string | undefined {
     const { diskStall } = this.core;
     if (diskStall !== undefined || this.leader.role === "leader") return diskStall;
@@ -249,7 +249,7 @@ export class Replica implements ReplicaApi {
   }
 
   problems(): readonly Problem[] {
-    // Clocks and keys are the same for all logs, so one leader speaks of them.
+    // Clocks and keys are the same for all logs, so only the default log's leader reports them.
     const leadsCluster = this.#context.policy.managesCluster && this.leader.role === "leader";
     const own = problemsOf({
       diskStalled: this.core.diskStall,
@@ -262,7 +262,9 @@ export class Replica implements ReplicaApi {
     return [...own, ...this.#tier.problems];
   }
 
-  /** Whether this node leads, and `nodeId` is none of the members, which are committed. */
+  /**
+   * Whether this node is the leader, and its membership is committed and does not include `nodeId`.
+   */
   hasRemoved(nodeId: NodeId): boolean {
     const { commitIndex, configuration, ready } = this.core.status();
     const { index, membership } = configuration;
@@ -270,8 +272,8 @@ export class Replica implements ReplicaApi {
   }
 
   /**
-   * Whether a committed entry has named this node. If not, it may have its log from a leader that
-   * lost the entry which added it.
+   * Whether a committed entry has ever named this node as a member. If not, the node may have
+   * received its log from a leader that then lost the entry that added the node.
    */
   get wasMember(): boolean {
     // A snapshot may have brought such an entry, with nothing applied after it.
@@ -292,7 +294,7 @@ export class Replica implements ReplicaApi {
     if (low) remote.freeSpace().catch(fail);
   }
 
-  /** More of the log is corrupt than before. */
+  /** Starts the repair of newly found corruption. */
   corruptionFound(): void {
     // `start` repairs what was found while the log was recovered.
     if (this.#started) this.#entryRepair.start();
@@ -301,7 +303,7 @@ export class Replica implements ReplicaApi {
   status(): LogStatus {
     const { core, log, state } = this.#context;
     return {
-      // The core does not wait for every corrupt entry.
+      // The core does not know of every corrupt entry, so the first one is taken from the log.
       raft: { ...core.status(), firstFaulty: log.faulty[0]?.index },
       corruption: this.#context.unrepaired.status(),
       voter: this.#context.validation.marks.ownDiskIsVoter,
@@ -319,7 +321,7 @@ export class Replica implements ReplicaApi {
     return this.#context.log.terms();
   }
 
-  /** What the metrics of the replica are computed from. */
+  /** Returns the values from which the metrics of the replica are computed. */
   statistics(sources: {
     readonly rangeOf: (source: SourceId) => ReadRange | undefined;
     readonly isDeleted: (source: SourceId) => boolean;
@@ -346,7 +348,7 @@ export class Replica implements ReplicaApi {
     };
   }
 
-  /** Steps and sends nothing from now on; all calls that wait end with `error`. */
+  /** Stops the core and all sending. All waiting calls reject with `error`. */
   stop(error: LogError): void {
     this.core.stop();
     this.#effects.stop();
@@ -365,7 +367,7 @@ export class Replica implements ReplicaApi {
     this.reader.close();
   }
 
-  /** Waits for disk work, and closes the files. To be called after `stop`. */
+  /** Waits for disk work to end, and closes the files. Must be called after `stop`. */
   async close(): Promise<void> {
     await this.#ended;
     await this.snapshotReceiver.close();
@@ -390,7 +392,10 @@ export class Replica implements ReplicaApi {
     if (!led && leads) this.#entryRepair.askAgain();
   }
 
-  /** All up to `index` is applied. The trace shows the order of what follows. */
+  /**
+   * Tells the other parts that all entries up to `index` are applied. The order of these calls is
+   * visible in the trace.
+   */
   #applied(index: LogIndex, term: Term | undefined): void {
     const { core, leader, state, tracer, metrics } = this.#context;
     tracer.detail("entry.applied", { index, ofTerm: term });
@@ -455,7 +460,10 @@ export class Replica implements ReplicaApi {
       .catch(this.#context.fail);
   }
 
-  /** By the entries that are applied; before any names members, those who founded the cluster. */
+  /**
+   * Whether this node is a member according to the applied entries. Until an entry names the
+   * members, they are the nodes that founded the cluster.
+   */
   #isMember(): boolean {
     const { directory, nodeId, state } = this.#context;
     const founders = directory.identity.current.cluster?.voters ?? [];
@@ -464,7 +472,10 @@ export class Replica implements ReplicaApi {
     return membersOf(membership).has(nodeId);
   }
 
-  /** A snapshot replaced the whole log or, with `keepSuffix`, all up to its last entry. */
+  /**
+   * Installs the state of a snapshot that has replaced the whole log or, with `keepSuffix`, only
+   * the entries up to the snapshot's last one.
+   */
   #restore({ start, state: image }: Checkpoint, keepSuffix: boolean): void {
     const { core, state, unrepaired } = this.#context;
     const { last, nextOffset } = start;
@@ -481,7 +492,7 @@ export class Replica implements ReplicaApi {
   }
 }
 
-/** What the log reports: traced at once, and passed on to the replica as soon as there is one. */
+/** Traces the events of the log at once, and passes them to the replica once it exists. */
 class LogEvents implements LogListener {
   replica: Replica | undefined;
   readonly #context: NodeContext;

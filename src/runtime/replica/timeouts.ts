@@ -3,9 +3,9 @@ import type { RaftEvent, RaftStatus } from "../../raft/index.ts";
 import type { NodeBudgets } from "../budgets.ts";
 import type { Leadership } from "./leadership.ts";
 
-/** A pre-vote writes nothing. After this time it no longer keeps other logs from their turn. */
+/** How long a pre-vote holds its turn before other logs may campaign. It writes nothing to disk. */
 const PRE_VOTE_MS = 50;
-/** Each election without a winner gives the next one an election timeout more, up to so many. */
+/** Each election without a winner adds one election timeout to the next wait, up to this many. */
 const MAX_EXTRA_TIMEOUTS = 8;
 
 /** The parts of a replica that its timeouts use. */
@@ -31,24 +31,25 @@ export function immediateTimeouts({ core }: TimeoutsContext): Timeouts {
 }
 
 /**
- * Tells the core of a named log that its deadline has come, with regard for the other logs of the
- * node (docs/internals/budgets.md). An election costs a dozen syncs. If all logs began theirs at
- * once, they would time out behind each other and begin again, for ever. So they take turns.
+ * Tells the core of a named log that its deadline has come, in coordination with the node's other
+ * logs (docs/internals/budgets.md). An election costs a dozen syncs. If all logs began their
+ * elections at once, the elections would delay each other, time out and restart forever. So the
+ * logs take turns.
  */
 export class TimeoutsInTurns implements Timeouts {
   readonly #context: TimeoutsContext;
   readonly #isReady: () => boolean;
   readonly #stopping = new AbortController();
-  /** Present while this log has a turn: cancels the timer that ends it. */
+  /** Cancels the timer that ends this log's turn. Undefined while the log does not have a turn. */
   #turn: Cancel | undefined;
   #isWaiting = false;
   /** The latest term that had a leader, or in which this node started. */
   #ledTerm: number | undefined;
   #cancelPatience: Cancel | undefined;
-  /** Of the shared disk, at the last timeout. */
+  /** The number of syncs that the shared disk had finished at the last timeout. */
   #syncsDone = 0;
 
-  /** @param isReady whether this node leads and takes appends */
+  /** @param isReady returns whether this node is the leader and accepts appends */
   constructor(context: TimeoutsContext, isReady: () => boolean) {
     this.#context = context;
     this.#isReady = isReady;
@@ -75,7 +76,7 @@ export class TimeoutsInTurns implements Timeouts {
       this.#isWaiting = false;
       if (!hasTurn) return;
       if (isDue() && !this.#stopping.signal.aborted) return this.#campaign();
-      // It has heard from a leader or a candidate meanwhile.
+      // This log has heard from a leader or a candidate meanwhile.
       budgets.elections.release();
       core.post({ type: "timedOut" });
     });
@@ -87,7 +88,10 @@ export class TimeoutsInTurns implements Timeouts {
     this.#endTurn();
   }
 
-  /** How much longer to wait. On a busy disk, the votes may take longer than one timeout. */
+  /**
+   * Returns how much longer to wait before the next election. On a busy disk, the votes may take
+   * longer than one timeout.
+   */
   #patienceMs(): number {
     const { clock, core, leader, options } = this.#context;
     const lost = leader.term - (this.#ledTerm ?? leader.term) - 1;
@@ -95,7 +99,10 @@ export class TimeoutsInTurns implements Timeouts {
     return lost > 0 ? (core.status().electionDeadlineMs ?? 0) + extraMs - clock.nowMs() : 0;
   }
 
-  /** Writes that wait behind those of other logs are no sign of a disk that hangs. */
+  /**
+   * Tells the core if the disk is busy but making progress. Writes that wait behind those of other
+   * logs do not mean that the disk hangs.
+   */
   #reportBusyDisk(): void {
     const { syncs } = this.#context.budgets.sharedDisk;
     if (syncs.areWaiting() && syncs.done() !== this.#syncsDone)
@@ -103,20 +110,20 @@ export class TimeoutsInTurns implements Timeouts {
     this.#syncsDone = syncs.done();
   }
 
-  /** With a permit. */
+  /** Starts a pre-vote. The caller must hold an election permit. */
   #campaign(): void {
     this.#endTurn();
     this.#holdFor(PRE_VOTE_MS);
     this.#context.core.post({ type: "timedOut" });
   }
 
-  /** An election has its turn until the winner's first entry is committed. */
+  /** Updates the turn. An election keeps its turn until the winner's first entry is committed. */
   #leaderChanged(): void {
     const { budgets, leader, options } = this.#context;
     if (this.#ledTerm === undefined || leader.leaderId !== undefined) this.#ledTerm = leader.term;
     if (leader.role === "follower" || this.#isReady()) return this.#endTurn();
     if (leader.role === "preCandidate" || this.#stopping.signal.aborted) return;
-    // Its pre-vote was slow, or a leader has handed over to it.
+    // The log has no turn if its pre-vote was slow or a leader transferred the leadership to it.
     if (this.#turn === undefined) budgets.elections.overdraw();
     this.#holdFor(options.electionTimeoutMsMax);
   }

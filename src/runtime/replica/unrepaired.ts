@@ -16,7 +16,7 @@ import type { CorruptionStatus } from "./replica-api.ts";
 
 /** The result of a search for a corrupt entry that found no intact copy. */
 export interface FailedSearch {
-  /** The nodes that did not answer, and the remote store if it did not: they may have it. */
+  /** The nodes that did not answer, and the remote store if it did not. They may have the entry. */
   readonly unanswered: readonly string[];
   /** The other nodes whose copy is corrupt, too. */
   readonly corruptAt: readonly NodeId[];
@@ -33,26 +33,31 @@ interface Parts {
   readonly compacted: CompactedLog;
   readonly remote: RemoteLog;
   readonly state: LogState;
-  /** Corrupt entries that may hold a configuration. With one, the node does not campaign. */
+  /**
+   * The corrupt entries that may hold a configuration. The node does not campaign while it has one.
+   */
   readonly unread: readonly LogIndex[];
 }
 
 /**
- * Corruption for which this node has asked all others in vain, and what follows from it
- * (docs/internals/repair.md#when-no-node-has-the-entry). Nothing here is final: the node keeps
- * asking.
+ * Tracks corruption for which no other node has supplied an intact copy, and decides what follows
+ * from it (docs/internals/repair.md#when-no-node-has-the-entry). Nothing here is final, because the
+ * node keeps asking.
  */
 export class Unrepaired {
   readonly #parts: Parts;
   readonly #searches = new WeakMap<FaultyEntry, FailedSearch>();
-  /** Every other node has answered that it cannot give the corrupt compacted files. */
+  /** True if every other node has answered that it cannot supply the corrupt compacted files. */
   areFilesLost = false;
 
   constructor(parts: Parts) {
     this.#parts = parts;
   }
 
-  /** Notes the latest search for the entry. Absent: a copy or a snapshot is on its way. */
+  /**
+   * Records the latest search for the entry. `search` is undefined if a copy or a snapshot is on
+   * its way.
+   */
   searched(entry: FaultyEntry, search: FailedSearch | undefined): void {
     if (search === undefined) this.#searches.delete(entry);
     else this.#searches.set(entry, search);
@@ -68,24 +73,29 @@ export class Unrepaired {
     return this.#stopping !== undefined;
   }
 
-  /** Why the log has stopped on this node: CORRUPT if waiting does not help, else UNAVAILABLE. */
+  /**
+   * The error that says why the log has stopped on this node. Its code is CORRUPT if waiting does
+   * not help, and otherwise UNAVAILABLE.
+   */
   get stopError(): LogError | undefined {
     const entry = this.#stopping;
     return entry && errorOf(this.#statusOf(entry));
   }
 
-  /** The most serious corruption; absent: there is none, or its repair is under way. */
+  /**
+   * Returns the most serious corruption. Undefined if there is none, or its repair is under way.
+   */
   status(): CorruptionStatus | undefined {
     const entry = this.#stopping ?? this.#parts.log.faulty.find((one) => this.#searches.has(one));
     return entry === undefined ? this.#statusOfFiles() : this.#statusOf(entry);
   }
 
-  /** The error for a read that begins at the corrupt entry `index`. */
+  /** Returns the error for a read that begins at the corrupt entry `index`. */
   async entryError(index: LogIndex, cause: LogError): Promise<LogError> {
     const { log, members, remote } = this.#parts;
     const entry = log.faulty.find((one) => one.index === index);
     let search = entry && this.#searches.get(entry);
-    // With nobody to ask, the first reader need not come again.
+    // If there is nobody to ask, even the first reader gets the final error and need not retry.
     if (entry && !search && members.peers.length === 0 && !remote.holdsEntry(index)) {
       const records = await log.locateEntry(index);
       search = records && { unanswered: [], corruptAt: [], records };
@@ -97,7 +107,7 @@ export class Unrepaired {
     });
   }
 
-  /** The error for a read of a corrupt compacted file. */
+  /** Returns the error for a read of a corrupt compacted file. */
   fileError(cause: LogError): LogError {
     const message = `a compacted segment is corrupt here: ${cause.message}`;
     if (this.#areFilesLost)
@@ -120,7 +130,7 @@ export class Unrepaired {
     return this.areFilesLost || this.#parts.members.peers.length === 0;
   }
 
-  /** Whether the log goes on without the entry. */
+  /** Whether the log continues without the entry. */
   #isSetAside(entry: FaultyEntry): boolean {
     return this.#searches.has(entry) && this.#isCovered(entry);
   }
@@ -173,7 +183,8 @@ export class Unrepaired {
   /** Whether the entry is not known to be committed, and no majority of the voters stored it. */
   #mayBeCut({ index }: FaultyEntry, { corruptAt }: FailedSearch): boolean {
     const { log, members, nodeId, state, unread } = this.#parts;
-    // Only a leader cuts it. This node may not campaign, and the other one's log is too short.
+    // Only a leader can cut off the entry. With two voters there will be none, because this node
+    // may not campaign and the other node's log is too short.
     const mayCampaign = !log.faulty.some((one) => unread.includes(one.index));
     if (!mayCampaign && members.voters.length === 2) return false;
     const stored = members.voters.filter((voter) => voter === nodeId || corruptAt.includes(voter));
@@ -199,7 +210,10 @@ export class Unrepaired {
     return this.#fixOf(`the file in ${this.#folder(SNAPSHOT_DIRECTORY)}`, nextOffset, nextOffset);
   }
 
-  /** The command names the default log too, because `BALSA_LOG` could make it trim another one. */
+  /**
+   * Returns the advice for the operator. Its command names even the default log, because
+   * `BALSA_LOG` could otherwise make it trim another log.
+   */
   #fixOf(file: string, readFrom: number, trimBefore: Offset): string {
     const fix =
       `read from offset ${readFrom} on; or stop a node and replace ${file} by its copy in a ` +
@@ -207,7 +221,7 @@ export class Unrepaired {
     return namingLog(fix, this.#parts.logRef.name);
   }
 
-  /** The path of a folder of this log within the data directory. */
+  /** Returns the path of one of this log's folders within the data directory. */
   #folder(name: string): string {
     return `${this.#parts.policy.pathPrefix}${name}/`;
   }

@@ -95,7 +95,7 @@ const valuesOf = async (cluster: SmallCluster, node: LogNode) =>
   (await cluster.result(cluster.records(node))).map(({ value }) => value);
 
 describe("a log whose nodes have a key", () => {
-  it("has no record on any disk, from the first one on, and every node serves them", async () => {
+  it("stores no record unencrypted on any disk, and every node serves the records", async () => {
     const cluster = await EncryptedCluster.with(1, [OLD]);
     for (const value of ["secret 0", "secret 1", "secret 2"]) await cluster.append("key", value);
     expect(await cluster.areEncrypted(0, 1, 2)).toEqual([true, true, true]);
@@ -104,7 +104,7 @@ describe("a log whose nodes have a key", () => {
     expect(cluster.filesWith("secret")).toEqual([]);
   });
 
-  it("goes on with another leader, and after restarts", async () => {
+  it("keeps working after a change of leader and after restarts", async () => {
     const cluster = await EncryptedCluster.with(2, [OLD]);
     for (let i = 0; i < 4; i++) {
       await cluster.append("key", `secret ${i}`);
@@ -119,7 +119,7 @@ describe("a log whose nodes have a key", () => {
   it.each([
     ["n1", 0],
     ["n3", 2],
-  ])("takes no record while %s leads and n3 has not shown the key", async (leader, seed) => {
+  ])("accepts no record while %s leads and n3 has not shown the key", async (leader, seed) => {
     const cluster = new EncryptedCluster(seed, [OLD]);
     cluster.keys.set("n3", []);
     for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
@@ -139,7 +139,7 @@ describe("a log whose nodes have a key", () => {
     expect(await cluster.areEncrypted(0)).toEqual([true]);
   });
 
-  it("halts a node that lacks the key at its start, and says which one", async () => {
+  it("stops a node that lacks the key at its start, and names the key", async () => {
     const cluster = await EncryptedCluster.with(4, [OLD]);
     await cluster.append("key", "secret");
     await cluster.agreed();
@@ -191,13 +191,13 @@ describe("the keys that a node needs at its start", () => {
     return encodeFrame(stamp, payload, 0);
   };
 
-  it("are those of the records in the remote storage, too", () => {
+  it("include the keys of the records in the remote storage", () => {
     expect(() => start()).toThrow(old);
   });
 
   // The log may delete records after its last checkpoint. Then `segments list` shows their key no
   // more, and the operator may have destroyed it.
-  it("are not those of records that the log has deleted since its checkpoint", () => {
+  it("exclude the keys of records that were deleted since the checkpoint", () => {
     expect(() => start(trimTo(10))).not.toThrow();
   });
 });
@@ -212,7 +212,7 @@ describe("a named log whose key the default log does not name", () => {
       validation: { peerIdentities: new Map() },
     } as unknown as ReplicaContext);
 
-  it("does not go back to the key of a copy that lags", () => {
+  it("does not go back to the older key of a default log that lags", () => {
     expect(nextAfter(["first"])).toBeUndefined();
   });
 
@@ -280,7 +280,7 @@ describe("a key that is added", () => {
   });
 
   // Found by simulation: the log took no appends until the last member had the new key.
-  it("need not be on all nodes when the log begins, if they have an older one", async () => {
+  it("need not be on all nodes when the log begins, if they share an older key", async () => {
     const cluster = new EncryptedCluster(8, [OLD, NEW]);
     cluster.keys.set("n3", [OLD]);
     for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
@@ -292,7 +292,7 @@ describe("a key that is added", () => {
     expect(await cluster.areEncrypted(0, 1)).toEqual([true, true]);
   });
 
-  it("replaces the old one, which old records still need", async () => {
+  it("replaces the old key, which old records still need", async () => {
     const cluster = await EncryptedCluster.with(6, [OLD]);
     await cluster.append("key", "secret 0");
     for (const nodeId of ["n1", "n2", "n3"]) await cluster.restartWith(nodeId, [OLD, NEW]);
@@ -305,7 +305,7 @@ describe("a key that is added", () => {
     expect(cluster.host("n1").halted?.message).toContain(`the key ${idOf(OLD)}`);
   });
 
-  it("does not take turns with another where the files have another order", async () => {
+  it("does not alternate with another key if the key files differ in order", async () => {
     const cluster = await EncryptedCluster.with(7, [OLD]);
     await cluster.append("key", "secret");
     for (const nodeId of ["n1", "n2"]) await cluster.restartWith(nodeId, [OLD, NEW]);

@@ -14,15 +14,16 @@ import { bytesOf, MAX_HELD_BACK_SEGMENTS } from "./retention.ts";
 import type { TransferPins } from "./transfer-pins.ts";
 import { countCovered } from "./truncation.ts";
 
-/** Length of a window of the strategy `time-window`. */
+/** The length of a window of the compaction strategy `time-window`. */
 const COMPACTION_WINDOW_MS = 86_400_000;
-/** A compaction that did not fit is tried again when the room has grown by this factor. */
+/** A compaction that did not fit is tried again when the free space has grown by this factor. */
 const MORE_ROOM = 1.1;
 
 /**
- * Deletes and compacts on this node what the committed log allows: compacts up to the snapshot, and
- * deletes segments that lie below the log start or are compacted, and checkpoints in between.
- * Everything is derived from `LogState` each time, so a restart continues after a crash.
+ * Deletes and compacts this node's files as far as the committed log allows. It compacts up to the
+ * snapshot, deletes the segments that are compacted or lie below the log start, and deletes
+ * checkpoints that are not needed. Each pass derives its work from `LogState`, so the work
+ * continues after a crash.
  */
 export class Cleaner {
   readonly checkpointer: Checkpointer;
@@ -30,17 +31,26 @@ export class Cleaner {
   readonly #context: ReplicaContext;
   readonly #tier: Pick<RemoteTier, "covers">;
   readonly #keyIndex: Pick<KeyIndex, "covers">;
-  /** Absent: this node compresses nothing. */
+  /** Undefined if this node does not compress files. */
   readonly #compressor: Compressor | undefined;
   #running: Promise<void> | undefined;
   #again = false;
   #compaction: AbortController | undefined;
   #compression: AbortController | undefined;
-  /** So many segments may wait for a compaction. Doubles when one is aborted, so that one ends. */
+  /**
+   * The number of deletable segments that may wait for a running compaction. It doubles each time a
+   * compaction is aborted, so that one eventually finishes.
+   */
   #patience = MAX_HELD_BACK_SEGMENTS;
-  /** A compaction that was not worth it: the next snapshot may be, or another ratio. */
+  /**
+   * The last compaction that was not worthwhile. It is tried again after the next snapshot or a
+   * change of the ratio.
+   */
   #skipped: { readonly upTo: LogIndex; readonly ratio: number } | undefined;
-  /** A compaction that did not fit: the next snapshot may, or this one with more room. */
+  /**
+   * The last compaction that did not fit on the disk. It is tried again after the next snapshot or
+   * when more space is free.
+   */
   #tooLarge: { readonly upTo: LogIndex; readonly spareBytes: number } | undefined;
   /** The reason for the last delay that was traced. */
   #delayedBy: string | undefined;
@@ -66,12 +76,14 @@ export class Cleaner {
   }
 
   /**
-   * Something changed: a control was applied, a segment was sealed, a transfer ended, time passed.
+   * Starts a pass. It is called when a control entry was applied, a segment was sealed, a transfer
+   * ended or time passed.
    */
   wake(): void {
     if (this.#stopped) return;
     this.#again = true;
-    // A compaction reads segments that could be deleted: they wait for it, but not too many.
+    // Deletions wait for a running compaction, because it reads those segments. The compaction is
+    // aborted if too many are waiting.
     if (this.#compaction?.signal.aborted === false && this.#isHeldTooMuch()) {
       this.#compaction.abort();
       this.#patience *= 2;
@@ -81,12 +93,12 @@ export class Cleaner {
       .catch(this.#context.fail)
       .finally(() => {
         this.#running = undefined;
-        // It may have been woken in its last moment.
+        // `wake` may have been called just as the run ended.
         if (this.#again) this.wake();
       });
   }
 
-  /** Why the last pass failed, or why a compaction is not tried again yet. */
+  /** A message that says why the last pass failed, or why a compaction is not retried yet. */
   get delay(): string | undefined {
     if (this.#delayedBy !== undefined)
       return `cannot delete or compact segments: ${this.#delayedBy}`;
@@ -96,20 +108,20 @@ export class Cleaner {
     return waits ? "its disk has no room for a compaction" : undefined;
   }
 
-  /** Stops before a snapshot replaces the log. Resolves when nothing is being written any more. */
+  /** Pauses the cleaner before a snapshot replaces the log. Resolves when all writes have ended. */
   async suspend(): Promise<void> {
     this.#suspended = true;
     this.#abort();
     await this.#running;
   }
 
-  /** The snapshot is installed. */
+  /** Resumes the cleaner after the snapshot is installed. */
   resume(): void {
     this.#suspended = false;
     this.wake();
   }
 
-  /** Resolves when nothing is being written any more. */
+  /** Stops the cleaner, and resolves when all writes have ended. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#abort();
@@ -130,7 +142,7 @@ export class Cleaner {
       }
     } catch (thrown) {
       if (thrown instanceof LogError && thrown.code === "ABORTED") return;
-      // Corruption or a full disk: traced once, and tried again at the next wake.
+      // The cause is corruption or a full disk. It is traced once, and the next wake tries again.
       this.#again = false;
       if (!(thrown instanceof LogError)) throw thrown;
       const { message: reason } = thrown;
@@ -156,7 +168,10 @@ export class Cleaner {
     return bytesOf(this.#deletable()) > this.#patience * (settings?.segmentBytes ?? 0);
   }
 
-  /** The oldest segments that snapshot, log start, compaction and remote store allow to delete. */
+  /**
+   * Returns the oldest segments that the snapshot covers and that are below the log start,
+   * compacted or in the remote store.
+   */
   #deletable(): readonly SegmentStatus[] {
     const { log, state } = this.#context;
     const segments = log.segments(state.snapshot.index);
@@ -169,13 +184,13 @@ export class Cleaner {
     return going;
   }
 
-  /** Whether its records are deleted or compacted. */
+  /** Whether the records of the segment are deleted or compacted. */
   #isObsolete({ lastIndex, nextOffset }: SegmentStatus): boolean {
     const { compacted, state } = this.#context;
     return nextOffset <= state.logStartOffset || lastIndex <= compacted.upTo.index;
   }
 
-  /** The last of those that no transfer needs. */
+  /** Returns the newest deletable segment that no transfer needs. */
   #lastDeletable(): SegmentStatus | undefined {
     const going = this.#deletable();
     const last = going.at(-1);
@@ -183,8 +198,8 @@ export class Cleaner {
     const bytesFrom = (from: LogIndex) =>
       bytesOf(going.filter(({ lastIndex }) => lastIndex >= from));
     const allowed = this.pins.allowed(last.lastIndex, bytesFrom);
-    // By the checkpoint where its log begins, a node must know that older records may be in the
-    // remote store. Otherwise it would call them deleted until it has applied more.
+    // The checkpoint at the new log start must show that older records may be in the remote store.
+    // Otherwise the node would report them as deleted until it has applied more.
     const { since = 0 } = this.#context.state.remote ?? {};
     return going.findLast(
       (segment) =>
@@ -220,8 +235,9 @@ export class Cleaner {
   }
 
   /**
-   * Keeps those where the log begins and the compacted log ends, the two newest, and the first
-   * after each corrupt entry: the state after that may not be computed again.
+   * Deletes old checkpoints. It keeps those at the start of the log and at the end of the compacted
+   * log, and the two newest. It also keeps the first after each corrupt entry, because that state
+   * might be impossible to compute again.
    */
   async #pruneCheckpoints(): Promise<void> {
     const { log, directory, compacted } = this.#context;
@@ -257,7 +273,8 @@ export class Cleaner {
     // Records may be missing between the compacted log and the log only below the log start.
     const follows = first.firstIndex === compacted.upTo.index + 1;
     if (!follows && first.baseOffset > state.logStartOffset) return;
-    // The index would miss the keys that the compaction drops. It wakes this later.
+    // The key index would miss the keys that the compaction drops. It wakes the cleaner when it has
+    // caught up.
     if (!this.#keyIndex.covers(last.nextOffset)) return;
     // Entries that are applied during the compaction may move the snapshot.
     const order = { ...orderOf(state, settings), logId: this.#context.logRef.id };
@@ -271,7 +288,7 @@ export class Cleaner {
     let spareBytes = 0;
     try {
       if (!isPermitted) return;
-      // The compaction of another log may have written until now.
+      // The free space is measured again, because another log's compaction may have just used some.
       await directory.space.check();
       spareBytes = directory.space.spareBytes;
       tracer.trace("compaction.started", { upTo: snapshot.index });
@@ -297,12 +314,12 @@ export class Cleaner {
     }
   }
 
-  /** Compresses a few files only, so that deletions do not wait for all of them. */
+  /** Compresses only a few files per pass, so that deletions need not wait long. */
   async #compress(compressor: Compressor): Promise<void> {
     const { settings, snapshot } = this.#context.state;
     if (settings === undefined || this.#stopped || this.#suspended) return;
     const { cleaning } = this.#context.budgets;
-    // Another log has its turn. The next wake tries again.
+    // Another log is compacting or compressing. The next wake tries again.
     if (!cleaning.tryAcquire()) return;
     const leaving = { upTo: snapshot.index, all: compacts(settings) };
     this.#compression = new AbortController();
@@ -314,7 +331,7 @@ export class Cleaner {
     }
   }
 
-  /** Makes sure of the checkpoint at the end of `segment`; old ones are not kept. */
+  /** Ensures that the checkpoint at the end of `segment` exists. It may have been pruned. */
   async #saveCheckpoint(segment: SegmentStatus): Promise<void> {
     const { log, directory } = this.#context;
     const { checkpoints, identity } = directory;

@@ -24,11 +24,11 @@ import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { checkpointBefore } from "./checkpoints.ts";
 
-/** After a failure the same kind of work waits for this time. */
+/** How long a task pauses after a failure. */
 const RETRY_MS = 5000;
-/** After a failure to replace an object the others are tried first, for this time. */
+/** How long an object that could not be replaced is skipped, so that the others are tried first. */
 const REPLACE_AGAIN_MS = 600_000;
-/** Objects that one entry reports as deleted. */
+/** The maximum number of objects that one entry reports as deleted. */
 const MAX_ERASED = 100;
 
 const NO_STORE =
@@ -37,7 +37,7 @@ const NO_STORE =
 
 /** One kind of work with the store. A failure delays no other kind. */
 interface Task {
-  /** Does one thing. @returns whether there may be more to do */
+  /** Does one step of the task, and returns whether there may be more to do. */
   readonly run: (store: RemoteStore) => Promise<boolean>;
   pausedUntilMs: number;
   /** The reason for the last delay. */
@@ -51,13 +51,13 @@ interface Task {
  * 2. The object is written, read back, and compared.
  * 3. `control: uploaded` confirms it. From then on nodes may delete their copy.
  *
- * An attempt that fails is given up by the next one, which has another name. The leader deletes an
- * object only after a committed entry has given it up, and only one that this cluster has written.
+ * If an attempt fails, the next attempt abandons its object and uses another name. The leader
+ * deletes an object only if a committed entry has abandoned it and this cluster wrote it.
  */
 export class RemoteTier {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
-  /** Called when this node may delete more copies. */
+  /** Called when this node may delete more of its local segments. */
   readonly #found: () => void;
   /** The objects that this node has found in its store, by the first entry of their segment. */
   readonly #verified = new Map<LogIndex, string>();
@@ -68,12 +68,15 @@ export class RemoteTier {
     (store: RemoteStore) => this.#eraseNext(store),
     (store: RemoteStore) => this.#reportUnknown(store),
   ].map((run) => ({ run, pausedUntilMs: 0, delayedBy: undefined }));
-  /** When to replace objects that were missing or corrupt, or could not be replaced before. */
+  /**
+   * For each object that is missing or corrupt, or whose replacement failed, the earliest time to
+   * replace it.
+   */
   readonly #replaceAtMs = new Map<string, number>();
   #running: Promise<void> | undefined;
   /** The last term in which this node led and looked for unknown objects. */
   #listedInTerm: number | undefined;
-  /** What it found then. */
+  /** A description of the unknown objects that this node found in that term. */
   #unknownObjects: string | undefined;
   #lackReported = false;
   #stopped = false;
@@ -85,19 +88,21 @@ export class RemoteTier {
   }
 
   /**
-   * Whether the store has this sealed segment, so that the copy here may be deleted. A node checks
-   * that itself: another one may be configured with another store.
+   * Whether the store has this sealed segment, so that the local copy may be deleted. Each node
+   * checks that itself, because another node may be configured with a different store.
    */
   covers({ firstIndex, lastIndex }: SegmentStatus): boolean {
     const { compacted, state } = this.#context;
     const object = this.#verified.get(firstIndex);
-    // What is compacted must stay right before the log.
+    // The log must continue directly after the compacted log, so nothing may move while one exists.
     if (object === undefined || compacted.segments().length > 0) return false;
     const { segments = [] } = state.remote ?? {};
     return segments.some((one) => one.object === object && one.lastIndex === lastIndex);
   }
 
-  /** Something changed, or time passed. */
+  /**
+   * Runs the tasks unless they are running. It is called after changes and at regular intervals.
+   */
   wake(): void {
     const { remote, state } = this.#context;
     if (this.#stopped || this.#running !== undefined || state.remote === undefined) return;
@@ -107,7 +112,7 @@ export class RemoteTier {
       .finally(() => (this.#running = undefined));
   }
 
-  /** Says once that nothing is copied while this node leads. */
+  /** Traces once that this leader copies nothing because it has no store. */
   #reportLack(): void {
     if (this.#lackReported || !this.#copies) return;
     this.#lackReported = true;
@@ -125,7 +130,7 @@ export class RemoteTier {
     });
   }
 
-  /** Nothing is written any more when it resolves; a store that hangs is not waited for. */
+  /** Starts no further tasks. It does not wait for a running task, because the store may hang. */
   stop(): void {
     this.#stopped = true;
   }
@@ -158,7 +163,10 @@ export class RemoteTier {
     }
   }
 
-  /** Finds the next segment in the store whose copy here may go then. @returns whether it did */
+  /**
+   * Verifies the next uploaded segment in the store, so that its local copy may be deleted.
+   * @returns whether there may be more to do
+   */
   async #verifyNext(store: RemoteStore): Promise<boolean> {
     const { log, state } = this.#context;
     const { segments = [] } = state.remote ?? {};
@@ -181,7 +189,10 @@ export class RemoteTier {
     return true;
   }
 
-  /** Notes an object that is missing or corrupt, so that this node replaces it if it leads. */
+  /**
+   * Compares an object with the local segment. A missing or corrupt object is noted, so that this
+   * node replaces it if it is the leader.
+   */
   async #compare(store: RemoteStore, segment: RemoteSegment, kept: Footer): Promise<void> {
     const { clock, remote } = this.#context;
     const { object } = segment;
@@ -231,8 +242,9 @@ export class RemoteTier {
   }
 
   /**
-   * Makes a new object for a segment of which only another cluster has one, after a rescue or
-   * restore, or whose object is lost while this node still has the segment.
+   * Uploads a segment again as a new object. This is needed if its object belongs to another
+   * cluster, after a rescue or restore, or if the object is lost and this node still has the
+   * segment.
    */
   async #replaceNext(store: RemoteStore): Promise<boolean> {
     const { clock, remote, state } = this.#context;
@@ -252,7 +264,7 @@ export class RemoteTier {
     return true;
   }
 
-  /** Deletes objects that a committed entry has given up. */
+  /** Deletes the objects that a committed entry has abandoned. */
   async #eraseNext(store: RemoteStore): Promise<boolean> {
     const objects = this.#context.state.remote?.leaving.slice(0, MAX_ERASED) ?? [];
     if (!this.#leads || objects.length === 0) return false;
@@ -262,8 +274,8 @@ export class RemoteTier {
   }
 
   /**
-   * Reports objects that the log does not name: an upload may have been interrupted. None is
-   * deleted, because a copy of this cluster, or a newer state of it, may have written them.
+   * Reports objects that the log does not name, which an interrupted upload may have left. They are
+   * not deleted, because a copy of this cluster, or a newer state of it, may have written them.
    */
   async #reportUnknown(store: RemoteStore): Promise<boolean> {
     const { leader, state, tracer } = this.#context;
@@ -299,7 +311,7 @@ export class RemoteTier {
     const copied = fromStore
       ? await copy(remote.fileOf(before))
       : await this.#read(kept ?? segment, copy);
-    // It was trimmed meanwhile.
+    // The segment was trimmed meanwhile.
     if (copied === undefined) return;
     if (before !== undefined && copied.sha256 !== before.sha256)
       throw new FileCorruption(before.object, 0, "this node has another segment in its place");
@@ -313,8 +325,8 @@ export class RemoteTier {
   }
 
   /**
-   * The store must have one of the two newest segments that this cluster has put there. Otherwise
-   * it is another one: a disk that is not mounted, perhaps, so that the folder is there and empty.
+   * Checks that the store has one of the two newest segments that this cluster uploaded. If it has
+   * neither, it is the wrong store, such as the empty mount point of a disk that is not mounted.
    */
   async #checkStore(): Promise<void> {
     const { remote, state } = this.#context;
@@ -328,13 +340,15 @@ export class RemoteTier {
     });
   }
 
-  /** This node's copy of a sealed segment. */
+  /** Returns this node's copy of a sealed segment. */
   #sealed(firstIndex: LogIndex): SegmentStatus | undefined {
     const segments = this.#context.log.segments();
     return segments.find((one) => one.firstIndex === firstIndex && one.state === "sealed");
   }
 
-  /** Absent: the segment was deleted meanwhile. */
+  /**
+   * Calls `read` with the segment's file. Returns undefined if the segment was deleted meanwhile.
+   */
   #read<T>({ file }: SegmentStatus, read: (file: File) => Promise<T>): Promise<T | undefined> {
     const { fileSystem, options } = this.#context;
     const path = join(join(options.dataDirectory, LOG_DIRECTORY), file);
@@ -351,7 +365,7 @@ export class RemoteTier {
   }
 }
 
-/** Why these settings cannot be changed so, as one line; absent: they can. */
+/** Returns a one-line reason if remote storage does not allow this change of the settings. */
 export function remoteStorageProblem(
   { compacted, remote, state }: Pick<ReplicaContext, "compacted" | "remote" | "state">,
   changes: Partial<LogSettings>,
@@ -371,7 +385,7 @@ export function remoteStorageProblem(
       return "a log that was compacted by key stays on the nodes until that part is deleted";
   }
   const willCompact = settings !== undefined && compacts({ ...settings, ...changes });
-  // A segment without records may stay there at the log start.
+  // A segment without records may remain in the store at the log start, and does not count.
   const holdsRecords = state.remote?.segments.some((one) => one.nextOffset > state.logStartOffset);
   const isRemote = settings?.remoteStorageEnable === true || holdsRecords === true;
   if (willCompact && isRemote)

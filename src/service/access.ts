@@ -19,15 +19,18 @@ import type { LogService } from "../wire/messages/log-messages.ts";
 import { LOG_ID_KEY, logIdIn, namedPath } from "../wire/log-routing.ts";
 import { denied, RIGHTS_KEY } from "./logs.ts";
 
-/** What access files hold of a token. */
+/** Returns the hash of a token, which access files store in place of the token. */
 export function hashOfToken(token: string): Buffer {
   return createHash("sha256").update(token).digest();
 }
 
-/** `any`: everybody who has a right. */
+/** The right that a call requires. `any` means that the caller must have at least one right. */
 type Need = RightKind | "any";
 
-/** What a call of the log needs. Every client asks who leads, and so do other nodes. */
+/**
+ * The right that each call of the log service requires. `Status` requires only `any`, because every
+ * client and every other node uses it to find the leader.
+ */
 const LOG_CALLS: Readonly<Record<keyof LogService, Need>> = {
   Append: "append",
   AppendStream: "append",
@@ -52,8 +55,8 @@ const LOG_CALLS: Readonly<Record<keyof LogService, Need>> = {
 };
 
 /**
- * What a call of an operator needs. Every client asks for the members. `ReadFile` also gives away
- * what was trimmed.
+ * The right that each call of the admin service requires. `Members` requires only `any`, because
+ * every client calls it. `ReadFile` requires `admin`, because it also reveals trimmed records.
  */
 const ADMIN_CALLS: Readonly<Record<keyof AdminService, Need>> = {
   GetSettings: "inspect",
@@ -74,7 +77,7 @@ const ADMIN_CALLS: Readonly<Record<keyof AdminService, Need>> = {
   DeleteLog: "admin",
 };
 
-/** By path. Health and reflection are not in it: they need any right. */
+/** The required rights by gRPC path. Health and reflection are not listed and accept any right. */
 const PLAIN_NEEDS: ReadonlyMap<string, Need> = new Map([
   ...Object.entries(LOG_CALLS).map(([name, need]) => [`/balsa.log.v1.Log/${name}`, need] as const),
   ...Object.entries(ADMIN_CALLS).map(
@@ -82,7 +85,7 @@ const PLAIN_NEEDS: ReadonlyMap<string, Need> = new Map([
   ),
 ]);
 
-/** The same for the calls of named logs. */
+/** The required rights by gRPC path for the calls on named logs. */
 const NAMED_NEEDS: ReadonlyMap<string, Need> = new Map(
   [...PLAIN_NEEDS].flatMap(([path, need]) => {
     const twin = namedPath(path);
@@ -92,10 +95,13 @@ const NAMED_NEEDS: ReadonlyMap<string, Need> = new Map(
 
 export const NEEDS: ReadonlyMap<string, Need> = new Map([...PLAIN_NEEDS, ...NAMED_NEEDS]);
 
-/** These name logs in their messages, so their handlers decide about each name. */
+/** The calls that name logs in their messages. Their handlers check the rights for each name. */
 const BY_NAME: ReadonlySet<string> = new Set(["ResolveLog", "ListLogs", "CreateLog", "DeleteLog"]);
 
-/** Their handlers get the rights of the caller. A group may have another log as its source. */
+/**
+ * The calls whose handlers receive the rights of the caller. The calls for groups are among them,
+ * because a group may have another log as its source.
+ */
 const ASK_FOR_RIGHTS: ReadonlySet<string> = new Set([
   ...BY_NAME,
   "JoinGroup",
@@ -103,17 +109,19 @@ const ASK_FOR_RIGHTS: ReadonlySet<string> = new Set([
   "Names",
 ]);
 
-/** No right to a log is enough for these. */
+/** The calls that affect the whole cluster. A right to a log is not enough for them. */
 const OF_CLUSTER: ReadonlySet<string> = new Set(["Upgrade", "ChangeMember"]);
 
-/** A backup reads thousands of pieces of files: the first of a connection is logged. */
+/**
+ * The call that is logged only once per connection, because a backup makes it thousands of times.
+ */
 const LOGGED_ONCE = "ReadFile";
 
 function nameOf({ path }: GuardedCall): string {
   return path.slice(path.lastIndexOf("/") + 1);
 }
 
-/** Whether the rights let a call begin that is not for a named log. */
+/** Returns whether the rights allow a call that is not addressed to a named log. */
 function suffice(rights: readonly Right[], need: Need, call: string): boolean {
   if (need === "any") return rights.length > 0;
   if (OF_CLUSTER.has(call)) return rights.includes(need);
@@ -121,20 +129,20 @@ function suffice(rights: readonly Right[], need: Need, call: string): boolean {
   return grants(rights, need, DEFAULT_LOG_NAME);
 }
 
-/** Who calls, and what that caller may do. */
+/** The identity and the rights of a caller. */
 interface Identified {
   readonly identity: string;
   readonly rights: readonly Right[];
-  /** Why there are no rights, where the caller can do something about it. */
+  /** The reason why the caller has no rights, if the caller can correct it. */
   readonly fault?: string;
 }
 
-/** An operator's call, for the log. */
+/** An administrative call, as it is written to the node's log output. */
 export interface AdminAction {
   readonly identity: string;
   readonly address: string;
   readonly call: string;
-  /** Id of the named log that the call concerns. */
+  /** The id of the named log that the call concerns. */
   readonly logId?: string;
   /** `OK`, or an error code. */
   readonly result: string;
@@ -146,15 +154,15 @@ interface AccessOptions {
 }
 
 /**
- * Decides who may make which call on the clients' port. Without rules, everybody with a valid
- * certificate may do everything, and so may everybody on a port without TLS.
+ * Decides who may make which call on the client port. Without rules, every caller with a valid
+ * certificate may do everything, and so may every caller on a port without TLS.
  */
 export class AccessControl implements PortGuard {
   rules: AccessRules | undefined;
-  /** Knows the names of the logs; set when its port opens. */
+  /** The node, which maps log ids to names. It is set when the node's port opens. */
   node: Pick<NodeApi, "of"> | undefined;
   readonly #options: AccessOptions;
-  /** What was logged of a connection, and is logged once. */
+  /** For each connection, the calls that are logged only once and have already been logged. */
   readonly #logged = new WeakMap<Connection, Set<string>>();
 
   constructor(rules: AccessRules | undefined, options: AccessOptions) {
@@ -162,7 +170,10 @@ export class AccessControl implements PortGuard {
     this.#options = options;
   }
 
-  /** @param log the name of the log, for a call that came with a name in place of an id */
+  /**
+   * Returns the error with which the call is refused, or undefined if the call is allowed.
+   * @param log the name of the log, for a call that gives a name instead of an id
+   */
   refusal(call: GuardedCall, log = DEFAULT_LOG_NAME): LogError | undefined {
     const { rights, fault } = this.#identify(call);
     const named = NAMED_NEEDS.get(call.path);
@@ -189,7 +200,7 @@ export class AccessControl implements PortGuard {
     if (NEEDS.get(path) !== "admin") return;
     const { identity } = this.#identify(call);
     const name = nameOf(call);
-    // Nor may a stranger fill the log.
+    // Denied calls are also logged only once, so that a caller without rights cannot flood the log.
     if (name === LOGGED_ONCE || result === "PERMISSION_DENIED") {
       const logged = this.#logged.get(connection) ?? new Set();
       if (logged.has(`${name} ${result}`)) return;
@@ -201,7 +212,7 @@ export class AccessControl implements PortGuard {
   }
 
   #refusalForLog(call: GuardedCall, rights: readonly Right[], need: Need): LogError | undefined {
-    // Only a right to all logs covers this name.
+    // Only a right to all logs covers the empty name.
     if (grants(rights, need, "")) return undefined;
     const logId = logIdIn(call.headers[LOG_ID_KEY]);
     if (logId instanceof LogError) return logId;
@@ -210,7 +221,8 @@ export class AccessControl implements PortGuard {
       if (grants(rights, need, name)) return undefined;
       return denied(need, grants(rights, "any", name) ? name : undefined);
     } catch (thrown) {
-      // Deleted, or not open here yet: a call that began now could outlast that.
+      // The log is deleted or not yet open here. An unchecked call could still be running when it
+      // opens.
       return LogError.from(thrown);
     }
   }
@@ -231,7 +243,7 @@ export class AccessControl implements PortGuard {
     return { identity: "anybody", rights: rules?.anonymous ?? [], ...(fault && { fault }) };
   }
 
-  /** The holder of a token. All tokens are compared, so that the time says nothing. */
+  /** Identifies the holder of a token. It compares all tokens, so that timing reveals nothing. */
   #holder(authorization: string, { caller, address }: Connection): Identified {
     const nobody = { identity: "unknown token", rights: [] };
     if (caller === undefined && !isThisMachine(address))

@@ -42,7 +42,7 @@ export async function triggerSnapshot({
   const { maintenance } = log.replica();
   const index = await maintenance.triggerSnapshot();
   const ends = maintenance.retentionStatus().find(({ segment }) => segment.lastIndex === index);
-  // A segment that is deleted by now ended at the log start.
+  // If the segment has been deleted in the meantime, it ended at the log start offset.
   return { index, offset: ends?.segment.nextOffset ?? log.status().logStartOffset };
 }
 
@@ -58,7 +58,8 @@ export async function transferLeadership(
   { to }: admin.TransferLeadershipRequest,
 ): Promise<admin.TransferLeadershipResponse> {
   const { voters = [] } = log.status().raft?.configuration.membership ?? {};
-  // This node may have missed a new voter. Other transfers must not wait: its disk may hang.
+  // This node may not know a new voter yet, so it catches up first. A transfer to a known voter
+  // must not wait for that, because this node's disk may hang.
   if (to !== "" && !voters.includes(to)) await log.replica().reader.offsets("linearizable");
   return log.replica().transfer.request(to === "" ? undefined : to);
 }
@@ -77,7 +78,7 @@ export function segments(
     segments: statuses.map(({ segment, goesAtWallMs, keyIds = [], object = "", ...why }) => ({
       ...segment,
       ...why,
-      // The file is sealed, but an operator wants to know that it is a compacted one.
+      // A compacted file is also sealed, but "compacted" tells an operator more.
       state: segment.file.endsWith(".compacted") ? "compacted" : segment.state,
       keyIds,
       object,
@@ -115,7 +116,9 @@ export async function readFile(
     : { totalBytes: piece.totalBytes, content: piece.bytes };
 }
 
-/** Never reads the disk: it answers also when that hangs. */
+/**
+ * Returns the metrics and configuration. It never reads the disk, so it works when the disk hangs.
+ */
 export function diagnostics({
   node,
   configuration,
@@ -125,7 +128,7 @@ export function diagnostics({
     metrics: metricsText(node.metrics()),
     configuration: configuration.map((one) => ({
       ...one,
-      // A command may have a token of a key service in it, or the keys themselves.
+      // The command may contain the token of a key service, or the keys themselves.
       value: one.key === "encryption.key.command" ? "(not shown)" : settingText(one.value),
     })),
   });
@@ -148,9 +151,9 @@ function toWireSettings(settings: LogSettings): WireLogSettings {
 }
 
 /**
- * The settings that a request changes; `undefined`: unlimited. Their values are checked by
- * `src/statemachine/settings.ts`.
- * @throws LogError INVALID_ARGUMENT when a setting that always has a value should be unlimited
+ * Returns the settings that a request changes. The value `undefined` means unlimited.
+ * `src/statemachine/settings.ts` checks the values.
+ * @throws LogError INVALID_ARGUMENT if the request removes the limit of a setting that needs one
  */
 export function requestedChanges({
   changes,

@@ -24,14 +24,17 @@ import { countRecords } from "../wire/records/record-batch.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import type { ServiceContext } from "./context.ts";
 
-/** Bytes of appends of one stream that wait for their answer; above it the stream is not read. */
+/** The limit on the bytes of one stream's unanswered appends. Above it, the stream is not read. */
 export const MAX_STREAM_PENDING_BYTES = 8 << 20;
-/** The same of all streams together; above it none is read, and single appends are refused. */
+/**
+ * The limit on the bytes of all unanswered appends. Above it, the node reads no stream and refuses
+ * single appends.
+ */
 const MAX_TOTAL_PENDING_BYTES = 48 << 20;
-/** Memory of an append besides its batch, so that a flood of empty records is bounded too. */
+/** The memory counted for an append besides its batch. It bounds a flood of empty records. */
 const APPEND_OVERHEAD_BYTES = 128;
 
-/** `Append`: one atomic batch, answered when a majority has synced it. */
+/** Handles `Append`: writes one atomic batch, and answers when a majority has synced it. */
 export async function append(
   context: ServiceContext,
   pending: PendingAppends,
@@ -47,7 +50,7 @@ export async function append(
   return { offset, term, index, duplicate };
 }
 
-/** A node that is not ready refuses an append as its log does: by `settle`. */
+/** Appends the batch. If the replica is not ready, `settle` receives the error like any other. */
 function appendOrRefuse(log: LogApi, batch: AppendBatch, settle: Settle): void {
   let replica: ReplicaApi;
   try {
@@ -90,7 +93,8 @@ async function submit(
 type Call = ServerDuplex<AppendStreamRequest, AppendStreamResponse>;
 
 /**
- * `AppendStream`: one producer's appends in order; a message holds many appends, or many answers.
+ * Handles `AppendStream`, which carries the appends of one producer in order. Each message can hold
+ * many appends or many answers.
  */
 export function appendStream(context: ServiceContext, pending: PendingAppends, call: Call): void {
   new AppendStream(context, pending, call).start();
@@ -100,30 +104,31 @@ interface Opened extends OpenProducer {
   readonly term: Term;
 }
 
-/** An append between its arrival and its answer. */
+/** An append that has arrived and is not answered yet. */
 interface WaitingAppend {
   readonly sequence: number;
   readonly recordCount: number;
-  /** Of the batch, which is not kept in memory. */
+  /** The size of the batch. The batch itself is not kept here. */
   readonly bytes: number;
   readonly span: AppendSpan | undefined;
 }
 
 /**
- * One stream. It ends when this node stops leading the term in which the stream was opened, and
- * after an append that may be sent again or whose outcome is unknown: a later append must not
- * overtake it. Appends that the node has accepted are answered before the end.
+ * One `AppendStream` call. The stream ends when this node stops leading the term in which the
+ * stream was opened. It also ends after an append that may be sent again or whose outcome is
+ * unknown, because a later append must not overtake that one. The node answers all accepted appends
+ * before it ends the stream.
  */
 class AppendStream {
   readonly #context: ServiceContext;
   readonly #call: Call;
   readonly #acks: AppendAcks;
   #opened: Opened | undefined;
-  /** Those of all calls; the next two fields count those of this stream. */
+  /** The pending appends of all calls. The next two fields count only those of this stream. */
   readonly #allPending: PendingAppends;
   #pending = 0;
   #pendingBytes = 0;
-  /** Why no more appends are accepted. */
+  /** The reason why the stream accepts no more appends. Undefined while it accepts them. */
   #ending: LogError | undefined;
   #inputEnded = false;
   #ended = false;
@@ -204,7 +209,7 @@ class AppendStream {
     try {
       recordCount = checkBatch(batch, claimed, sequence);
     } catch (thrown) {
-      // It will never be written, so later appends cannot overtake it.
+      // An invalid batch will never be written, so the stream can continue with later appends.
       this.#fail(sequence, LogError.from(thrown));
       return;
     }
@@ -225,7 +230,7 @@ class AppendStream {
     );
   }
 
-  /** Answers an append that was not handed to the node. */
+  /** Answers an append with an error, without passing it to the replica. */
   #fail(sequence: number, error: LogError): void {
     this.#context.metrics.refused(error);
     this.#acks.fail(sequence, error);
@@ -242,7 +247,7 @@ class AppendStream {
     if (this.#ended) return;
     if (result instanceof LogError) {
       this.#acks.fail(sequence, result);
-      // An append whose condition is not true, or makes no sense, will never be written.
+      // An append with a false or invalid condition will never be written, so the stream continues.
       if (["EXPECTATION_FAILED", "INVALID_ARGUMENT"].includes(result.code)) this.#endIfDone();
       else this.#refuse(result);
     } else {
@@ -258,9 +263,9 @@ class AppendStream {
     if (lost !== undefined) this.#refuse(lost);
   }
 
-  /** Accepts no more appends, and ends the stream when those it has are answered. */
+  /** Stops accepting appends, and ends the stream once the pending appends are answered. */
   #refuse(reason: LogError): void {
-    // Each append has its own outcome, so the error of the stream has none.
+    // Each append has its own outcome, so the error that ends the stream carries no outcome.
     const { code, message, leader, term, hint } = reason;
     this.#ending ??= new LogError(code, message, { leader, term, hint });
     this.#endIfDone();
@@ -302,8 +307,8 @@ class AppendStream {
 }
 
 /**
- * Gathers the answers of one tick in a message: columns of acknowledgements, and a list of
- * failures. A commit acknowledges many appends at once.
+ * Collects the answers of one tick in a single message, because one commit acknowledges many
+ * appends. The message holds the acknowledgements as columns and the failures as a list.
  */
 class AppendAcks {
   readonly #send: (message: AppendStreamResponse) => void;
@@ -337,7 +342,7 @@ class AppendAcks {
     this.#schedule();
   }
 
-  /** Sends the gathered answers, if there are any. */
+  /** Sends the collected answers, if there are any. */
   flush(): void {
     const count = this.#sequences.length;
     if (count === 0 && this.#failures.length === 0) return;
@@ -399,7 +404,7 @@ function expectationOf({
   return { nextOffset, lastKeyOffset };
 }
 
-/** Why this node no longer leads `term`; undefined while it does. */
+/** Returns a NOT_LEADER error if this node is not the leader of `term`, and otherwise undefined. */
 function leadershipLost(log: LogApi, term: Term): LogError | undefined {
   const { raft, clientAddresses } = log.status();
   if (raft?.role === "leader" && raft.currentTerm === term) return undefined;
@@ -412,8 +417,8 @@ function leadershipLost(log: LogApi, term: Term): LogError | undefined {
 }
 
 /**
- * Bytes of appends that wait for their answer, over all calls of this node. While there are too
- * many, streams stop reading and single appends are refused.
+ * Counts the bytes of unanswered appends over all calls of this node. While the count is at its
+ * limit, streams stop reading and the node refuses single appends.
  */
 export class PendingAppends {
   readonly #maxBytes: number;
@@ -445,7 +450,7 @@ export class PendingAppends {
     for (const proceed of waiting) proceed();
   }
 
-  /** Calls `proceed` once, when there is room again. */
+  /** Calls `proceed` once, when the pending bytes fall below the limit. */
   whenRoom(proceed: () => void): void {
     this.#waiting.add(proceed);
   }

@@ -8,27 +8,27 @@ import type { ServerCall } from "../wire/call-network.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import type { MemberStatusClient } from "./member-status.ts";
 
-/** What the handlers of one log share. */
+/** The state and services that the handlers of one log share. */
 export interface ServiceContext {
-  /** This log on this node. */
+  /** The log that the handlers serve. */
   readonly log: LogApi;
   /** The node with all its logs. */
   readonly node: NodeApi;
   readonly version: string;
   /** The settings with which the node was started. */
   readonly configuration: readonly ResolvedSetting[];
-  /** Asks the other members for their status. */
+  /** The client that asks the other members for their status. */
   readonly members: MemberStatusClient;
   readonly calls: OpenCalls;
   readonly keyReads: KeyReads;
   readonly metrics: ServiceMetrics;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /** Continues the trace of an append, if it has one. Absent: nothing is traced. */
+  /** Continues the trace of an append, if the append has one. If omitted, nothing is traced. */
   readonly continueSpan?:
     | ((traceparent: string | undefined, log: string) => AppendSpan | undefined)
     | undefined;
-  /** `host:port` of this node's HTTP port, once it is open. */
+  /** The `host:port` of this node's HTTP port, once the port is open. */
   readonly http: { address?: string };
 }
 
@@ -76,24 +76,24 @@ export class ServiceMetrics {
   }
 }
 
-/** Bytes of records or frames in one answer, unless the reader asks for another number. */
+/** The default limit on the bytes of records or frames in one answer. */
 export const DEFAULT_READ_BYTES = 1 << 20;
-/** The most that a reader may ask for: the largest batch. */
+/** The most bytes that a reader may request. It equals the size of the largest batch. */
 export const MAX_READ_BYTES = 4 << 20;
-/** Bytes written to one tail that its connection has not taken: the memory of a stalled reader. */
+/** The limit on the unsent bytes of one tail. It bounds the memory that a stalled reader holds. */
 export const MAX_TAIL_PENDING_BYTES = 2 << 20;
-/** Calls under way on one connection. */
+/** The limit on concurrent calls on one connection. */
 export const MAX_CONCURRENT_STREAMS = 1024;
 /** How long a linearizable tail stays on a node that knows no leader. */
 export const LEADERLESS_PATIENCE_MS = 3000;
 /** How long open calls may take to end when the service closes. */
 export const CLOSE_GRACE_MS = 500;
-/** HTTP/2 window of a stream: large enough that a client on a LAN need not wait. */
+/** The HTTP/2 window of a stream. It is large enough that a client on a LAN need not wait. */
 export const FLOW_CONTROL_WINDOW_BYTES = 1 << 20;
 
 const STREAM_KINDS = ["append", "tail"] as const;
 
-/** A tail, and the offset that it sends next. */
+/** The name of an open tail and the offset that it sends next. */
 interface TailReader {
   readonly name: string;
   nextOffset: number;
@@ -118,14 +118,17 @@ export class OpenCalls {
     return this.#controllers.size;
   }
 
-  /** Number of open streams of this kind. */
+  /** Returns the number of open streams of this kind. */
   streams(kind: StreamKind): number {
     let count = 0;
     for (const open of this.#streams.values()) if (open === kind) count++;
     return count;
   }
 
-  /** The signal of a new call. `stream`: its kind, if it is counted as a stream. */
+  /**
+   * Registers a new call and returns its abort signal.
+   * @param stream the kind of the call, if it is counted as a stream
+   */
   track(call: Pick<ServerCall, "cancelled" | "onClose">, stream?: StreamKind): AbortSignal {
     const controller = new AbortController();
     if (this.#closed !== undefined) controller.abort(this.#closed);
@@ -155,7 +158,7 @@ export class OpenCalls {
     return [...this.#readers.values()];
   }
 
-  /** Ends the call when this node loses the contact with the leader. */
+  /** Marks a call to be ended when this node loses contact with the leader. */
   needLeader(signal: AbortSignal): void {
     if (this.#controllers.has(signal)) this.#needLeader.add(signal);
   }
@@ -166,7 +169,7 @@ export class OpenCalls {
     this.#needLeader.clear();
   }
 
-  /** Ends all calls, and every later one at once. */
+  /** Ends all open calls. Every later call is ended as soon as it begins. */
   close(reason = shuttingDown()): void {
     this.#closed = reason;
     for (const controller of this.#controllers.values()) controller.abort(this.#closed);
@@ -180,5 +183,5 @@ export function shuttingDown(): LogError {
   return new LogError("CLOSED", "the node is shutting down", { hint: "ask another node" });
 }
 
-/** Every call ends with it: a new error would capture a stack each time. */
+/** The abort reason that all calls share, because creating an error captures a stack each time. */
 const CALLER_GONE = new LogError("ABORTED", "the caller went away");

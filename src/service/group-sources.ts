@@ -11,9 +11,11 @@ import type { ServiceContext } from "./context.ts";
 import { denied } from "./logs.ts";
 
 /**
- * The source that a caller names for a group, as the log stores it: none for the log itself.
- * @throws LogError PERMISSION_DENIED unless the caller may read it, and the one that the group has;
- *   LOG_NOT_FOUND when either is deleted
+ * Checks the source that a caller names for a group, and returns it in the form that the log
+ * stores: undefined if the source is the log itself.
+ * @throws LogError PERMISSION_DENIED unless the caller may read both this source and the group's
+ *   current source
+ * @throws LogError LOG_NOT_FOUND if either source is deleted
  */
 export function checkedSource(
   { node, log }: ServiceContext,
@@ -34,7 +36,7 @@ export function checkedSource(
   return other;
 }
 
-/** The sources of the groups that have one, by the id of the group. */
+/** Describes the source of each group that has one. The keys are the ids of the groups. */
 export async function describeSources(
   node: NodeApi,
   cursors: readonly CursorStatus[],
@@ -43,7 +45,7 @@ export async function describeSources(
   const groups = cursors.flatMap(({ source, ...group }) =>
     source === undefined ? [] : [{ ...group, source }],
   );
-  // The reads of one log share one confirmation.
+  // The reads run concurrently, so that those of the same log share one confirmation.
   const described = groups.map(async ({ id, source, stopped = false }) => {
     const log = sourceLog(node, source);
     const found = log && (await factsOf(log, rights));
@@ -64,12 +66,15 @@ async function factsOf(
   return confirmed === undefined ? { ...facts, unconfirmed: true } : facts;
 }
 
-/** As in a list of the logs. */
+/** Returns whether the caller may see this log. The rule is the same as for the list of logs. */
 function isShown(log: LogApi, rights: readonly string[]): boolean {
   return isDefaultLog(log) || grants(rights, "any", log.name);
 }
 
-/** Absent: it is deleted. @throws LogError UNAVAILABLE while it is not open here */
+/**
+ * Returns the source log, or undefined if it is deleted.
+ * @throws LogError UNAVAILABLE while the log is not open on this node
+ */
 function sourceLog(node: NodeApi, id: SourceId): LogApi | undefined {
   try {
     return node.of(id);

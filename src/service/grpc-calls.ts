@@ -26,8 +26,8 @@ import type { NodeService } from "./handlers.ts";
 import { RIGHTS_KEY } from "./logs.ts";
 
 /**
- * Serves `balsa.log.v1.Log` and `balsa.admin.v1.Admin`, and their twins for named logs, with the
- * handlers of `node`.
+ * Serves `balsa.log.v1.Log`, `balsa.admin.v1.Admin` and the matching services for named logs with
+ * the handlers of `node`.
  */
 export function addHandlers(server: Server, node: NodeService): void {
   const services = { ...logService(), ...adminService() };
@@ -43,10 +43,13 @@ export function addHandlers(server: Server, node: NodeService): void {
   }
 }
 
-/** The log that a call means by its metadata `balsa-log-id`. */
+/** A function that finds the log of a call from its `balsa-log-id` metadata. */
 type LogOfCall = (metadata: string | undefined) => Received<LogId>;
 
-/** A program that got its way here would write into the default log of an older node. */
+/**
+ * Refuses a log id on the services of the default log. An older node ignores the id, so a program
+ * that relied on it would write to that node's default log.
+ */
 function defaultLog(metadata: string | undefined): Received<LogId> {
   if (metadata === undefined) return DEFAULT_LOG.id;
   return new LogError("INVALID_ARGUMENT", `this service takes no ${LOG_ID_KEY}`, {
@@ -54,9 +57,11 @@ function defaultLog(metadata: string | undefined): Received<LogId> {
   });
 }
 
-/** What a call says before its first message. */
+/** The information in the metadata of a call, which arrives before the first message. */
 interface CallHeaders extends Pick<ServerCall, "logId" | "rights"> {
-  /** The request, or the error for a caller that expects another cluster, or names no log. */
+  /**
+   * Returns the request, or an error if the caller expects another cluster or gives a bad log id.
+   */
   readonly admit: (request: object) => object;
 }
 
@@ -69,7 +74,7 @@ function headersOf(node: NodeService, metadata: Metadata, logOf: LogOfCall): Cal
   return { logId, rights, admit: (request) => node.admit(request, clusterId) };
 }
 
-/** The schema says which kind of handler a method has. */
+/** Adapts a handler to grpc-js. The method's schema says which kind of handler it is. */
 function adapt(
   read: (metadata: Metadata) => CallHeaders,
   method: Method<object, object>,
@@ -146,7 +151,8 @@ class GrpcDuplex
   listen(listener: ServerListener<object>): void {
     const { call } = this;
     readOneAhead(call);
-    // With each message: the node may have got its cluster since the call began.
+    // Each message is checked, because the node may have learned its cluster id since the call
+    // began.
     call.on("data", (request: object) => listener.message(this.headers.admit(request)));
     call.on("end", () => listener.end());
     call.on("drain", () => listener.drain());
@@ -162,7 +168,7 @@ class GrpcDuplex
 
   override end(thrown?: unknown): void {
     super.end(thrown);
-    // Later messages must not block the connection.
+    // Later messages are read and dropped, so that they do not block the connection.
     this.call.resume();
   }
 }

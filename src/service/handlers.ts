@@ -39,7 +39,7 @@ export interface NodeServiceOptions {
   readonly metrics: NodeMetrics;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /** Reaches the client ports of the other members. */
+  /** The network that reaches the client ports of the other members. */
   readonly network: CallNetwork;
   readonly continueSpan?: ServiceContext["continueSpan"];
 }
@@ -63,9 +63,9 @@ type DuplexHandler<Request, Response> = (
   call: ServerDuplex<Request, Response>,
 ) => void;
 
-/** The calls of clients and operators on one node, whatever carries them. */
+/** Serves the calls of clients and operators on one node, independently of the transport. */
 export class NodeService {
-  /** That of the default log. */
+  /** The context of the default log. */
   readonly context: ServiceContext;
   readonly logs: ServedLogs;
   readonly pending = new PendingAppends();
@@ -82,14 +82,14 @@ export class NodeService {
     this.#network = network;
   }
 
-  /** What a handler gets of a request whose caller expects the cluster `expected`. */
+  /** Returns the request, or an error if this node is not in the cluster `expected`. */
   admit<Request>(request: Received<Request>, expected: string | undefined): Received<Request> {
-    // A process never changes its cluster, and a status costs more than an append.
+    // The id is cached: it never changes within a process, and a status costs more than an append.
     this.#clusterId ??= this.context.log.status().clusterId;
     return clusterMismatch(this.#clusterId, expected) ?? request;
   }
 
-  /** Ends open calls with `CLOSED`, and every later one at once. */
+  /** Ends the open calls with `CLOSED`. Every later call is ended as soon as it begins. */
   close(): void {
     this.#network.close();
     this.logs.close();
@@ -169,12 +169,12 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
   };
 }
 
-/** Clients in other languages show an error as it comes, so the node names the log in it. */
+/** Adds the log's name to an error, because clients in other languages show errors unchanged. */
 function ofLog({ log }: ServiceContext, thrown: unknown): unknown {
   return isOwnError(thrown) ? errorAbout(log.name, thrown) : thrown;
 }
 
-/** Makes a stream name its log in the error that ends it. */
+/** Makes the error that ends a stream include the name of the log. */
 function endingWithLog<Call extends ServerStream<never>>(
   context: ServiceContext,
   call: Call,
@@ -185,7 +185,10 @@ function endingWithLog<Call extends ServerStream<never>>(
   return call;
 }
 
-/** That the caller means another cluster is the better reason: that one may well have the log. */
+/**
+ * Ends a call whose log is unavailable. An error in the request takes precedence: if the caller
+ * expects another cluster, that cluster may well have the log.
+ */
 function refuse(call: ServerStream<never>, request: unknown, reason: LogError): void {
   call.end(request instanceof LogError ? request : reason);
 }

@@ -6,12 +6,15 @@ import type { LogRecord } from "../wire/messages/log-messages.ts";
 import { recordJson } from "../wire/records/record-lines.ts";
 import { EVENTS_TYPE, LINES_TYPE } from "./http-headers.ts";
 
-/** So often a quiet event stream sends a comment, which distinguishes it from a lost node. */
+/**
+ * How often an event stream sends a comment, so that a reader can tell a quiet log from a lost
+ * node.
+ */
 export const HEARTBEAT_MS = 10_000;
-/** How long an `EventSource` waits before it asks again. */
+/** How long an `EventSource` waits before it reconnects. */
 const RECONNECT_MS = 1_000;
 
-/** Headers of all answers: no other site may read or embed them. */
+/** The headers of every response. They stop other sites from reading or embedding it. */
 export const SAFE_HEADERS = {
   "cache-control": "no-store",
   "cross-origin-resource-policy": "same-origin",
@@ -23,9 +26,12 @@ export const SAFE_HEADERS = {
 export class RecordOutput {
   readonly #response: ServerResponse;
   readonly #signal: AbortSignal;
-  /** Present: it writes events. */
+  /** The scheduler for heartbeats. If it is set, the output is events, and otherwise JSON lines. */
   readonly #scheduler: Scheduler | undefined;
-  /** Follows the offset in the id of an event, so that no reader continues in a later log. */
+  /**
+   * The suffix of each event id. It names the log, so that a reader cannot resume in a later log of
+   * the same name.
+   */
   readonly #ofLog: string;
 
   constructor(
@@ -45,12 +51,12 @@ export class RecordOutput {
     writeHead(this.#response, type);
     this.#response.flushHeaders();
     if (this.#scheduler === undefined) return;
-    // A reader that loses this node before the first record continues here all the same.
+    // This id lets a reader resume here even if it loses the node before the first record.
     this.#response.write(`id: ${from - 1}${this.#ofLog}\n\n`);
     this.#beat(this.#scheduler);
   }
 
-  /** Resolves when there is room for more. */
+  /** Writes the records, and resolves when the response has room for more. */
   async write(records: readonly LogRecord[]): Promise<void> {
     if (records.length === 0) return;
     const lines = records.map((record) => {
@@ -68,7 +74,7 @@ export class RecordOutput {
     let cancel: Cancel;
     const beatLater = (): void => {
       cancel = scheduler.after(HEARTBEAT_MS, () => {
-        // An answer that has ended stays open until a slow reader has taken all of it.
+        // A response that has ended stays open until a slow reader has received all of it.
         const { writableEnded, writableNeedDrain } = this.#response;
         if (!writableEnded && !writableNeedDrain) this.#response.write(":\n\n");
         beatLater();
@@ -80,9 +86,9 @@ export class RecordOutput {
 }
 
 /**
- * Answers with an event stream that breaks off at once, with `cause` as a comment. An `EventSource`
- * asks again after that, whereas any status but 200 ends it for good. There is no empty line: it
- * would end an event without an id, which may reset the reader's position.
+ * Answers with an event stream that closes at once, with `cause` as a comment. An `EventSource`
+ * then reconnects, whereas any status other than 200 stops it permanently. The text has no empty
+ * line, because that would end an event without an id, which may reset the reader's position.
  */
 export function postponeEvents(response: ServerResponse, cause: object): void {
   writeHead(response, EVENTS_TYPE);
@@ -94,7 +100,10 @@ function writeHead(response: ServerResponse, type: string): void {
   response.writeHead(200, { ...SAFE_HEADERS, "content-type": `${type}; charset=utf-8` });
 }
 
-/** Node's `fetch` takes the end of the connection for the end of the answer, but no bad chunk. */
+/**
+ * Aborts a response so that the reader sees an error. It sends an invalid chunk, because Node's
+ * `fetch` would take a closed connection for the normal end of the response.
+ */
 export function breakOff({ chunkedEncoding, socket }: ServerResponse): void {
   if (chunkedEncoding) socket?.write("!CORRUPT\r\n");
   socket?.destroySoon();

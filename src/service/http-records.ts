@@ -47,7 +47,7 @@ import { idOfLog } from "./logs.ts";
 import type { ServedLogs } from "./served-logs.ts";
 import { tailMessages } from "./tail.ts";
 
-/** What the records over HTTP share with the gRPC service. */
+/** The handlers that the HTTP records endpoint shares with the gRPC service. */
 export interface LogHandlers extends AppendHandlers {
   readonly logs: ServedLogs;
   readonly access: AccessControl | undefined;
@@ -55,19 +55,19 @@ export interface LogHandlers extends AppendHandlers {
 
 interface RecordsOptions extends LogHandlers {
   readonly scheduler: Scheduler;
-  /** `http` or `https`: how the other nodes are reached, too. */
+  /** `http` or `https`. Redirects to other nodes use the same scheme. */
   readonly scheme: string;
-  /** Requests of one kind that are served at the same time. */
+  /** The limit on concurrent requests of one kind. */
   readonly maxRequests: number;
-  /** Keeps the connection of a request that is served, until it ends. */
+  /** Marks the connection of an accepted request as in use, so that it stays open until the end. */
   readonly keep: (connection: Connection) => void;
 }
 
-/** A request and its answer, and what is known of them so far. */
+/** A request, its response, and the state that serving it has built so far. */
 interface Exchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  /** The name in the URL. */
+  /** The name of the log in the URL. */
   readonly log: string;
   readonly context?: ServiceContext;
   readonly upload?: Upload | undefined;
@@ -80,15 +80,15 @@ interface HttpCall extends GuardedCall {
 
 /** How long a client may send nothing in the middle of a request. */
 const MAX_SILENCE_MS = 60_000;
-/** How long a client that was refused may take to read the answer. */
+/** How long a refused client may take to read the response. */
 const REFUSED_GRACE_MS = 5_000;
-/** Bytes of records that are turned into text at once. */
+/** The bytes of records that are converted to text in one step. */
 const PAGE_BYTES = 256 << 10;
 
 /**
- * The HTTP status of each code. `curl --retry` sends a request again after 408, 429, 500, 502, 503
- * and 504, so none of them is the answer when something was written, or may have been: see
- * {@link CONFLICT}.
+ * The HTTP status of each error code. `curl --retry` repeats a request after 408, 429, 500, 502,
+ * 503 and 504. So if a repeat could write records twice, the node answers with {@link CONFLICT}
+ * instead.
  */
 const STATUS_OF_CODE: Readonly<Record<ErrorCode, number>> = {
   NOT_LEADER: 503,
@@ -113,13 +113,13 @@ const STATUS_OF_CODE: Readonly<Record<ErrorCode, number>> = {
   LOG_EXISTS: 409,
 };
 
-/** After these a read can succeed when it is sent again. */
+/** The statuses after which a repeated read can succeed. */
 const TEMPORARY: ReadonlySet<number> = new Set([408, 429, 503]);
 
-/** The status when the same request could write records twice. */
+/** The status of a failed append whose repetition could write records twice. */
 const CONFLICT = 409;
 
-/** What to do after errors that do not say it themselves. */
+/** The default hints for errors that carry none. */
 const HINTS: Partial<Readonly<Record<ErrorCode, string>>> = {
   PERMISSION_DENIED: "-H 'Authorization: Bearer TOKEN', or --cert and --key, say who you are",
   NOT_LEADER: "`balsa status` shows the leader: send it there",
@@ -134,7 +134,7 @@ const LOCAL_TAIL = {
 
 const RECORDS_PATH = /^(?:\/logs\/([^/?]*))?\/records(?:\?|$)/;
 
-/** The name of the log whose records a URL means; absent: it means none. */
+/** Returns the name of the log in a records URL, or undefined for any other URL. */
 export function logOfUrl(url = ""): string | undefined {
   const found = RECORDS_PATH.exec(url);
   return found === null ? undefined : (found[1] ?? DEFAULT_LOG_NAME);
@@ -143,7 +143,7 @@ export function logOfUrl(url = ""): string | undefined {
 /** Serves `/records` and `/logs/NAME/records`: appends with POST, reads and tails with GET. */
 export class HttpRecords {
   readonly #options: RecordsOptions;
-  /** The requests that are served now. */
+  /** The requests that are being served. */
   readonly #open = new Map<ServerResponse, HttpCall>();
 
   constructor(options: RecordsOptions) {
@@ -156,7 +156,7 @@ export class HttpRecords {
       if (this.#options.access?.refusal(call, call.log) !== undefined) response.destroy();
   }
 
-  /** Never rejects. */
+  /** Serves one request. It never rejects. */
   async serve(
     request: IncomingMessage,
     response: ServerResponse,
@@ -181,7 +181,10 @@ export class HttpRecords {
     }
   }
 
-  /** Resolves the name for this request alone, as consistently as the request reads. */
+  /**
+   * Finds the log of a request. The name is resolved again for each request, with the consistency
+   * that the request asks for.
+   */
   async #contextOf(
     { log, request, response }: Exchange,
     call: GuardedCall,
@@ -211,7 +214,7 @@ export class HttpRecords {
     return logs.of(id);
   }
 
-  /** @throws LogError when the request may not be served */
+  /** @throws LogError if the request may not be served */
   #admit({ log, request, response }: Exchange, connection: Connection): HttpCall {
     const { headers, method } = request;
     const { access, keep, maxRequests, scheme } = this.#options;
@@ -237,7 +240,7 @@ export class HttpRecords {
     this.#open.set(response, call);
     response.once("close", () => this.#open.delete(response));
     connection.socket.setNoDelay(true);
-    // Finds clients that vanished.
+    // TCP keepalive detects clients that have disappeared.
     connection.socket.setKeepAlive(true, HEARTBEAT_MS);
     keep(connection);
     return call;
@@ -254,7 +257,10 @@ export class HttpRecords {
     return new HttpError(401, refusal, { "www-authenticate": challenge });
   }
 
-  /** With TLS the caller has checked the name. Another site cannot have an address as its name. */
+  /**
+   * Returns whether a host name means this node. With TLS, the caller has already verified the
+   * name. An IP address is accepted because it cannot be the name of another site.
+   */
   #isOwnName(name: string): boolean {
     const { context, scheme } = this.#options;
     if (scheme === "https" || name === "localhost" || isIP(name) > 0) return true;
@@ -265,12 +271,12 @@ export class HttpRecords {
   async #append(exchange: Exchange, context: ServiceContext, upload: Upload): Promise<void> {
     const { request, response } = exchange;
     const { leaderId } = context.log.status().raft ?? {};
-    // Before the client sends megabytes to the wrong node.
+    // A follower refuses early, before the client sends megabytes to the wrong node.
     if (leaderId !== undefined && leaderId !== context.log.nodeId)
       throw new LogError("NOT_LEADER", `the leader is ${leaderId}`);
     const name = parametersOf(request, ["producer"]).get("producer");
     const decode = bodyDecoder(request.headers["content-encoding"]);
-    // For an append it throws if they are not met.
+    // For an append, this throws if the conditions are not met.
     meetsConditions(request);
     if (name !== null) await upload.open(name);
     if (awaitsContinue(request)) response.writeContinue();
@@ -278,7 +284,7 @@ export class HttpRecords {
     this.#answer(request, response, 200, upload.written);
   }
 
-  /** The body as it arrives. A client that stops sending gets its answer from here. */
+  /** Yields the body as it arrives. If the client stops sending, it answers with a timeout. */
   async *#chunksOf(exchange: Exchange): AsyncGenerator<Buffer> {
     const { request, response } = exchange;
     const { scheduler } = this.#options;
@@ -296,7 +302,7 @@ export class HttpRecords {
     } finally {
       cancel();
     }
-    // What comes after the answer must not be written.
+    // Data that arrives after the response was sent must not be appended.
     if (response.headersSent) throw silent;
   }
 
@@ -321,11 +327,11 @@ export class HttpRecords {
       follows ? scheduler : undefined,
       context.log.id,
     );
-    // What a majority had to confirm, it has confirmed.
+    // The tail can be local, because the read of the offsets already had the requested consistency.
     const tail = { ...LOCAL_TAIL, fromOffset: from };
     let left = limit;
     for await (const { message } of tailMessages(context, tail, signal)) {
-      // Until the first record is read, an error can still be the answer.
+      // The headers wait for the first record, so that an error can still set the status.
       const hasNone = message.records.length === 0;
       if (hasNone && left > 0 && message.nextOffset < ends.highWatermark) continue;
       if (!response.headersSent) {
@@ -354,12 +360,14 @@ export class HttpRecords {
     return log.replica().reader.offsetAtTime(from.timestamp);
   }
 
-  /** Answers an error. An append that only the leader can serve is led there. */
+  /**
+   * Answers with an error. An append that only the leader can serve is redirected to the leader.
+   */
   async #refuse(exchange: Exchange, error: LogError): Promise<void> {
     const { log, request, response, upload } = exchange;
-    // The client gets the records before the corrupt one, and the cause when it asks for the next.
+    // The client receives the records before the corrupt one, and the cause on its next request.
     if (response.headersSent && error.code === "CORRUPT") return breakOff(response);
-    // The answer has begun: the client notices that it is not complete. Or the client is gone.
+    // If the response has begun, destroying it shows the client that it is incomplete.
     if (response.headersSent || response.destroyed) return void response.destroy();
     const named = log !== DEFAULT_LOG_NAME && isLogName(log) ? log : undefined;
     const { code, message, outcome, retryable, hint = HINTS[code] } = errorAbout(named, error);
@@ -385,7 +393,9 @@ export class HttpRecords {
     this.#answer(request, response, status, answer);
   }
 
-  /** The same request at the leader; undefined if this node does not know where that is. */
+  /**
+   * Returns the URL of the same request on the leader, or undefined if this node does not know it.
+   */
   async #leaderUrl({ context, request }: Exchange): Promise<string | undefined> {
     if (context === undefined) return undefined;
     const { scheme } = this.#options;
@@ -405,7 +415,7 @@ export class HttpRecords {
       "content-length": Buffer.byteLength(text),
     });
     if (request.complete) return void response.end(text);
-    // If the connection closed while the client still sends, the answer could get lost.
+    // The client is still sending. Closing the connection now could lose the response.
     response.write(text);
     request.once("end", () => response.end()).resume();
     const cancel = this.#options.scheduler.after(REFUSED_GRACE_MS, () => response.destroy());
@@ -413,7 +423,7 @@ export class HttpRecords {
   }
 }
 
-/** An answer as {@link OpenCalls} follows it. */
+/** Wraps a response as a call that {@link OpenCalls} can track. */
 function cancellable(response: ServerResponse): Pick<ServerCall, "cancelled" | "onClose"> {
   return {
     cancelled: response.destroyed,

@@ -33,15 +33,18 @@ import type { ServiceContext } from "./context.ts";
 import { readConsistency } from "./read.ts";
 import { ownStatus } from "./status.ts";
 
-/** The header in which the guard of a port tells these handlers the rights of their caller. */
+/** The header in which the port's guard passes the caller's rights to the handlers. */
 export const RIGHTS_KEY = "balsa-rights";
 
-/** What these handlers know of a call. Without rights, the caller has all. */
+/** The caller, as these handlers see it. If `rights` is undefined, the caller has all rights. */
 interface Caller {
   readonly rights?: readonly string[] | undefined;
 }
 
-/** @param log absent: the caller must not learn the name */
+/**
+ * Returns the error for a caller that lacks a right to a log.
+ * @param log the name of the log, or undefined if the caller must not learn it
+ */
 export function denied(
   need: RightKind | "any",
   log: string | undefined,
@@ -59,8 +62,9 @@ function may({ rights = ALL_RIGHTS }: Caller, need: RightKind | "any", log: stri
 }
 
 /**
- * The named logs, in the order of their creation. `local` adds those that are open here: after a
- * start, the catalogue lacks its newest entries until a leader says that they are committed.
+ * Returns the named logs in the order of their creation. A `local` list also includes the logs that
+ * are open on this node, because after a start the catalogue lacks its newest entries until a
+ * leader reports them as committed.
  */
 async function namedLogs(
   node: NodeApi,
@@ -70,7 +74,7 @@ async function namedLogs(
   if (consistency === "linearizable") return listed;
   const open = node.logs().flatMap(({ id, name }) => (id === DEFAULT_LOG.id ? [] : { id, name }));
   const all = [...listed, ...open].sort((a, b) => sequenceOf(a.id) - sequenceOf(b.id));
-  // Of two logs with one name, the earlier one was deleted.
+  // If two logs have the same name, the earlier one was deleted.
   return all.filter((log) => all.findLast(({ name }) => name === log.name) === log);
 }
 
@@ -97,7 +101,7 @@ export async function idOfLog(
   throw unknownLog(name, nearest(name, [DEFAULT_LOG.name, ...known]));
 }
 
-/** `ResolveLog`. */
+/** Handles `ResolveLog`: returns the id for the name of a log. */
 export async function resolveLog(
   { node }: ServiceContext,
   { consistency, name }: ResolveLogRequest,
@@ -107,7 +111,9 @@ export async function resolveLog(
   return { id: await idOfLog(node, name, readConsistency(consistency), caller) };
 }
 
-/** `ListLogs`. Everybody sees the default log, as everybody gets its status. */
+/**
+ * Handles `ListLogs`. Every caller sees the default log, because every caller can get its status.
+ */
 export async function listLogs(
   context: ServiceContext,
   { brief, consistency }: ListLogsRequest,
@@ -121,7 +127,7 @@ export async function listLogs(
   const asked = isLocal ? [] : shown.flatMap(({ id }) => node.find(id) ?? []);
   const confirmed = [...(await confirmedLogs(asked, scheduler))].map(({ id }) => id);
   const logs = [DEFAULT_LOG, ...shown].map((log) => {
-    // The read of the catalogue has confirmed the default log.
+    // A linearizable read of the catalogue has already confirmed the default log.
     const isConfirmed = isDefaultLog(log) ? !isLocal : confirmed.includes(log.id);
     return { ...listed(context, log, brief), ...(!isConfirmed && { unconfirmed: true }) };
   });
@@ -136,7 +142,9 @@ function listed(context: ServiceContext, { id, name }: LogRef, brief: boolean): 
   return { id, name, status: ownStatus({ ...context, log }, status, []), bytes };
 }
 
-/** The status has only the segments that are not compacted. */
+/**
+ * Returns a log's size on the local disk. The status cannot give it, as it omits compacted files.
+ */
 function bytesOnDisk({ recoveredReplica }: LogApi): number {
   const local = recoveredReplica?.maintenance.retentionStatus((all) =>
     all.filter(({ state }) => state !== "remote"),
@@ -147,7 +155,7 @@ function bytesOnDisk({ recoveredReplica }: LogApi): number {
   );
 }
 
-/** `CreateLog`. */
+/** Handles `CreateLog`: creates a named log and waits until it has a leader. */
 export async function createLog(
   context: ServiceContext,
   request: CreateLogRequest,
@@ -159,18 +167,18 @@ export async function createLog(
   const settings = requestedChanges({ changes, unlimited });
   const { id } = await context.node.catalogue.create(name, settings, token || undefined);
   await untilLed(context, id, signal).catch((thrown: unknown) => {
-    // The log is created, so no error may say that nothing was done.
+    // The log has been created, so the error must not say that nothing was done.
     const { code, message } = LogError.from(thrown);
     throw new LogError(code, message, { outcome: "unknown" });
   });
   return { id };
 }
 
-/** The pauses double: many logs may be created at once, and the node is busy with them. */
+/** The pauses double, because many logs may be created at once and keep the node busy. */
 const FIRST_PAUSE_MS = 5;
 const LAST_PAUSE_MS = 100;
 
-/** Waits until the new log takes appends, as far as this node knows, or is deleted again. */
+/** Waits until the new log accepts appends, as far as this node knows, or has been deleted. */
 async function untilLed(
   { node, scheduler }: ServiceContext,
   id: string,
@@ -184,7 +192,7 @@ async function untilLed(
   }
 }
 
-/** `DeleteLog`. */
+/** Handles `DeleteLog`: deletes the named log with the given id. */
 export async function deleteLog(
   { node }: ServiceContext,
   { id }: DeleteLogRequest,

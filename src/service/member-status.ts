@@ -6,7 +6,7 @@ import type { LogApi } from "../runtime/node-api.ts";
 import type { CallNetwork } from "../wire/call-network.ts";
 import type { StatusRequest, WireNodeStatus } from "../wire/messages/log-messages.ts";
 
-/** A member that does not answer within this is shown as down. */
+/** A member that does not answer within this time is shown as down. */
 const MEMBER_STATUS_TIMEOUT_MS = 1000;
 /** Asks the other members for their status. */
 export class MemberStatusClient {
@@ -18,7 +18,9 @@ export class MemberStatusClient {
     this.#scheduler = scheduler;
   }
 
-  /** The status of all members but `node`. One that does not answer is `down`, with the reason. */
+  /**
+   * Returns the status of all other members. One that does not answer is `down`, with the reason.
+   */
   others(log: LogApi, request: StatusRequest): Promise<WireNodeStatus[]> {
     const { clientAddresses, clusterId } = log.status();
     const others = [...clientAddresses].filter(([nodeId]) => nodeId !== log.nodeId);
@@ -27,7 +29,7 @@ export class MemberStatusClient {
     );
   }
 
-  /** The status of another member of the cluster; by default without its segments. */
+  /** Returns the status of another member. By default, the status omits the segments. */
   async ask(
     nodeId: NodeId,
     address: string | undefined,
@@ -53,7 +55,7 @@ export class MemberStatusClient {
   }
 }
 
-/** The status of a member that did not answer. */
+/** Returns the status that stands for a member that did not answer. */
 function downStatus(nodeId: NodeId, clientAddress: string, error: string): WireNodeStatus {
   return {
     nodeId,

@@ -25,7 +25,7 @@ import type {
 import { confirmedLogs, confirmLeader } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";
 
-/** `Members`. */
+/** Handles `Members`: lists the members, marked as unconfirmed unless a majority confirmed them. */
 export async function members(
   context: ServiceContext,
   { local = false }: MembersRequest,
@@ -38,8 +38,9 @@ export async function members(
 }
 
 /**
- * The members by the newest configuration of this node's log, committed or not. Those of the
- * default log are the cluster's: a change has ended when it has ended in every log.
+ * Returns the members in the newest configuration of this node's log, committed or not. The members
+ * of the default log stand for the whole cluster, so there a change counts as finished only when it
+ * has finished in every log.
  */
 function knownMembers({ node, log }: ServiceContext): Promise<MembersResponse> {
   const { clientAddresses, peerAddresses, raft } = log.status();
@@ -75,7 +76,9 @@ function knownMembers({ node, log }: ServiceContext): Promise<MembersResponse> {
   });
 }
 
-/** Changes one member, or says what that would do. */
+/**
+ * Handles `ChangeMember`: changes one member or, in a dry run, reports what the change would do.
+ */
 export async function changeMember(
   { node, log }: ServiceContext,
   request: ChangeMemberRequest,
@@ -91,7 +94,7 @@ export async function changeMember(
   const { refusal, ...effect } = effectOf(present, wanted ?? present, down);
   const earlier = earlierPromotions(present, wanted ?? present, request);
   if (wanted === undefined) {
-    // The log has no addresses before the first change, but the node knows those of the founders.
+    // The log holds no addresses before the first change, but the node knows those of the founders.
     const nodeId = request.by || request.nodeId;
     if (request.change !== "update" && request.peerAddress !== "")
       refuseOtherAddress(nodeId, log.status().peerAddresses.get(nodeId), request.peerAddress);
@@ -100,10 +103,11 @@ export async function changeMember(
   const response = { ...effect, changes: true, warnings: [...effect.warnings, ...earlier] };
   if (request.dryRun) return response;
   if (refusal !== undefined) throw isLost ? notThere(request) : refusal;
-  // A leader that is removed hands over first: the next one makes the change, and no client waits.
+  // A leader that is to be removed transfers leadership first. The next leader then makes the
+  // change, and no client waits for an election.
   if (!wanted.voters.includes(log.nodeId)) await replica.transfer.request();
   await replica.members.change(wanted);
-  // Until then another log may need its vote.
+  // Until the node has left every log, another log may still need its vote.
   if (request.change === "remove") await replica.members.left(request.nodeId);
   return response;
 }
@@ -112,7 +116,7 @@ function isNewDisk({ by, change, nodeId }: ChangeMemberRequest): boolean {
   return change === "replace" && (by === "" || by === nodeId);
 }
 
-/** Whether its disk votes in the default log, and the named logs have not all followed yet. */
+/** Returns whether the node's disk votes in the default log, but not yet in all named logs. */
 function isBecomingVoter(
   node: ServiceContext["node"],
   { voters }: Membership,
@@ -123,8 +127,9 @@ function isBecomingVoter(
 }
 
 /**
- * Whether a voter does not answer at the address that it is to get. The others use that address as
- * soon as it is in their logs, so a mistake could cost the majority that is needed to correct it.
+ * Returns whether the request moves a voter to an address at which it does not answer. The other
+ * nodes use the address as soon as it is in their logs, so a mistake could cost the majority that
+ * is needed to correct it.
  */
 async function losesVoter(
   members: MembersApi,
@@ -141,7 +146,7 @@ function notThere({ nodeId, peerAddress }: ChangeMemberRequest): LogError {
   );
 }
 
-/** Names the nodes that should lead, the best one first. */
+/** Handles `PreferLeaders`: sets the nodes that should lead, most preferred first. */
 export async function preferLeaders(
   context: ServiceContext,
   { nodeIds }: PreferLeadersRequest,
@@ -162,9 +167,9 @@ export async function preferLeaders(
 }
 
 /**
- * The members after the change; absent if they are so already.
- * @param down voters that do not count now
- * @throws LogError INVALID_ARGUMENT when there cannot be such members
+ * Returns the membership after the change, or undefined if nothing would change.
+ * @param down the voters that are currently unavailable
+ * @throws LogError INVALID_ARGUMENT if the change is not valid
  */
 export function withChange(
   present: Membership,
@@ -225,7 +230,7 @@ function withLearner(
   return { ...present, learners: [...learners, nodeId], nodes: [...nodes, added] };
 }
 
-/** A member that has moved. Its client address follows when it answers there. */
+/** Changes a member's peer address. Its client address is updated once it answers there. */
 function withAddress(
   present: Membership,
   { nodeId, peerAddress }: ChangeMemberRequest,
@@ -239,7 +244,10 @@ function withAddress(
   return { ...present, nodes: [...others, moved] };
 }
 
-/** @throws LogError INVALID_ARGUMENT unless the others can reach a member there, and only it */
+/**
+ * Parses the peer address of a member.
+ * @throws LogError INVALID_ARGUMENT if the address is invalid, unreachable or another member's
+ */
 function newAddress(others: readonly Member[], peerAddress: string): string {
   if (peerAddress === "") throw invalid("a new member needs the host:port of its peer port");
   const address = valid(() => parseAddress(peerAddress));
@@ -257,7 +265,10 @@ function newAddress(others: readonly Member[], peerAddress: string): string {
   );
 }
 
-/** @throws LogError INVALID_ARGUMENT where a parser of settings finds an invalid value */
+/**
+ * Runs a settings parser.
+ * @throws LogError INVALID_ARGUMENT if the parser finds an invalid value
+ */
 function valid(read: () => string): string {
   try {
     return read();
@@ -267,8 +278,9 @@ function valid(read: () => string): string {
 }
 
 /**
- * A learner that is to become a voter; absent if the log says so already. A voter has only one
- * successor: a learner that was to take the same place stays a learner.
+ * Returns the membership with a pending promotion of a learner, or undefined if it already has that
+ * promotion. A voter has only one successor, so another learner that was to replace the same voter
+ * stays a learner.
  */
 function withPromotion(present: Membership, promotion: Promotion): Membership | undefined {
   const { promotions = [] } = present;
@@ -280,7 +292,7 @@ function withPromotion(present: Membership, promotion: Promotion): Membership | 
   return { ...present, promotions: [...others, promotion] };
 }
 
-/** Warnings where the request contradicts a promotion that an earlier command has asked for. */
+/** Returns a warning for each pending promotion that the request contradicts. */
 export function earlierPromotions(
   present: Membership,
   wanted: Membership,
@@ -321,7 +333,10 @@ function withReplacement(
   return withGivenAddress(added, withPromotion(added, { nodeId: by, replaces: nodeId }), request);
 }
 
-/** The new node does not vote yet, so a repeated `replace` may correct its address. */
+/**
+ * Applies the address in the request. The new node does not vote yet, so a repeated `replace` may
+ * correct its address.
+ */
 function withGivenAddress(
   present: Membership,
   wanted: Membership | undefined,
@@ -333,8 +348,9 @@ function withGivenAddress(
 }
 
 /**
- * A voter is a node with its disk. So a node on a new disk stops voting first, and votes again with
- * that disk when it has the log: two changes, never one.
+ * Replaces the disk of a node. A voter is identified by its node and its disk, so this always takes
+ * two changes: the node first becomes a learner, and is promoted with the new disk once it has
+ * caught up.
  */
 function withNewDisk(
   present: Membership,
@@ -372,11 +388,13 @@ interface Effect {
   readonly before: WireVoters;
   readonly after: WireVoters;
   readonly warnings: readonly string[];
-  /** The cluster would stop at once. */
+  /** The error that refuses the change, if the cluster would lose its majority. */
   readonly refusal: LogError | undefined;
 }
 
-/** What a change does to the majority, and to the number of failures that the cluster survives. */
+/**
+ * Computes how a change affects the majority and the number of failures that the cluster survives.
+ */
 export function effectOf(
   present: Membership,
   wanted: Membership,
@@ -389,7 +407,7 @@ export function effectOf(
   const warnings: string[] = [];
   if (after.failures < before.failures)
     warnings.push(`the cluster will survive ${failuresText(after)}, not ${before.failures}`);
-  // A learner is up when it becomes a voter.
+  // A learner is promoted only while it is up, so it does not count as down.
   const missing = after.voters.filter(
     (voter) => down.has(voter) && !begun.some(({ nodeId }) => nodeId === voter),
   );
@@ -401,7 +419,7 @@ export function effectOf(
   return { before, after, warnings, refusal };
 }
 
-/** Why a change to these voters would never end. */
+/** Returns an error if a change to these voters could never commit, because too many are down. */
 function stopped(voters: readonly string[], down: ReadonlySet<string>): LogError | undefined {
   const missing = voters.filter((voter) => down.has(voter));
   const majority = majorityOf(voters);

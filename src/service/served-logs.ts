@@ -18,7 +18,7 @@ interface Served {
   readonly end: (reason: LogError) => void;
 }
 
-/** The context of each log of a node, from its first call until it is deleted. */
+/** Keeps the service context of each log, from the log's first call until its deletion. */
 export class ServedLogs {
   readonly defaultContext: ServiceContext;
   readonly #shared: Shared;
@@ -30,7 +30,10 @@ export class ServedLogs {
     this.defaultContext = this.#serve(shared.node.defaultLog, metrics);
   }
 
-  /** @throws LogError LOG_NOT_FOUND when it is deleted, UNAVAILABLE while it is not open here */
+  /**
+   * Returns the context of a log.
+   * @throws LogError LOG_NOT_FOUND if the log is deleted, UNAVAILABLE while it is not open here
+   */
   of(logId: LogId): ServiceContext {
     // The context of the default log outlives `close`, and then ends every call itself.
     if (logId === DEFAULT_LOG.id) return this.defaultContext;
@@ -40,7 +43,7 @@ export class ServedLogs {
     return this.#served.get(log)?.context ?? this.#serve(log, log.registry);
   }
 
-  /** Ends open calls with `CLOSED`, and every later one at once. */
+  /** Ends the open calls with `CLOSED`. Every later call is ended as soon as it begins. */
   close(): void {
     this.#isClosed = true;
     for (const { end } of this.#served.values()) end(shuttingDown());
@@ -62,9 +65,9 @@ export class ServedLogs {
 }
 
 /**
- * Ends calls that need a leader when this node has known none for longer than an election takes. A
- * tail on a node that is cut off would not get the records that the other nodes commit.
- * @returns how to stop
+ * Ends the calls that need a leader when this node has known none for longer than an election
+ * takes. A tail on a partitioned node would not receive the records that the other nodes commit.
+ * @returns a function that stops watching
  */
 function watchLeader({ log, scheduler, calls }: ServiceContext): () => void {
   let cancel: Cancel | undefined;
@@ -81,7 +84,7 @@ function watchLeader({ log, scheduler, calls }: ServiceContext): () => void {
           hint: "tail from another node, or with consistency local",
         }),
       );
-      // Later tails get the same time.
+      // The timer restarts, so that tails that begin later are ended too.
       check();
     });
   };

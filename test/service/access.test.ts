@@ -26,7 +26,7 @@ const NO_RULES: AccessRules = {
   revoked: new Set(),
 };
 
-/** A token whose text is its name. */
+/** Creates a token whose text is its name. */
 function token(name: string, rights: readonly Right[], expiresMs = Number.POSITIVE_INFINITY) {
   return { name, hash: hashOfToken(name), rights, expiresMs };
 }
@@ -41,7 +41,7 @@ function accessWith(
   });
 }
 
-/** What the port knows of a call before it reads a message. */
+/** Builds what the port knows of a call before it reads a message. */
 function callOf(
   path: string,
   { caller, address = "127.0.0.1", bearer }: { caller?: Caller; address?: string; bearer?: string },
@@ -55,7 +55,7 @@ const client = (name: string): Caller => ({ name: { kind: "client", name }, faul
 const READ = "/balsa.log.v1.Log/Read";
 const TRIM = "/balsa.admin.v1.Admin/Trim";
 
-/** The calls of the public files, as a client finds them. */
+/** The calls in the public schema files, as a client finds them. */
 const paths = [LOG_PROTO, ADMIN_PROTO].flatMap((file) =>
   Object.entries(loadProto(file)).flatMap(([, service]) =>
     "format" in service ? [] : Object.values(service).map(({ path }) => path),
@@ -147,7 +147,7 @@ describe("a right to a named log", () => {
     }
   });
 
-  it("is none to the default log or the cluster", () => {
+  it("gives no right to the default log or the cluster", () => {
     const rights = ["read:shop-*", "admin:shop-*"] as const;
     for (const path of [READ, TRIM]) expect(refusalOf(path, rights)).toBeDefined();
     expect(refusalOf("/balsa.admin.v1.Admin/ChangeMember", ["admin:*"])).toBeDefined();
@@ -178,20 +178,20 @@ describe("a caller", () => {
     );
   });
 
-  it("that is a node may read, and not append or administer", () => {
+  it("that is a node may read, but not append or administer", () => {
     const access = accessWith({ clients: new Map([["n1", RIGHTS]]) });
     const caller: Caller = { name: { kind: "node", name: "n1" }, fault: "" };
     expect(reasonFor(access, callOf(READ, { caller }))).toBe("allowed");
     expect(reasonFor(access, callOf(TRIM, { caller }))).toBe("this call needs the right admin");
   });
 
-  it("has the rights of anonymous without certificate and token", () => {
+  it("has the rights of anonymous if it has no certificate and no token", () => {
     const access = accessWith({ anonymous: ["read"] });
     expect(reasonFor(access, callOf(READ, {}))).toBe("allowed");
     expect(reasonFor(access, callOf(TRIM, {}))).toBe("this call needs the right admin");
   });
 
-  it("is refused with a token that is wrong or has expired, in the same words", () => {
+  it("gets the same refusal for a wrong token as for an expired one", () => {
     const access = accessWith({ tokens: [token("old", ["read"], 5)], anonymous: ["read"] });
     const refused =
       "this call needs the right read or inspect, and the caller has none: the token is not valid";
@@ -219,7 +219,7 @@ describe("the access file", () => {
     }
   };
 
-  it("is read as texts, so that no serial number becomes another", () => {
+  it("is parsed as strings, so that no serial number is altered", () => {
     const { revoked, tokens, clients } = parseAccess(
       "access.yaml",
       [
@@ -235,7 +235,7 @@ describe("the access file", () => {
     expect(tokens[0]).toMatchObject({ name: "ci", expiresMs: Date.UTC(2027, 0, 31) });
   });
 
-  // Other programs show a number with a zero byte in front, or without a zero digit.
+  // Other programs print a serial number with a leading zero byte, or without a leading zero digit.
   it.each(["0A:BC", "00:0a:bc", "abc"])("revokes the certificate 0ABC as %s", (serial) => {
     const { revoked } = parseAccess("access.yaml", `revoked: [${serial}]`);
     expect([...revoked]).toEqual(["0ABC"]);
@@ -267,7 +267,7 @@ describe("the clients' port", () => {
   };
   const signal = AbortSignal.timeout(60_000);
 
-  it("refuses before it reads the message, and logs what operators do", async () => {
+  it("refuses a call before reading its message, and logs what operators do", async () => {
     const log: AdminAction[] = [];
     const tokens = [token("ops", ["admin"]), token("ci", ["append"])];
     const service = await serve(accessWith({ tokens }, log));
@@ -296,7 +296,7 @@ describe("the clients' port", () => {
       ["unknown token", "Trim", "PERMISSION_DENIED"],
     ]);
     expect(log[0]?.address).toMatch(/^127\.0\.0\.1:\d+$/);
-    // Refused again and again on one connection, which must not fill the log.
+    // Repeated refusals on one connection must not fill the log.
     const connections = new NodeConnections({ token: () => "ci" });
     const trim = () =>
       callUnary(connections.get(service.address), method, { beforeOffset: 0 }, signal);

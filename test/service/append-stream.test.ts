@@ -199,7 +199,7 @@ describe("AppendStream", () => {
     await seenSecond.ended;
   });
 
-  it("ends with INVALID_ARGUMENT after invalid bytes, and the node goes on", async () => {
+  it("ends with INVALID_ARGUMENT after invalid bytes, and the node keeps running", async () => {
     await using cluster = await startFakeCluster(1);
     using log = new RawLogClient(cluster.addressOf("n1"));
     const error = await log.garbage("AppendStream", Buffer.from([0x0a, 0xff, 0xff, 0x7f]));
@@ -212,7 +212,7 @@ describe("AppendStream", () => {
   });
 });
 
-/** A call whose reader takes nothing: every write says "no more". */
+/** A call whose client reads nothing, so every write reports a full buffer. */
 class UnreadCall {
   readonly logId = DEFAULT_LOG.id;
   readonly written: unknown[] = [];

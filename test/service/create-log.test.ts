@@ -4,7 +4,7 @@ import { createLog } from "../../src/service/logs.ts";
 
 const LOG = { id: "1-9f2c4be01a7d3355", name: "orders" };
 
-/** At a node that creates the log and never opens it. */
+/** Calls a node that creates the log but never opens it. */
 function create(list) {
   const node = { catalogue: { create: async () => LOG, list }, find: () => undefined };
   const request = { name: LOG.name, settings: null, unlimited: [], token: "" };
@@ -12,7 +12,7 @@ function create(list) {
 }
 
 describe("the creation of a log that has no leader yet", () => {
-  it("has succeeded if somebody deletes the log meanwhile", async () => {
+  it("succeeds if somebody deletes the log meanwhile", async () => {
     expect(await create(async () => [])).toEqual({ id: LOG.id });
   });
 

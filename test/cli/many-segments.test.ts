@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { findSources } from "../../src/cli/backup-sources.ts";
 import type { ClusterArguments } from "../../src/cli/connection/cluster-client.ts";
 import { ClusterConnection } from "../../src/cli/connection/cluster-connection.ts";
+import { DEFAULT_LOG } from "../../src/common/log-id.ts";
 import { connect } from "../../src/index.ts";
 import { NodeConnections } from "../../src/wire/grpc/calls.ts";
 import { segmentsOf } from "../runtime/replica/maintenance/segments.ts";
@@ -82,7 +83,7 @@ describe("a cluster with 30 000 segments", () => {
     } as ClusterArguments;
     const active = SEGMENTS.at(-1)?.firstIndex ?? 0;
     const access = { args, connections, wanted: undefined } as Parameters<typeof findSources>[0];
-    const sources = await findSources(access, undefined, active);
+    const sources = await findSources(access, DEFAULT_LOG, active);
     expect(await sources[0].segments()).toHaveLength(COUNT);
     connections.close();
   });

@@ -13,21 +13,29 @@ import { type KeyBudgets, keyBudgets } from "./replica/reads/key-budgets.ts";
 import { Scrubber } from "./scrubber.ts";
 import { SharedTick } from "./shared-tick.ts";
 
-/** Elections that a node begins at once. With more, their syncs would only wait for each other. */
+/**
+ * The limit on elections that a node starts at once. More would only wait for each other's syncs.
+ */
 const MAX_ELECTIONS = 3;
-/** Snapshots on their way to one node. Two, so that small logs pass beside a large one. */
+/**
+ * The limit on concurrent snapshot transfers to one peer. It is two, so that one large log does not
+ * block the small ones.
+ */
 const MAX_SNAPSHOTS_TO_PEER = 2;
 
-/** The options of a node that hold for all its logs together. */
+/** The options of a node that apply to all its logs together. */
 export interface BudgetOptions {
   readonly heartbeatIntervalMs: number;
   readonly maxInflightBytes: number;
   readonly maxUncommittedBytes: number;
-  /** How fast the scrubber reads sealed segments. Absent: it does not run. */
+  /** How fast the scrubber reads sealed segments. If omitted, the scrubber does not run. */
   readonly scrubBytesPerSecond?: number | undefined;
-  /** Space for what readers fetch from the remote store. Absent: the default. */
+  /** The size of the cache for data from the remote store. If omitted, the default applies. */
   readonly remoteCacheBytes?: number | undefined;
-  /** Files that all named logs together keep open to write. Absent: the most. */
+  /**
+   * The number of files that all named logs together keep open for writing. If omitted, the maximum
+   * applies.
+   */
   readonly namedLogFiles?: number | undefined;
 }
 
@@ -38,27 +46,34 @@ interface BudgetPorts {
 }
 
 /**
- * What all logs of a node share, so that more logs take no more of it (docs/internals/budgets.md).
+ * The resources that all logs of a node share, so that the node's limits do not grow with the
+ * number of logs (docs/internals/budgets.md).
  */
 export class NodeBudgets {
   readonly storage: StorageBudgets;
-  /** The disk as named logs use it. The default log, which all others depend on, never waits. */
+  /**
+   * The file system of the named logs. The default log bypasses it and never waits, because all
+   * other logs depend on the default log.
+   */
   readonly sharedDisk: SharedDisk;
-  /** Of named logs. */
+  /** Limits the concurrent elections of named logs. */
   readonly elections = new Semaphore(MAX_ELECTIONS);
-  /** Of named logs to their preferred leaders. */
+  /** Allows one transfer of a named log to its preferred leader at a time. */
   readonly handOvers = new Semaphore(1);
   readonly keys: KeyBudgets = keyBudgets();
   readonly remoteCache: Budget;
   readonly inflight: InflightWindows;
   readonly tick: SharedTick;
-  /** Absent: nothing is scrubbed. */
+  /** Undefined if scrubbing is turned off. */
   readonly scrubber: Scrubber | undefined;
-  /** One log at a time compacts or compresses, at the full rate of the node. */
+  /** Allows one log at a time to compact or compress, at the node's full rate. */
   readonly cleaning = new Semaphore(1);
   readonly #snapshots = new Map<NodeId, Semaphore>();
   readonly #maxUncommittedBytes: number;
-  /** What each log has received since the disk is nearly full; absent: it is not. */
+  /**
+   * The bytes that each log has received since the disk became nearly full. Undefined while the
+   * disk has enough space.
+   */
   #whileLow: Allowance<LogId> | undefined;
 
   constructor(options: BudgetOptions, ports: BudgetPorts) {
@@ -74,7 +89,7 @@ export class NodeBudgets {
     this.#maxUncommittedBytes = options.maxUncommittedBytes;
   }
 
-  /** A transfer needs a permit. */
+  /** Returns the semaphore from which every snapshot transfer to `peer` takes a permit. */
   snapshotsTo(peer: NodeId): Semaphore {
     const permits = this.#snapshots.get(peer) ?? new Semaphore(MAX_SNAPSHOTS_TO_PEER);
     this.#snapshots.set(peer, permits);
@@ -87,8 +102,9 @@ export class NodeBudgets {
   }
 
   /**
-   * Whether a log may store these bytes of its leader; then they are counted. The leader of each
-   * log may send a nearly full disk as much as may be uncommitted, but that fits only once.
+   * Returns whether a log may store these bytes from its leader, and counts them if so. Each leader
+   * may send up to `maxUncommittedBytes` to a nearly full disk, but the disk has room for that
+   * amount only once, so all logs share it.
    */
   mayReceive(logId: LogId, bytes: number): boolean {
     if (this.#whileLow === undefined) return true;

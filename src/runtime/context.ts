@@ -26,31 +26,37 @@ import type { Tracer } from "./tracer.ts";
 export interface NodeOptions extends BudgetOptions {
   readonly nodeId: NodeId;
   readonly dataDirectory: string;
-  /** The voters with which the cluster is founded, this node among them. None if it joins. */
+  /** The founding voters of the cluster, including this node. Empty if the node joins. */
   readonly voters: readonly NodeId[];
-  /** The voters that the configuration names, and their peer addresses; absent: it names none. */
+  /** The configured voters and their peer addresses. Undefined if none are configured. */
   readonly voterAddresses?: ReadonlyMap<NodeId, string> | undefined;
-  /** Peer addresses of members, any of which lets a new node join their cluster. */
+  /** The peer addresses of members through which a new node joins their cluster. */
   readonly join?: readonly string[] | undefined;
-  /** Where the other members reach this node; absent: its port is another one at each start. */
+  /**
+   * The address at which other members reach this node. Undefined if its port changes at each
+   * start.
+   */
   readonly peerAddress?: string | undefined;
-  /** Client addresses of this node and of founding voters, until the log names them. */
+  /** The client addresses of this node and the founding voters, used until the log records them. */
   readonly clientAddresses: ReadonlyMap<NodeId, string>;
   readonly electionTimeoutMsMin: number;
   readonly electionTimeoutMsMax: number;
   readonly maxInflightMessages: number;
   readonly maxAppendEntriesBytes: number;
-  /** Worker threads that compact. Absent: one. */
+  /** The number of worker threads for compaction. The default is one. */
   readonly cleanerThreads?: number | undefined;
-  /** How fast a compaction reads and writes, both together. Absent: no limit. */
+  /** The limit on the bytes that a compaction reads plus writes. If omitted, there is no limit. */
   readonly cleanerBytesPerSecond?: number | undefined;
-  /** How this node compresses its cold files. Absent: `none`. */
+  /** How this node compresses its cold files. The default is `none`. */
   readonly compressionType?: CompressionType | undefined;
-  /** Plain bytes in each block of a compressed file. Absent: the default. */
+  /** The uncompressed size of each block of a compressed file. If omitted, the default applies. */
   readonly compressionBlockBytes?: number | undefined;
-  /** When the disk counts as low, and the size of `RESERVE`. Absent: the default. */
+  /** The limits for low disk space, and the size of `RESERVE`. If omitted, the defaults apply. */
   readonly space?: SpaceMarks | undefined;
-  /** The settings that this node proposes if it is the first leader; then the log's count. */
+  /**
+   * The settings that this node proposes if it is the first leader. After that, the settings stored
+   * in the log apply.
+   */
   readonly settings: LogSettings;
 }
 
@@ -60,64 +66,71 @@ export type StepObserver = (
   after: RaftStatus,
 ) => void;
 
-/** The world around a node: a machine, the simulator, or Maelstrom. */
+/** The environment in which a node runs: a real machine, the simulator, or Maelstrom. */
 interface Surroundings {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly random: Random;
   readonly fileSystem: FileSystem;
-  /** Encrypts and decrypts records. Absent: the node has no keys. */
+  /** Encrypts and decrypts records. Undefined if the node has no keys. */
   readonly encryption?: PayloadCipher | undefined;
-  /** Where old segments are kept. Absent: only on the nodes. */
+  /** The store for old segments. If omitted, they are kept only on the nodes. */
   readonly remoteStore?: RemoteStore | undefined;
-  /** The state that this process builds from the log. Absent: it builds none. */
+  /** The state that this process builds from the log, if it builds any. */
   readonly embedded?: EmbeddedState | undefined;
-  /** Where compactions run. Absent: on this thread. */
+  /** The workers that run compactions. If omitted, compactions run on this thread. */
   readonly compactionWorkers?: CompactionWorkers;
 }
 
-/** What starts a node. */
+/** Everything that the caller provides to start a node, besides its options. */
 export interface NodePorts extends Surroundings {
   readonly transport: PeerTransport;
   /**
-   * Called with the status of the core before its first step. The function that it returns sees
-   * every step before its effects are carried out, and may throw to halt the node. For checkers:
-   * each step costs a status.
+   * A hook for checkers. It is called with the core's status before the first step, and returns a
+   * function that sees every step before its effects are carried out. That function may throw to
+   * halt the node. The hook is costly, because a status is built for each step.
    */
   readonly observe?: ((unstarted: RaftStatus, log: LogRef) => StepObserver) | undefined;
-  /** Where the node registers its metrics. Absent: the node makes its own registry. */
+  /** The registry for the node's metrics. If omitted, the node creates its own. */
   readonly metrics?: NodeMetrics;
-  /** The problems of what surrounds the node, such as its access file. */
+  /** Returns the problems in the node's environment, such as an invalid access file. */
   readonly problems?: () => readonly Problem[];
   /** Receives every trace event as it happens. Must not throw. */
   readonly trace: (event: TraceEvent) => void;
-  /** Also trace what happens for every group of entries (syncs, commits, acknowledgements). */
+  /**
+   * If true, the node also traces the syncs, commits and acknowledgements of every group of
+   * entries.
+   */
   readonly traceDetails?: boolean;
-  /** The node has halted for good: say why and end the process with `error.exitCode`. */
+  /**
+   * Called when the node has halted permanently. It should report the error and end the process
+   * with `error.exitCode`.
+   */
   readonly halt: (error: FatalError) => void;
 }
 
 /**
- * What all parts of a node work with: its options, the world around it, its trace, and the way to
- * end it. Each log has one, with its own directory, members, transport, trace and metrics.
+ * The context that all parts of a node use: its options, its environment, its trace, and a way to
+ * halt it. Each log has its own context, with its own directory, members, transport, trace and
+ * metrics.
  */
 export interface NodeContext extends Surroundings {
   readonly nodeId: NodeId;
   readonly logRef: LogRef;
   readonly policy: LogPolicy;
-  /** What a named log takes from the default one. */
+  /** The information that a named log takes from the default log. */
   readonly defaultLog?: DefaultLog | undefined;
   readonly transport: LogTransport & Partial<Pick<PeerTransport, "contact">>;
   /** The observer of {@link NodePorts}, bound to this log. */
   readonly observe?: ((unstarted: RaftStatus) => StepObserver) | undefined;
   readonly options: NodeOptions;
   readonly members: ClusterMembers;
-  /** The same for all logs of the node. */
+  /** The resources that all logs of the node share. */
   readonly budgets: NodeBudgets;
   readonly compactionWorkers: CompactionWorkers;
   readonly tracer: Tracer;
   readonly metrics: RuntimeMetrics;
-  /** Ends the node because of an error that it cannot survive. */
+  /** Halts the node because of a fatal error. */
   readonly fail: (thrown: unknown) => void;
 }
 
@@ -143,9 +156,15 @@ export interface LogPolicy {
 
 interface DefaultLog {
   readonly members: ClusterMembers;
-  /** Connections show it for all logs: with one of its own, a log would look like a new process. */
+  /**
+   * The boot id that connections present for all logs. A log with its own id would look like a new
+   * process.
+   */
   readonly bootId: string | undefined;
-  /** The keys that it has encrypted with, oldest first. Every member has the last one. */
+  /**
+   * Returns the ids of the keys that the default log has encrypted with, oldest first. Every member
+   * has the last key.
+   */
   keyIds(): readonly string[];
   /** The cluster version that the default log has applied. Undefined before its recovery. */
   clusterVersion(): number | undefined;

@@ -18,16 +18,18 @@ import type { LogStatus } from "./replica/replica-api.ts";
 import { addLogGauges } from "./replica/maintenance/log-statistics.ts";
 import { Replica } from "./replica/replica.ts";
 
-/** What a log needs of its node. */
+/** The services that a node provides to each of its logs. */
 export interface LogHost {
   readonly ports: NodePorts;
   readonly budgets: NodeBudgets;
   readonly startedAtMs: number;
-  /** The disk is getting another id: nothing may be sent until that is durable. */
+  /**
+   * Returns true while the disk is getting a new id. Nothing may be sent until that id is durable.
+   */
   isSilent(): boolean;
-  /** Why the node as a whole does not take part, although it runs. */
+  /** Returns why the node as a whole does not take part in the cluster, although it is running. */
   whyNotParticipating(): string | undefined;
-  /** Gives the disk another id, and resolves when that is durable. */
+  /** Gives the disk a new id, and resolves when the id is durable. */
   diskForgot(reason: string): Promise<void>;
   /** Returns the offsets of a log, or undefined if it is not open on this node. */
   readonly rangeOf: (logId: LogId) => ReadRange | undefined;
@@ -35,7 +37,7 @@ export interface LogHost {
   fail(thrown: unknown): void;
 }
 
-/** What tells one log of a node from the others. */
+/** The parts that are specific to one log of a node. */
 export interface LocalLogParts
   extends Partial<Pick<ValidationEvents, "catalogueHeard" | "removed" | "unreached">> {
   readonly options: NodeOptions;
@@ -43,15 +45,16 @@ export interface LocalLogParts
   readonly registry: NodeMetrics;
   readonly logRef: LogRef;
   readonly defaultLog?: NodeContext["defaultLog"];
-  /** The problems of the node, which the default log shows with its own. */
+  /** Returns the problems of the node, which the default log reports with its own. */
   readonly problems?: () => readonly Problem[];
   /** Connects the log with its replicas on the other nodes. */
   readonly connect: (handler: LogPeerHandler) => NodeContext["transport"];
 }
 
 /**
- * One log on this node, from the opening of its directory to its end: its members, the marks of
- * their disks, and its replica once that is recovered. Earlier calls fail with the reason.
+ * One log on this node, from the opening of its directory until it is closed or deleted. It holds
+ * the log's members, the marks of their disks and, after recovery, the replica. Calls that arrive
+ * before then fail with the reason why the log is not ready.
  */
 export class LocalLog implements LogApi {
   readonly nodeId: NodeId;
@@ -90,7 +93,8 @@ export class LocalLog implements LogApi {
       budgets: host.budgets,
       closed: this.#closing.signal,
       transport: parts.connect(this.peerHandler),
-      // Work that was under way finds the files of a deleted log closed or gone.
+      // Errors of a deleted log are ignored, because work in progress finds its files closed or
+      // gone.
       fail: (thrown) => (this.deleted.aborted ? undefined : host.fail(asFatal(thrown, this.name))),
     });
     this.problems = () => [...(parts.problems?.() ?? []), ...(this.#replica?.problems() ?? [])];
@@ -157,7 +161,10 @@ export class LocalLog implements LogApi {
     };
   }
 
-  /** The metrics of this log, without those of removed members, whose alerts would never end. */
+  /**
+   * Returns the metrics of this log. Those of removed members are left out, because their alerts
+   * would never end.
+   */
   metrics(): readonly MetricFamily[] {
     const peers = new Set<string | undefined>([undefined, ...this.context.members.peers]);
     return this.registry.collect().map((family) => ({
@@ -175,7 +182,7 @@ export class LocalLog implements LogApi {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Why the log is not recovered yet. */
+  /** The reason why the log is not recovered yet, or undefined once it is. */
   get waiting(): string | undefined {
     return this.#waiting;
   }
@@ -190,8 +197,8 @@ export class LocalLog implements LogApi {
   }
 
   /**
-   * Recovers the log and starts its replica. The members must know the founders.
-   * @returns nothing if the log was stopped meanwhile
+   * Recovers the log and starts its replica. `context.members` must already know the founders.
+   * @returns undefined if the log was stopped in the meantime
    */
   start(): Promise<Replica | undefined> {
     const started = this.#start();
@@ -199,13 +206,15 @@ export class LocalLog implements LogApi {
     return started;
   }
 
-  /** If this node leads, another one takes over. If none can, this one goes on leading. */
+  /**
+   * Transfers leadership if this node leads. If no other node can take over, it remains the leader.
+   */
   async resign(): Promise<void> {
     if (this.#replica?.leader.role !== "leader") return;
     await this.#replica.transfer.request(undefined).catch(() => undefined);
   }
 
-  /** Starts nothing from now on; all calls that wait end with `error`. */
+  /** Stops starting new work, and fails all waiting calls with `error`. */
   stop(error: LogError): void {
     if (this.#stopped) return;
     this.#stopped = true;
@@ -213,15 +222,15 @@ export class LocalLog implements LogApi {
     this.#replica?.stop(error);
   }
 
-  /** Stops a log that was deleted: also calls that come later fail with `error`. */
+  /** Stops a log that was deleted. Later calls also fail with `error`. */
   delete(error: LogError): void {
     this.stop(error);
     this.#deletion.abort(error);
   }
 
-  /** Syncs what was written, and closes the log's files. To be called after `stop`. */
+  /** Syncs what was written, and closes the log's files. Call `stop` first. */
   async close(): Promise<void> {
-    // Recovery writes files. None may be written when another process has locked the directory.
+    // Wait for recovery, which must not write files after another process has locked the directory.
     await this.#recovered;
     await this.#replica?.close();
     await this.#directory.close();
@@ -280,12 +289,12 @@ export class LocalLog implements LogApi {
   async #fetch(from: NodeId, request: FetchRequest): Promise<FetchAnswer> {
     const { diskId } = this.validation.ours();
     const answer = await this.replica().fetch(from, request);
-    // The peer takes the answer as one of the disk that this node had when it was asked.
+    // The peer attributes the answer to the disk id that this node had when it was asked.
     if (!this.#host.isSilent() && this.validation.ours().diskId === diskId) return answer;
     throw new LogError("UNAVAILABLE", `${this.nodeId} has another disk id now`);
   }
 
-  /** Why this node does not take part in the log, or not fully, although it runs. */
+  /** Returns why this node does not fully take part in the log, although it is running. */
   #whyNotParticipating(): string | undefined {
     const { forgot } = this.#directory.identity.current;
     const { members } = this.context;

@@ -21,7 +21,7 @@ import { immediateTimeouts, TimeoutsInTurns } from "./replica/timeouts.ts";
 import type { SharedTick } from "./shared-tick.ts";
 import { RECORDED_EVENTS, Tracer } from "./tracer.ts";
 
-/** What a log has of its own, beside the ports of its node. */
+/** The parts of a context that each log has in addition to the ports of its node. */
 export interface LogParts
   extends Pick<NodeContext, "budgets" | "defaultLog" | "fail" | "transport"> {
   readonly options: NodeOptions;
@@ -49,7 +49,7 @@ export const DEFAULT_LOG_POLICY: LogPolicy = {
 /** A named log keeps fewer trace events, because a node may have a hundred named logs. */
 const RECORDED_EVENTS_OF_NAMED_LOG = 256;
 
-/** The context of one log. What `ports` has, all logs of the node share. */
+/** Builds the context of one log. All logs of the node share `ports`. */
 export function logContext(ports: NodePorts, parts: LogParts): NodeContext {
   const { budgets, defaultLog, fail, logRef, options, registry, transport } = parts;
   const { clock, encryption, observe, random, traceDetails = false } = ports;
@@ -133,7 +133,10 @@ export function asFatal(thrown: unknown, log = DEFAULT_LOG.name): FatalError {
   return new FatalError("invariant", `${kind}: ${message}`, thrown);
 }
 
-/** The process outlives a deleted log: no timer that sets itself again may keep it in memory. */
+/**
+ * Returns a scheduler that sets no more timers once `gone` is aborted. Otherwise a repeating timer
+ * would keep a deleted log in memory.
+ */
 function until(gone: AbortSignal, scheduler: Scheduler, tick: SharedTick): Scheduler {
   return {
     after: (delayMs, run) => (gone.aborted ? () => undefined : tick.after(delayMs, run)),

@@ -10,14 +10,17 @@ import type { ReplicaApi, LogStatus } from "./replica/replica-api.ts";
 /** The status of a node and of one of its logs. */
 export interface NodeStatus extends LogStatus {
   readonly clusterId: string | undefined;
-  /** Why the node does not take part yet, one line. */
+  /** One line that says why the node does not take part yet. */
   readonly waiting: string | undefined;
-  /** What the cluster's log and files may hold (src/common/cluster-version.ts). */
+  /** The version that limits the formats in the log and files (src/common/cluster-version.ts). */
   readonly clusterVersion: number;
-  /** Listed when this is read, so that the rest costs the same for any log. */
+  /**
+   * The segments are listed only when this field is read, so that the rest of the status is cheap
+   * even for a large log.
+   */
   readonly segments: readonly SegmentStatus[];
   readonly uptimeMs: number;
-  /** Client addresses of all members; absent where nobody has said it yet. */
+  /** The client addresses of all members. An address is undefined until it has been reported. */
   readonly clientAddresses: ReadonlyMap<NodeId, string | undefined>;
   readonly peerAddresses: ReadonlyMap<NodeId, string | undefined>;
 }
@@ -31,16 +34,19 @@ export interface LogApi extends LogRef {
   readonly deleted: AbortSignal;
   /** @throws LogError UNAVAILABLE before the log is recovered, LOG_NOT_FOUND once it is deleted */
   replica(): ReplicaApi;
-  /** The same for callers that can do without it: absent before the log is recovered. */
+  /** The replica, or undefined before the log is recovered. Unlike `replica()`, it never throws. */
   readonly recoveredReplica: ReplicaApi | undefined;
   status(): NodeStatus;
-  /** What needs a person. Those of the default log include the problems of the node. */
+  /** Returns the problems that need an operator. The default log also reports those of the node. */
   problems(): readonly Problem[];
-  /** The latest events of this run after `afterSeq`, oldest first: the flight recorder. */
+  /** Returns the recent trace events of this process after `afterSeq`, oldest first. */
   trace(afterSeq?: number): readonly TraceEvent[];
-  /** `true` while this node can serve appends or knows who can. */
+  /** True while this node can serve appends or knows the leader. */
   readonly healthy: boolean;
-  /** Called at every change of role, leader or readiness; returns how to stop. */
+  /**
+   * Calls `listener` at every change of role, leader or readiness. Returns a function that removes
+   * the listener.
+   */
   onChange(listener: () => void): () => void;
 }
 
@@ -56,32 +62,37 @@ export interface NodeApi {
    * @throws LogError LOG_NOT_FOUND if it is deleted, UNAVAILABLE while it is not open on this node
    */
   of(id: LogId): LogApi;
-  /** The logs that are open here, the default log first. */
+  /** Returns the logs that are open on this node, the default log first. */
   logs(): readonly LogApi[];
   readonly catalogue: CatalogueApi;
-  /** Why the cluster cannot rely on this node in every log; absent: it can. */
+  /** Returns why the cluster cannot rely on this node in every log, or undefined if it can. */
   whyNotReady(): string | undefined;
-  /** Names of the logs in which a member does not vote yet, or which it has not left yet. */
+  /**
+   * Returns the names of the logs in which a member has yet to become a voter or has yet to leave.
+   */
   logsAwaiting(nodeId: NodeId): readonly string[];
   /** Calls `listener` whenever the members of the cluster or their addresses may have changed. */
   onMembersChange(listener: () => void): void;
-  /** Counters, gauges and histograms of this node and all its logs, each time as they are now. */
+  /** Returns the current counters, gauges and histograms of this node and all its logs. */
   metrics(): readonly MetricFamily[];
 }
 
-/** `local`: what this node has applied, which may be out of date. */
+/** How the catalogue is read. `local` reads what this node has applied, which may be stale. */
 export type CatalogueConsistency = "linearizable" | "local";
 
 /** The named logs of the cluster. All promises reject with LogError only. */
 export interface CatalogueApi {
   /**
-   * Settings that are not given are those with which this node was started. Refused unless this
-   * node leads the default log.
-   * @param token 16 random hex digits, by which a call that is made again is recognised
+   * Creates a log. Omitted settings are taken from this node's configuration. Only the leader of
+   * the default log accepts this call.
+   * @param token 16 random hex digits that identify a retry of the same call
    * @throws LogError LOG_EXISTS, INVALID_ARGUMENT
    */
   create(name: string, settings: Partial<LogSettings>, token?: string): Promise<NamedLog>;
-  /** Refused unless this node leads the default log. @throws LogError LOG_NOT_FOUND */
+  /**
+   * Deletes a log. Only the leader of the default log accepts this call.
+   * @throws LogError LOG_NOT_FOUND
+   */
   delete(id: LogId): Promise<void>;
   /**
    * Raises the cluster version of the default log, and returns it. The leaders of the named logs
@@ -89,6 +100,6 @@ export interface CatalogueApi {
    * @throws LogError INVALID_ARGUMENT if a member is not known to support the new version
    */
   upgrade(): Promise<number>;
-  /** Without the default log. */
+  /** Lists the named logs. The default log is not included. */
   list(consistency: CatalogueConsistency): Promise<readonly NamedLog[]>;
 }

@@ -25,14 +25,16 @@ import { type Problem, problemsOf } from "./problems.ts";
 import { whyNotReady } from "./readiness.ts";
 import type { Replica } from "./replica/replica.ts";
 
-/** A node that waits to be added says so again after this. */
+/** The interval at which a waiting node repeats why it is waiting. */
 const REMIND_EVERY_MS = 600_000;
 
 /**
- * One node: a process with its data directory, its identity, its peers, and its logs. It starts in
- * this order: it locks the directory and reads its records; the transport listens; the node founds
- * or joins the cluster (once in the life of a disk); the default log is recovered and starts; then
- * the named logs. Calls that come earlier fail with the reason why the node is not ready.
+ * One node: a process with its data directory, its identity, its peers and its logs.
+ *
+ * At startup the node locks the directory and reads its state files, starts listening for peers,
+ * and founds or joins the cluster (once for each disk). It then recovers and starts the default
+ * log, followed by the named logs. Calls that arrive earlier fail with the reason why the node is
+ * not ready.
  */
 export class LogNode implements NodeApi {
   readonly nodeId: NodeId;
@@ -51,12 +53,15 @@ export class LogNode implements NodeApi {
   #joined = Promise.resolve();
   #waitingSaidMs = 0;
   #halted = false;
-  /** Present while the disk gets another id: the node sends nothing until that is durable. */
+  /** Set while the disk is getting a new id. The node sends nothing until that id is durable. */
   #diskIdReplacement: Promise<void> | undefined;
   #isUnreached = false;
-  /** What to do about a log that came from a leader which lost the entry that added this node. */
+  /**
+   * Advice for the operator if this node received its log from a leader whose entry that added the
+   * node was lost.
+   */
   #notAdded: string | undefined;
-  /** Peers that refuse this node, and why. */
+  /** The peers that refuse this node, with their reasons. */
   readonly #refusedBy = new Map<NodeId, string>();
   #closed = false;
 
@@ -100,7 +105,7 @@ export class LogNode implements NodeApi {
     this.#context = context;
     const directories = new NamedDirectories(budgets.sharedDisk, options.dataDirectory, directory, {
       ...logOptions(options, ports, budgets),
-      // Of many logs, most may get no records for a long time.
+      // Journals are lazy, because most of many logs may receive no records for a long time.
       isJournalLazy: true,
       diskForgot: (reason) => this.#diskForgot(reason),
     });
@@ -134,8 +139,8 @@ export class LogNode implements NodeApi {
   }
 
   /**
-   * Resolves once the node listens to its peers. It then joins and recovers by itself, and reports
-   * errors that it cannot survive through `ports.halt`.
+   * Starts a node, and resolves once it listens for peers. The node then joins and recovers in the
+   * background, and reports fatal errors through `ports.halt`.
    * @throws FatalError when the directory or the address cannot be used
    */
   static async start(options: NodeOptions, ports: NodePorts): Promise<LogNode> {
@@ -196,15 +201,17 @@ export class LogNode implements NodeApi {
   }
 
   /**
-   * Prepares the end of the node: where it leads, another node takes over first, so that no client
-   * waits for an election. If none can, the others elect a leader when this node has closed.
+   * Prepares a shutdown by transferring the leadership of every log that this node leads, so that
+   * no client waits for an election. If a transfer fails, the others elect a leader after this node
+   * has closed.
    */
   async resign(): Promise<void> {
     await Promise.all(this.#all().map((log) => log.resign()));
   }
 
   /**
-   * Ends all calls (undecided appends as `unknown`), syncs what was written, and closes the files.
+   * Ends all calls, syncs what was written, and closes the files. Appends that are still undecided
+   * fail with the outcome `unknown`.
    */
   async close(): Promise<void> {
     if (this.#closed) return;
@@ -213,7 +220,7 @@ export class LogNode implements NodeApi {
     await this.#ports.transport.close();
     await this.#joined;
     await this.#named.close();
-    // Last, for its directory has the lock.
+    // The default log closes last, because its directory holds the lock.
     await this.#default.close();
     this.#context.tracer.trace("node.stopped");
   }
@@ -253,7 +260,7 @@ export class LogNode implements NodeApi {
     handshakes.start();
   }
 
-  /** The default log says which other logs there are, and who their members should be. */
+  /** Keeps the named logs and their members in line with what the default log says. */
   #followCluster(replica: Replica): void {
     const { state } = replica;
     let { catalogue, configuration } = state;
@@ -276,7 +283,7 @@ export class LogNode implements NodeApi {
       ...peerHandler,
       identity: () => validation.ours(),
       isMember: (peer) => members.isMember(peer),
-      // No log is newer than the leader's.
+      // A leader trusts the addresses in its own log, because no log is newer.
       addressOf: (peer) =>
         this.#default.recoveredReplica?.leader.role === "leader"
           ? members.peerAddress(peer)
@@ -305,7 +312,7 @@ export class LogNode implements NodeApi {
     return this.#diskIdReplacement;
   }
 
-  /** Gives the disk another id before anything else leaves this node (docs/internals/repair.md). */
+  /** Gives the disk a new id before this node sends anything else (docs/internals/repair.md). */
   async #replaceDiskId(reason: string): Promise<void> {
     const { tracer, metrics } = this.#context;
     for (const log of this.#all()) log.recoveredReplica?.core.hold();
@@ -326,10 +333,14 @@ export class LogNode implements NodeApi {
     return this.#directory.identity.update((current) => withNewDisk(current, random, reason));
   }
 
-  /** `leader`, which was elected in `term`, says that this node is no member: it ends or waits. */
+  /**
+   * Handles the report of `leader`, elected in `term`, that this node is not a member. The node
+   * halts, or waits to be added if it never was a member.
+   */
   #removed(leader: NodeId, term: Term): void {
     const { lastIndex = 0, lastTerm = 0 } = this.#default.recoveredReplica?.core.status() ?? {};
-    // One without a log waits anyway. And a later leader than this one may have added it again.
+    // A node without a log waits anyway, and a leader of a later term may have added the node
+    // again.
     if (lastIndex === 0 || term < lastTerm) return;
     const { peerAddress = "HOST:PORT" } = this.#context.options;
     const add = `balsa members add ${this.nodeId} ${peerAddress}`;
@@ -343,7 +354,7 @@ export class LogNode implements NodeApi {
     this.#halt(new FatalError("removed", message));
   }
 
-  /** Says once that this node is not where the others look for it. */
+  /** Traces, only once, that the other members cannot reach this node at its recorded address. */
   #unreached(peer: NodeId): void {
     if (this.#isUnreached) return;
     this.#isUnreached = true;
@@ -381,7 +392,7 @@ export class LogNode implements NodeApi {
     this.#ports.halt(error);
   }
 
-  /** Starts nothing from now on; all calls that wait end with `error`. */
+  /** Stops starting new work, and fails all waiting calls with `error`. */
   #stop(error: LogError): void {
     this.#bootstrap.stop();
     this.#space.stop();

@@ -6,7 +6,7 @@ import type { Clock } from "../common/ports.ts";
 import type { TraceEvent, TraceEventName, TraceFacts } from "../common/trace.ts";
 import type { LogTerms } from "../raft/types.ts";
 
-/** How many events are kept: an election or two, and what led to them. */
+/** The number of events that are kept, which is enough for an election or two and their causes. */
 export const RECORDED_EVENTS = 4096;
 
 /** Records what happens in one log of one node as numbered trace events. */
@@ -18,10 +18,10 @@ export class Tracer {
   readonly detailed: boolean;
   readonly #log: Pick<TraceEvent, "log" | "logId"> | undefined;
   readonly #size: number;
-  /** A ring: event `seq` is at `seq % size`. */
+  /** A ring buffer in which event `seq` is stored at `seq % size`. */
   readonly #recorder: TraceEvent[] = [];
   #seq = 0;
-  /** The current term, part of every event. */
+  /** The current term, which is included in every event. */
   term = Term(0);
 
   constructor(
@@ -41,7 +41,7 @@ export class Tracer {
     this.#sink = sink;
   }
 
-  /** For the hot path: does nothing unless details are traced. */
+  /** Traces an event on the hot path. Does nothing unless details are traced. */
   detail(event: TraceEventName, facts: TraceFacts): void {
     if (this.detailed) this.trace(event, facts);
   }
@@ -61,7 +61,7 @@ export class Tracer {
     this.#sink(traced);
   }
 
-  /** The latest events after `afterSeq`, oldest first. */
+  /** Returns the recorded events after `afterSeq`, oldest first. */
   recorded(afterSeq = 0): readonly TraceEvent[] {
     const events: TraceEvent[] = [];
     for (let seq = Math.max(afterSeq, this.#seq - this.#size) + 1; seq <= this.#seq; seq++) {
@@ -72,7 +72,10 @@ export class Tracer {
   }
 }
 
-/** A reason or a fix may advise a command, which must not act on the default log. */
+/**
+ * Adds the log's name to every command that the facts suggest, so that the command does not act on
+ * the default log.
+ */
 function withLogOption(facts: TraceFacts, log: string | undefined): TraceFacts {
   const named = { ...facts };
   for (const [key, fact] of Object.entries(facts))
@@ -81,8 +84,8 @@ function withLogOption(facts: TraceFacts, log: string | undefined): TraceFacts {
 }
 
 /**
- * The terms of a whole log as one fact of a trace event: `0@0 1x12 4x3` is a log that begins after
- * entry 0 of term 0 and holds twelve entries of term 1, then three of term 4.
+ * Formats the terms of a whole log as one fact of a trace event. `0@0 1x12 4x3` is a log that
+ * begins after entry 0 of term 0 and holds twelve entries of term 1, then three of term 4.
  */
 export function termRunsText({ prev, runs }: LogTerms): string {
   return [`${prev.index}@${prev.term}`, ...runs.map(({ term, count }) => `${term}x${count}`)].join(
@@ -90,7 +93,7 @@ export function termRunsText({ prev, runs }: LogTerms): string {
   );
 }
 
-/** What `termRunsText` wrote. Throws when it is something else. */
+/** Parses the output of `termRunsText`. Throws if the text has another form. */
 export function parseTermRuns(text: string): LogTerms {
   const [prev = "", ...runs] = text.split(" ");
   const [index, term] = prev.split("@").map(Number);
@@ -103,10 +106,10 @@ export function parseTermRuns(text: string): LogTerms {
   };
 }
 
-/** So much of a disk id tells the disks of a node apart. */
+/** This many characters of a disk id are enough to tell the disks of one node apart. */
 const DISK_ID_LENGTH = 8;
 
-/** The members as facts of a trace event. */
+/** Returns the members as the facts of a trace event. */
 export function memberFacts({ learners = [], nodes = [], outgoing, voters }: Membership) {
   const disks = nodes.flatMap(({ diskId, nodeId }) =>
     diskId === undefined ? [] : [`${nodeId}:${diskId.slice(0, DISK_ID_LENGTH)}`],

@@ -67,7 +67,7 @@ describe("the scrubber", () => {
     expect(await fire(8)).toEqual([1000, ...round, ...round]);
   });
 
-  it("goes on without a log that is removed, and ends with the last", async () => {
+  it("continues when a log is removed, and stops when the last one is removed", async () => {
     const { add, fire, scrubber } = scrubberBench();
     const [a, b] = [add("a", 9), add("b", 9)];
     await fire(1);
@@ -97,13 +97,13 @@ describe("the window of bytes in flight to a follower", () => {
     return { fill, logs, time, windows };
   }
 
-  it("is one for all logs, and starves none", () => {
+  it("is shared by all logs, and starves none of them", () => {
     const { fill, logs, windows } = windowBench();
     expect(logs.map(fill)).toEqual([16 * MIB, ...Array<number>(99).fill(64 << 10)]);
     expect(logs.map((log) => windows.room(log, "n3", MIB))).toEqual(logs.map(() => MIB));
   });
 
-  it("has room again for what was acknowledged", () => {
+  it("has room again once bytes are acknowledged", () => {
     const { fill, logs, time } = windowBench();
     const [first, second] = logs;
     fill(first);
@@ -117,7 +117,7 @@ describe("the window of bytes in flight to a follower", () => {
 describe("a disk that is nearly full", () => {
   const options = { maxUncommittedBytes: 64 * MIB };
 
-  it("takes what may be uncommitted once for all logs, and small entries of each", () => {
+  it("accepts the uncommitted limit once for all logs, and small entries from each", () => {
     const { budgets } = testContext({ options });
     budgets.diskSpaceChanged(true);
     let taken = 0;
@@ -129,7 +129,7 @@ describe("a disk that is nearly full", () => {
     expect(budgets.mayReceive("99", MIB)).toBe(true);
   });
 
-  it("leaves a single log to its leader", () => {
+  it("leaves the limit to the leader when there is only one log", () => {
     const { budgets } = testContext({ options });
     budgets.diskSpaceChanged(true);
     expect([1, 2].map(() => budgets.mayReceive(DEFAULT_LOG.id, 64 * MIB))).toEqual([true, true]);

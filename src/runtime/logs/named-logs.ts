@@ -23,7 +23,10 @@ import { NodeMetrics } from "../metrics/metrics.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { foundingOf } from "./log-founding.ts";
 
-/** Each log that opens costs some syncs, behind which the votes of the others would wait. */
+/**
+ * Few logs are opened at a time, because opening a log takes several syncs, which would delay the
+ * votes of the other logs.
+ */
 const OPENED_AT_ONCE = 4;
 
 const FIRST_ELECTION_MS_MIN = 10;
@@ -39,23 +42,24 @@ interface OpenLog {
 }
 
 /**
- * The named logs of this node. A start opens those on the disk; then one loop makes them equal to
- * the catalogue. It compares states and follows no events, so it may begin at any point.
+ * Manages the named logs of this node. At startup it opens the logs on the disk. Then a single loop
+ * creates and deletes logs until they match the catalogue. The loop compares states instead of
+ * following events, so it can start from any state.
  */
 export class NamedLogs {
-  /** What the start found in `logs/` and in no list. */
+  /** The paths that were found in `logs/` at startup and that the list of logs does not name. */
   unknownPaths: readonly string[] = [];
   readonly #host: LogHost;
   readonly #defaultLog: LocalLog;
   readonly #directories: NamedDirectories;
   readonly #open = new Map<LogId, OpenLog>();
-  /** The catalogue that the loop last began with. */
+  /** The catalogue with which the loop began its latest pass. */
   #followed: Catalogue | undefined;
-  /** Of all catalogues of other members, the one that has deleted the most logs. */
+  /** The catalogue with the most deletions among those that other members have reported. */
   #heard: CatalogueIds = EMPTY_CATALOGUE;
-  /** Listed logs that could not be opened. Each will be deleted, or halt the node. */
+  /** The listed logs that could not be opened. Each is either deleted or halts the node. */
   readonly #unopened = new Set<LogId>();
-  /** Absent while the loop rests. */
+  /** The running pass of the loop, or undefined while the loop is idle. */
   #working: Promise<void> | undefined;
   #cancelRetry: Cancel | undefined;
   readonly #cancelVerdicts: Cancel[] = [];
@@ -69,7 +73,7 @@ export class NamedLogs {
     this.#directories = directories;
   }
 
-  /** In the order of their creation. */
+  /** Returns the open logs in the order of their creation. */
   all(): readonly LocalLog[] {
     const ids = [...this.#open.keys()].sort((a, b) => sequenceOf(a) - sequenceOf(b));
     return ids.flatMap((id) => this.find(id) ?? []);
@@ -92,19 +96,21 @@ export class NamedLogs {
     });
   }
 
-  /** To be called when the default log is recovered. */
+  /** Opens the logs on the disk. Call it after the default log has been recovered. */
   start(): void {
     this.#started = true;
     this.#work(() => this.#openListed());
   }
 
-  /** The default log has applied entries. */
+  /**
+   * Starts the loop if the catalogue has changed. Call it after the default log applies entries.
+   */
   catalogueChanged(): void {
     if (this.#started && this.#working === undefined && this.#followed !== this.#catalogue)
       this.#work(() => this.#follow());
   }
 
-  /** Another member has shown its catalogue in a handshake. */
+  /** Handles the catalogue that another member reported in a handshake. */
   catalogueHeard(catalogue: CatalogueIds): void {
     if (deletionsIn(catalogue) > deletionsIn(this.#heard)) this.#heard = catalogue;
     if (!this.#listed().some((id) => this.#isDeleted(id))) return;
@@ -115,7 +121,7 @@ export class NamedLogs {
   diskSpaceChanged(low: boolean): void {
     this.#isDiskLow = low;
     for (const log of this.all()) log.recoveredReplica?.diskSpaceChanged(low);
-    // Logs that were created meanwhile have waited for this.
+    // Logs that were created while the disk was nearly full can be opened now.
     if (!low) this.#followed = undefined;
     this.catalogueChanged();
   }
@@ -127,7 +133,7 @@ export class NamedLogs {
     for (const log of this.all()) log.stop(error);
   }
 
-  /** To be called after `stop`. */
+  /** Closes all logs. Call `stop` first. */
   async close(): Promise<void> {
     await this.#working;
     await Promise.all(this.all().map((log) => log.close()));
@@ -139,8 +145,9 @@ export class NamedLogs {
   }
 
   /**
-   * A node takes the word of another member only if it cannot wait for the entry of the deletion:
-   * its nearly full disk gets no entries, or it is about to halt for this log.
+   * Returns whether the log was deleted. The node trusts another member's catalogue only if it
+   * cannot wait for the deletion entry: either its disk is too full to receive entries, or it is
+   * about to halt because of this log.
    */
   #isDeleted(id: LogId): boolean {
     const cannotWait = this.#isDiskLow || this.#unopened.has(id);
@@ -177,9 +184,9 @@ export class NamedLogs {
   }
 
   /**
-   * The log may have been deleted while this node was down. Then it does not matter that its key is
-   * gone or its files are corrupt. The node halts as soon as a majority confirms that the log
-   * exists, and also if nobody can tell.
+   * Handles a log that could not be opened. A missing key or a corrupt file does not matter if the
+   * log was deleted while this node was down. The node halts as soon as a majority confirms that
+   * the log exists, or if no answer arrives in time.
    */
   #haltUnlessDeleted(id: LogId, error: FatalError): void {
     if (error.kind !== "config" && error.kind !== "corruption") throw error;
@@ -205,12 +212,13 @@ export class NamedLogs {
     this.#followed = catalogue;
     await this.#delete(this.#listed().filter((id) => this.#isDeleted(id)));
     if (this.#isDiskLow || this.#stopped) return;
-    // An old catalogue may name a log that this disk has deleted. It must not come back empty.
+    // A stale catalogue may name a log that this disk has deleted. That log must not be recreated.
     const { created, logs: listed } = directories.list;
     const isNew = ({ id }: LogDescriptor): boolean => !listed.has(id) && sequenceOf(id) > created;
     const added = catalogue.logs.filter(isNew).map(({ id }) => id);
     const count = added.length + directories.idsOf("creating").length;
-    // After a start, or just after the disk has filled up, nothing has reported it yet.
+    // Check the space here: just after a start, or if the disk has only just filled up, the monitor
+    // has not reported it yet.
     if (count > 0 && !(await directories.hasRoomFor(count))) return this.#followLater();
     await directories.add(added);
     const missing = catalogue.logs.filter(({ id }) => directories.list.logs.get(id) === "creating");
@@ -293,7 +301,7 @@ export class NamedLogs {
     assert(channel !== undefined, "a log connects when it is made");
     this.#open.set(id, { log, channel });
     const founders = cluster.voters.map(({ nodeId }) => nodeId).join(", ");
-    // The process that made the directory may have ended before it could say so.
+    // The process that created the directory may have ended before it traced the creation.
     const isNew =
       founding !== undefined || (directory.hardState.trusted && directory.held.term === 0);
     if (isNew) log.context.tracer.trace("log.created", { founders });
@@ -307,8 +315,8 @@ export class NamedLogs {
   }
 
   /**
-   * A rescue may add the id to a name. A node that joins afterwards may begin the log before it has
-   * the entry that says so.
+   * Returns the log's id with a name that follows the catalogue. A rescue may add the id to a name,
+   * and a node that joins later may create the log before it has the entry with the new name.
    */
   #namedOf(id: LogId, first: string): NamedLog {
     const now = () => this.#catalogue.logs.find((log) => log.id === id)?.name ?? first;
@@ -325,12 +333,17 @@ export class NamedLogs {
   }
 }
 
-/** This number only grows, so it tells which of two catalogues knows of more deletions. */
+/**
+ * Counts the deleted logs. The count only grows, so it shows which of two catalogues knows of more
+ * deletions.
+ */
 function deletionsIn({ created, logs }: CatalogueIds): number {
   return created - logs.length;
 }
 
-/** Asks for votes until the other founders have opened the new log, or one of them campaigns. */
+/**
+ * Campaigns repeatedly until the other founders have opened the new log, or one of them campaigns.
+ */
 function leadFirst(log: LocalLog, againMs: number): void {
   const { options, scheduler } = log.context;
   if (log.recoveredReplica?.leader.term !== 0 || againMs > options.electionTimeoutMsMin) return;

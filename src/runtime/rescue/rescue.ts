@@ -28,19 +28,25 @@ import type { RescuePorts } from "./opened-log.ts";
 import { placeCopy } from "./place-copy.ts";
 import { type Survivor, type Trial, tryStart } from "./survivors.ts";
 
-/** What becomes of a named log that goes on. */
+/** The plan for a named log that the new cluster keeps. */
 export type NamedLogPlan = LogChoice & Pick<KeptLog, "formerName" | "id" | "isAdopted" | "name">;
 
-/** Its own fields are those of the default log, whose best directory becomes the new cluster. */
+/**
+ * The plan of a rescue. The inherited fields describe the default log, whose best directory becomes
+ * the new cluster.
+ */
 export interface RescuePlan extends LogChoice {
-  /** Voters that could elect leaders for all logs, so that no rescue is needed; absent: too few. */
+  /**
+   * The surviving voters, if they could elect leaders for all logs so that no rescue is needed.
+   * Undefined if there are too few.
+   */
   readonly majority: readonly NodeId[] | undefined;
   readonly logs: readonly NamedLogPlan[];
-  /** No directory has them: they are deleted from the catalogue. */
+  /** The logs of which no directory has a usable copy. They are deleted from the catalogue. */
   readonly lost: readonly LeftOutLog[];
-  /** A directory has them, but the catalogue has deleted them. */
+  /** The logs that a directory still holds although the catalogue has deleted them. */
   readonly deleted: readonly LeftOutLog[];
-  /** One sentence for each log with groups that are stopped. */
+  /** One warning for each log in which the rescue stops consumer groups. */
   readonly stopped: readonly string[];
 }
 
@@ -49,13 +55,15 @@ interface Decided extends NamedPlan {
 }
 
 /**
- * Makes a new cluster of one node from what is left of one that lost its majority for good. Each
- * log goes on from its best copy, with the same records and settings; its last entry names the node
- * as the only member. The cluster has another id, so that no node of the old one can talk to it.
+ * Builds a new one-node cluster from the remains of a cluster that has permanently lost its
+ * majority. Each log continues from its best copy with the same records and settings, and its last
+ * entry makes the node the only member. The new cluster has a new id, so that no node of the old
+ * one can talk to it.
  *
- * All directories are locked and first read without a change. They are marked as retired before
- * anything else is written, and the chosen one gets its new identity last. So a rescue that was
- * interrupted can be repeated, and in between no node starts in any of them.
+ * The rescue locks all directories and first reads them without changing them. It marks them as
+ * retired before it writes anything else, and writes the new identity of the chosen directory last.
+ * An interrupted rescue can therefore be repeated, and until then no node starts in any of the
+ * directories.
  */
 export class Rescue {
   readonly clusterId: string;
@@ -83,9 +91,9 @@ export class Rescue {
   }
 
   /**
-   * Reads every byte of the logs.
-   * @throws FatalError("io") while a node runs in one of the directories, FatalError("config") when
-   *   they are not of one cluster
+   * Locks the directories and reads every byte of their logs.
+   * @throws FatalError("io") while a node runs in one of the directories
+   * @throws FatalError("config") if the directories belong to different clusters
    */
   static async open(ports: RescuePorts, paths: readonly string[]): Promise<Rescue> {
     const locks: DirectoryLock[] = [];
@@ -105,7 +113,7 @@ export class Rescue {
   }
 
   /**
-   * What `run` does. Writes nothing.
+   * Returns the plan that `run` would carry out. Writes nothing.
    * @throws FatalError("corruption") when no copy of the default log can be used
    */
   async preview(): Promise<RescuePlan> {
@@ -121,7 +129,7 @@ export class Rescue {
     return { ...main.choice, majority, logs, lost, deleted, stopped };
   }
 
-  /** @returns the id of the new cluster */
+  /** Carries out the rescue, and returns the id of the new cluster. */
   async run(): Promise<string> {
     const { fileSystem, random } = this.#ports;
     const decided = await this.#decide();
@@ -162,7 +170,10 @@ export class Rescue {
     return this.#decided;
   }
 
-  /** @returns the entries that make the catalogue say the same, in the order of the sequences */
+  /**
+   * Rescues the named logs, and returns the control entries that update the catalogue to match. The
+   * logs are created in the order of their sequence numbers.
+   */
   async #renewNamed(
     decided: Decided,
     node: Voter,
@@ -184,8 +195,9 @@ export class Rescue {
   }
 
   /**
-   * What is left of a lost log is not listed, and so the node keeps it.
-   * @returns whether the cluster has ever had a named log
+   * Writes the directory's list of logs. The remains of a lost log are left off the list, so the
+   * node does not delete them.
+   * @returns true if the cluster has ever had a named log
    */
   async #writeList(
     { main }: Decided,
@@ -216,7 +228,10 @@ function stopsOf({ state }: LogRescue, { kept, main }: Decided): readonly Contro
 
 const CLUSTER_ID_BYTES = 16;
 
-/** Why no node may start in the directory of `other`. A path would be too long for the record. */
+/**
+ * Returns the message that explains why no node may start in a directory that was not chosen. It
+ * names no path, because a path could be too long for the identity file.
+ */
 function goneOnWithout({ nodeId }: Survivor, best: Survivor, clusterId: string): string {
   return (
     `its cluster was rescued from ${best.nodeId}, as cluster ${clusterId}; next: move this ` +
@@ -224,7 +239,7 @@ function goneOnWithout({ nodeId }: Survivor, best: Survivor, clusterId: string):
   );
 }
 
-/** For a directory that is locked already. */
+/** Returns a file system whose `lock` does nothing, for directories that are already locked. */
 function unlocked(fileSystem: FileSystem): FileSystem {
   return altered(fileSystem, { lock: () => Promise.resolve({ release: async () => undefined }) });
 }

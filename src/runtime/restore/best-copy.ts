@@ -25,30 +25,35 @@ interface Copy {
 /** The part of a log that is restored. */
 export interface RestoredPart {
   readonly contents: LogContents;
-  /** The state after its last entry. */
+  /** The state after the last restored entry. */
   readonly state: LogState;
 }
 
-/** The most that the backups have of a log, as it was at a point. */
+/** The most complete copy that the backups hold of a log as it was at the restore point. */
 export interface BestCopy extends RestoredPart {
-  /** The backups that it comes from, oldest first. */
+  /** The backups that the copy is taken from, oldest first. */
   readonly backups: readonly Backup[];
-  /** It ends at the point, and not before or after it. */
+  /** True if the copy ends exactly at the restore point. */
   readonly endsAtPoint: boolean;
-  /** No backup reaches back to the point, so this is the earliest state that one has. */
+  /**
+   * True if no backup reaches back to the restore point, so the copy is the earliest one available.
+   */
   readonly isLater: boolean;
-  /** The records that the log had at the point, or may have had, and that are not restored. */
+  /**
+   * Descriptions of the records that the log had, or may have had, at the restore point and that
+   * are not restored.
+   */
   readonly missing: readonly string[];
-  /** Corruption is the reason why it ends before the point. */
+  /** The error message, if corruption is the reason why the copy misses the restore point. */
   readonly corruption: string | undefined;
 }
 
 /**
- * Finds the copy of a log that ends closest to `to`. If its first records were deleted after that
- * point, they come from older backups.
+ * Finds the copy of a log that ends closest to `to`. If the log's first records were deleted after
+ * that point, they are taken from older backups.
  * @param backups oldest first
- * @param to absent: the end of the newest backup
- * @returns the corruption if no copy is intact; absent: no backup has the log
+ * @param to if undefined, the end of the newest backup
+ * @returns the corruption error if no copy is intact, or undefined if no backup has the log
  */
 export async function findBestCopy(
   place: BackupPlace,
@@ -63,7 +68,7 @@ export async function findBestCopy(
   const found = await closestCopy(place, backups, copies, id, to);
   if (found === undefined || found instanceof FatalError || found.endsAtPoint) return found;
   const next = copies.find(({ log }) => !reaches(log, to));
-  // The later state of the default log would have a later catalogue.
+  // A later copy of the default log cannot be used, because it would have a later catalogue.
   const hasCatalogue = id === DEFAULT_LOG.id && backups.some(({ logs }) => logs !== undefined);
   if (next === undefined || to === undefined || "offset" in to || hasCatalogue) return found;
   const compacted = await compactedAfter(place, next, found, to.timestamp).catch(corruptionOf);
@@ -71,9 +76,10 @@ export async function findBestCopy(
 }
 
 /**
- * A log that was compacted after the time, but got no record in between, still has the values that
+ * Returns a later copy of a compacted log if that copy is as good as one from `timestamp`. A log
+ * that was compacted after that time, but received no record in between, still has the values that
  * its keys had then.
- * @param closest what is restored otherwise
+ * @param closest the part that is restored otherwise
  */
 async function compactedAfter(
   place: BackupPlace,
@@ -85,7 +91,7 @@ async function compactedAfter(
   const manifest = await readManifest(place, log);
   if (manifest === undefined || settings === undefined || !compacts(settings)) return undefined;
   const last = manifest.files.at(-1);
-  // Compaction keeps the last record, unless that is an old deletion.
+  // Compaction keeps the last record, unless it is an old tombstone.
   const hasLastRecord = last !== undefined && deletionsDroppedTo(manifest) < manifest.nextOffset;
   const isUnchanged = hasLastRecord && last.lastTimestamp <= timestamp;
   if (!isUnchanged || manifest.logStartOffset > logStartOffset) return undefined;
@@ -98,7 +104,7 @@ async function compactedAfter(
   return { ...part, ...exact, backups: [backup], missing };
 }
 
-/** The newest intact copy that reaches back to `to`; without one, the oldest. */
+/** Returns the newest intact copy that reaches back to `to`, or else the oldest intact copy. */
 async function closestCopy(
   place: BackupPlace,
   backups: readonly Backup[],
@@ -122,7 +128,7 @@ async function closestCopy(
     const { contents, used } = await withBeginning(place, read, copy, older, to);
     const part = { contents, state: read.state };
     const earlier = older.findLast(({ log }) => hasRecordsBefore(log, part));
-    // A copy that ends early is better than one without any record.
+    // This copy has no records, so prefer an older one even though it ends early.
     if (earlier !== undefined && contents.end.offset === firstOffsetOf(part)) {
       const other = await readContents(place, earlier.log, to).catch(corruptionOf);
       if (!(other instanceof FatalError)) continue;
@@ -143,7 +149,7 @@ async function closestCopy(
   return corruption;
 }
 
-/** The offset before which a restored log has no records. */
+/** Returns the offset before which a restored log has no records. */
 export function firstOffsetOf({ contents, state }: RestoredPart): number {
   return Math.max(state.logStartOffset, isCompacted(contents) ? 0 : contents.start.offset);
 }
@@ -174,20 +180,20 @@ export async function readCopy(
   return { contents, state };
 }
 
-/** Whether a trim, retention or compaction removed records from the copy after the point. */
+/** Returns whether a trim, retention or compaction removed records after the restore point. */
 function lacksBeginning({ contents, state }: RestoredPart): boolean {
   const { start } = contents;
   if (start.offset <= state.logStartOffset) return false;
   return !isCompacted(contents) || start.index > state.snapshot.index;
 }
 
-/** Whether an older copy has records that `part` lacks. */
+/** Returns whether an older copy has records that `part` lacks. */
 function hasRecordsBefore({ start, end }: BackupLog, part: RestoredPart): boolean {
   const isEarlier = start.index < part.contents.start.index;
   return lacksBeginning(part) && isEarlier && end.offset > part.state.logStartOffset;
 }
 
-/** Puts older copies before `copy`, as long as they leave no gap and the log lacks records. */
+/** Extends `copy` backwards with older copies, while records are missing and no gap arises. */
 async function withBeginning(
   place: BackupPlace,
   { contents: own, state }: RestoredPart,
@@ -212,7 +218,7 @@ async function withBeginning(
   return { contents, used };
 }
 
-/** Whether the copy has every entry that the log had at the point. */
+/** Returns whether the copy has every entry that the log had at the restore point. */
 function coversPoint(
   { backup, log }: Copy,
   { end }: LogContents,
@@ -224,7 +230,9 @@ function coversPoint(
   return end.index < log.end.index || backup.madeAt > to.timestamp;
 }
 
-/** Whether a later copy shows that the log got no record between `end` and the point. */
+/**
+ * Returns whether a later copy proves that no record arrived between `end` and the restore point.
+ */
 function stayedQuiet(
   { end }: LogContents,
   newer: readonly Backup[],
@@ -237,7 +245,7 @@ function stayedQuiet(
   });
 }
 
-/** Why the copy ends before the point. */
+/** Explains why the copy ends before the restore point. */
 function endedEarly(
   { backup }: Copy,
   newer: readonly Backup[],
@@ -260,7 +268,7 @@ function groupsOf({ state }: RestoredPart): readonly Cursor[] {
   return state.cursors.all().filter(({ kind }) => kind === "group");
 }
 
-// A group can move while its log gets no record.
+// A consumer group can move its position even while its log receives no records.
 const GROUPS = "the positions of its groups at that time";
 const LATER_GROUPS = `${GROUPS}: LATER ones are restored, so groups skip records`;
 const EARLIER_GROUPS = `${GROUPS}: earlier ones are restored, so groups may read records again`;

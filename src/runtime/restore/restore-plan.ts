@@ -16,26 +16,26 @@ import {
 import { type BestCopy, findBestCopy, readCopy } from "./best-copy.ts";
 
 export interface RestoreRequest extends BackupPlace {
-  /** Those that may be used, oldest first; at least one. */
+  /** The backups that may be used, oldest first. There is at least one. */
   readonly backups: readonly Backup[];
-  /** Absent: the end of the newest backup. */
+  /** The restore point. If omitted, it is the end of the newest backup. */
   readonly to?: RestorePoint | undefined;
-  /** The name of the log that ends at `to`; absent: all do. */
+  /** The name of the log that ends at `to`. If omitted, all logs end there. */
   readonly log?: string | undefined;
 }
 
 /** A log of the new cluster. The id of the default log is "". */
 export interface PlannedLog extends NamedLog, BestCopy {
-  /** It was created after the time, and comes back empty. */
+  /** True if the log was created after the restore time. It is then restored empty. */
   readonly isYounger: boolean;
-  /** The settings that it begins with if it has no entry. */
+  /** The settings with which the log begins if it has no entries. */
   readonly settings: LogSettings;
 }
 
 /** A log that the new cluster does not have, although one could expect it. */
 export interface LeftOutLog extends NamedLog {
   readonly why: string;
-  /** The reason is a corrupt file, or a backup that could not copy the log. */
+  /** True if the reason is a corrupt file, or a backup that could not copy the log. */
   readonly isCorrupt: boolean;
 }
 
@@ -46,16 +46,16 @@ export interface RestorePlan {
 }
 
 /**
- * Decides which logs come back, and chooses the best backups for each. It verifies every file that
- * the restore needs, and writes nothing.
- * @throws FatalError("corruption") when no log that was asked for is intact, FatalError("config")
- *   when no backup reaches back to `to`
+ * Decides which logs are restored, and chooses the best backups for each. It verifies every file
+ * that the restore needs, and writes nothing.
+ * @throws FatalError("corruption") if none of the requested logs is intact
+ * @throws FatalError("config") if no backup reaches back to `to`
  */
 export async function planRestore(request: RestoreRequest): Promise<RestorePlan> {
   return new Planner({ verified: new Map(), ...request }).run();
 }
 
-/** The named logs that the backups have or lack, in the order of their creation. */
+/** Returns the named logs that the backups contain or list as missing, in order of creation. */
 export function namedLogsOf(backups: readonly Backup[]): readonly NamedLog[] {
   const all = backups.flatMap(({ logs = [], missing = [] }) => [...logs, ...missing]);
   const byId = new Map(all.map(({ id, name }) => [id, { id, name }]));
@@ -71,7 +71,7 @@ class Planner {
   readonly #request: RestoreRequest;
   /** The ids of the named logs that the cluster had at its newest backup. */
   readonly #current: ReadonlySet<string>;
-  /** The time at which all logs end, if that was asked for. */
+  /** The time at which all logs end, if the request gives one for all logs. */
   readonly #time: RestorePoint | undefined;
   readonly #leftOut = new Map<string, LeftOutLog>();
   #corruption: FatalError | undefined;
@@ -100,7 +100,10 @@ class Planner {
     return { logs, leftOut: [...this.#leftOut.values()].sort(byCreation) };
   }
 
-  /** The only log that ends at `to`. Of several with its name, the newest that existed then. */
+  /**
+   * Returns the log that ends at `to`, if `to` applies to only one. If several logs have had its
+   * name, this is the newest one that existed at that point.
+   */
   async #chosenLog(): Promise<NamedLog | undefined> {
     const { backups, log: name, to } = this.#request;
     if (to === undefined || this.#time !== undefined) return undefined;
@@ -115,7 +118,8 @@ class Planner {
   async #planDefault(chosen: NamedLog | undefined): Promise<PlannedLog> {
     const { backups: all, to } = this.#request;
     const { id = "", name } = chosen ?? {};
-    // A catalogue that has deleted a log can never have it again.
+    // A catalogue cannot take back a deleted log, so only backups from before the deletion are
+    // used.
     const isDeleted = id !== DEFAULT_LOG.id && !this.#current.has(id);
     const backups = isDeleted ? all.slice(0, all.findLastIndex((one) => logOf(one, id)) + 1) : all;
     const found = await this.#find(backups, DEFAULT_LOG, id === DEFAULT_LOG.id ? to : undefined);
@@ -162,7 +166,7 @@ class Planner {
     };
   }
 
-  /** @returns the best copy, or why there is none */
+  /** Returns the best copy, or the reason why there is none. */
   async #find(
     backups: readonly Backup[],
     { id }: NamedLog,
@@ -175,7 +179,7 @@ class Planner {
     return found?.message ?? `no backup could copy it: ${failed?.why}`;
   }
 
-  /** The settings of a log before the first record that its backup has. */
+  /** Returns the settings that applied to the first record in the log's backup. */
   async #firstSettings({ id }: NamedLog, { backups }: BestCopy): Promise<LogSettings | undefined> {
     const log = backups[0] && logOf(backups[0], id);
     if (log === undefined) return undefined;
@@ -184,7 +188,10 @@ class Planner {
     return read instanceof FatalError ? undefined : read.state.settings;
   }
 
-  /** A name may have had several logs. It goes to the newest one that existed at the point. */
+  /**
+   * Keeps one log per name. If several logs have had a name, the newest one that existed at the
+   * restore point is kept.
+   */
   #withOwnNames(logs: readonly PlannedLog[], chosen: NamedLog | undefined): readonly PlannedLog[] {
     const rank = ({ id, isYounger }: PlannedLog) => (id === chosen?.id ? 0 : isYounger ? 2 : 1);
     const byName = new Map<string, PlannedLog>();
@@ -200,15 +207,15 @@ class Planner {
     return [...byName.values()].sort(byCreation);
   }
 
-  /** The first reason counts. */
+  /** Records why a log is left out. Only the first reason is kept. */
   #leaveOut({ id, name }: NamedLog, why: string, isCorrupt = false): void {
     if (!this.#leftOut.has(id)) this.#leftOut.set(id, { id, name, why, isCorrupt });
   }
 
-  /** @throws FatalError when the result would have nothing of what was asked for */
+  /** @throws FatalError if the result would contain nothing of what was requested */
   #refuseUnlessUseful(logs: RestorePlan["logs"], chosen: NamedLog | undefined): void {
     const asked = logs.filter(({ id }) => id === (chosen?.id ?? id));
-    // A named log may be cut before its first record.
+    // A named log may be restored to a point before its first record.
     if (asked.some((log) => reachesPoint(log) || (chosen?.id && !log.isLater))) return;
     const [log = this.#leftOut.get(chosen?.id ?? DEFAULT_LOG.id)] = asked;
     if (log === undefined || "why" in log || log.backups[0] === undefined) {

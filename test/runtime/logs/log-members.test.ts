@@ -13,7 +13,7 @@ const replacing = (replaces: string, nodeId: string) => (present: Membership) =>
 });
 
 describe("the members of the cluster", () => {
-  it("become those of every log, and a replaced node ends last", async () => {
+  it("become the members of every log, and a replaced node shuts down last", async () => {
     const cluster = await LogsCluster.withLogs(1, { nodes: 4, founders: 3 });
     const ids = [await cluster.create("a"), await cluster.create("b"), await cluster.create("c")];
     for (const id of ids) await cluster.appendTo(id, id);
@@ -65,7 +65,7 @@ describe("the members of the cluster", () => {
     expect(await cluster.appendTo((await created).id, "x")).toBe(0);
   });
 
-  it("lose a node that is dead, and found later logs without it", async () => {
+  it("can drop a dead node, and later logs are created without it", async () => {
     const cluster = await LogsCluster.withLogs(3);
     await cluster.appendTo(await cluster.create("early"), "x");
     const dead = await cluster.follower();
@@ -111,13 +111,13 @@ describe("the preferred leader of the second log, when n4 replaces n1,", () => {
   const after = (preferred: readonly string[], voters = ["n1", "n2", "n3"]) =>
     nextPreferred(log, { voters, preferred }, { voters: ["n2", "n3", "n4"] });
 
-  it("is the second voter if the log has its turn, or the one with which it began", () => {
+  it("is the second voter if the log had its turn or its initial preference", () => {
     expect(after(["n2"])).toEqual(["n3"]);
     expect(after([], ["n1"])).toEqual(["n3"]);
     expect(after(["n2"], ["n0", "n1", "n2"])).toEqual(["n3"]);
   });
 
-  it("stays the choice of an operator, also one that equals the turn, or is nobody", () => {
+  it("remains an operator's choice, even one that equals the turn or is empty", () => {
     expect(after(chosenLeaders(["n2"]))).toEqual(chosenLeaders(["n2"]));
     expect(after(["n1", "n2"])).toEqual(chosenLeaders(["n2"]));
     expect(after(["n3"])).toEqual(chosenLeaders(["n3"]));
@@ -129,7 +129,7 @@ describe("the preferred leader of the second log, when n4 replaces n1,", () => {
   });
 });
 
-describe("the next step of a log", () => {
+describe("the next membership change of a log", () => {
   const named = (...disks: readonly string[]) =>
     disks.map((diskId) => ({ nodeId: diskId.slice(0, 2), diskId, peerAddress: "x" }));
   const view = (changes: Partial<LeaderView> = {}): LeaderView => ({
@@ -148,7 +148,7 @@ describe("the next step of a log", () => {
     nodes: named("n1", "n2", "n3", "n4"),
   };
 
-  it("takes a new voter as a learner first, and keeps the old one until it has the log", () => {
+  it("adds a voter as a learner first, and keeps the old one until it catches up", () => {
     const learning = nextMembers(three, withN4, view()) as Membership;
     expect(learning).toMatchObject({ voters: three.voters, learners: ["n4"] });
     expect(nextMembers(learning, withN4, view())).toBeUndefined();
@@ -158,14 +158,14 @@ describe("the next step of a log", () => {
     });
   });
 
-  it("gives no vote to a learner on another disk than the cluster names", () => {
+  it("gives no vote to a learner whose disk differs from the one the cluster knows", () => {
     const cluster = { ...three, nodes: named("n1", "n2", "n3 new") };
     const learning = nextMembers(three, cluster, view()) as Membership;
     expect(learning).toMatchObject({ voters: ["n1", "n2"], learners: ["n3"] });
     expect(nextMembers(learning, cluster, view({ close: new Set(["n3"]) }))).toBeUndefined();
   });
 
-  it("does not begin a change that the voters who answer cannot end", () => {
+  it("is not begun if the reachable voters could not complete it", () => {
     const cluster = { ...withN4, voters: ["n1", "n2"] };
     expect(nextMembers(three, cluster, view({ unavailable: new Set(["n2"]) }))).toBeUndefined();
   });

@@ -59,7 +59,7 @@ export class LogsCluster extends SmallCluster {
     }
   }
 
-  /** The values that a node has of a log, once it has `count`. */
+  /** Returns a node's values of a log, once it has `count` of them. */
   async valuesOn(nodeId: string, id: string, count: number) {
     const log = () => logOn(this.host(nodeId).node, id);
     await this.until(`${nodeId} has ${count}`, () => log()?.status().highWatermark === count);
@@ -71,7 +71,9 @@ export class LogsCluster extends SmallCluster {
     await this.result(members.change(next(members.present())));
   }
 
-  /** Until every log of these nodes has exactly them as its voters, and nobody else. */
+  /**
+   * Waits until every log of these nodes has exactly these nodes as voters, and no other members.
+   */
   async untilAllVote(logs: number, ...voters: readonly string[]) {
     const isDone = (log: LogApi) => {
       const members = membersIn(log);

@@ -58,7 +58,7 @@ function segmentWith(disk: SimDisk, log: string, text: string): [string, number]
 }
 
 describe("a rescue of many logs", () => {
-  it("takes each log from its best disk, deletes nothing, and gives all to new nodes", async () => {
+  it("takes each log from its best disk, deletes nothing, and accepts new nodes", async () => {
     const { cluster, orders, disk } = await twoDisks(1, 25);
     // Only the copy that is replaced has this entry.
     disk.flip(...segmentWith(disk, "n2/logs/", "3|xx"));
@@ -79,7 +79,7 @@ describe("a rescue of many logs", () => {
     expect(await cluster.counts(await cluster.create("next"))).toEqual([0, 0]);
   });
 
-  it("adopts logs that the catalogue lacks, and settles a clash of names", async () => {
+  it("adopts logs that the catalogue lacks, and resolves a name conflict", async () => {
     const cluster = await new ManyLogsCluster(2, {}).start();
     const older = await cluster.create("orders");
     await cluster.on(older).fill(3);
@@ -136,7 +136,7 @@ describe("a rescue of many logs", () => {
     expect((await cluster.leader()).defaultLog.status().voter).toBe(true);
   });
 
-  it("does not take a log for deleted whose creation is corrupt", async () => {
+  it("does not treat a log as deleted when its creation entry is corrupt", async () => {
     const cluster = await new ManyLogsCluster(5, {}).start();
     await cluster.on(await cluster.create("orders")).fill(1);
     await cluster.create("bills");
@@ -155,7 +155,7 @@ describe("a rescue of many logs", () => {
     expect(await rescued(cluster, disk)).toMatchObject({ deleted: [], logs: [{}, {}] });
   });
 
-  it("goes on without a log that could take no appends, once that is moved away", async () => {
+  it("continues without a log that could accept no appends, once that is moved away", async () => {
     const cluster = await new ManyLogsCluster(5, {}).start();
     const orders = await cluster.create("orders");
     await cluster.on(orders).fill(60);
@@ -218,14 +218,14 @@ describe.each(["default", "orders"])("a rescue of the log %s without checkpoints
     return cluster.on(log).append("k", "after");
   }
 
-  it("goes on if the scrubber finds a corrupt record before the first commit", async () => {
+  it("continues if the scrubber finds a corrupt record before the first commit", async () => {
     const path = name === "default" ? /hard-state/ : /logs.*hard-state/;
     const slow = { operation: "sync", path, effect: "slow", delayMs: 3000 } as const;
     const appended = appendAfterRescue(false, (disk) => disk.fault({ ...slow, times: 6 }));
     expect(await appended).toMatchObject({ offset: 30 });
   });
 
-  it("goes on if a start finds the corrupt record, because the log has a group", async () => {
+  it("continues if a group makes the node find the corrupt record at startup", async () => {
     expect(await appendAfterRescue(true)).toMatchObject({ offset: 30 });
   });
 });

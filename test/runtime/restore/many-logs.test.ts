@@ -105,7 +105,7 @@ async function restored(disk: SimDisk, backup: Backup, options: Options = {}) {
 }
 
 describe("a backup of many logs", () => {
-  it("comes back with all names, ids and records, and a new node gets every log", async () => {
+  it("is restored with all names, ids and records, and a new node gets every log", async () => {
     const { cluster: old, orders, bills, disk } = await shop(1);
     await old.delete(await old.create("gone"));
     const { cluster, notes } = await restored(disk, await backUpAll(old, disk));
@@ -122,7 +122,7 @@ describe("a backup of many logs", () => {
     expect([next.id[0], await cluster.counts(next)]).toEqual(["4", [0, 0, 0]]);
   });
 
-  it("comes back with the new members after a change of the old ones", async () => {
+  it("is restored with the new members even if the old members had changed", async () => {
     const { cluster: old, orders, disk } = await shop(21);
     await old.join("n4");
     const { cluster } = await restored(disk, await backUpAll(old, disk));
@@ -167,7 +167,7 @@ describe("a backup of many logs", () => {
     expect(await cluster.logs()).toEqual([]);
   });
 
-  it("copies a log before the source of its group, which then goes on", async () => {
+  it("copies a log before the source of its group, so that the group can continue", async () => {
     const { cluster: old, orders, bills, disk } = await shop(5);
     const work = async () => [await old.on(orders).fill(1), await old.seek(bills, orders, 26)];
     const logs = [
@@ -212,7 +212,7 @@ describe("a restore of many logs", () => {
     }
   });
 
-  it("ends all logs at a time; one that is younger comes back empty", async () => {
+  it("ends all logs at one time, and restores a younger log as empty", async () => {
     const { cluster: old, orders, disk } = await shop(8);
     const timestamp = (await old.leader()).defaultLog.status().segments.at(-1)?.lastTimestamp ?? 0;
     const backup = await backUpAll(old, disk);
@@ -297,7 +297,7 @@ describe("a restore from several backups", () => {
     expect(missing).toEqual({ default: [], orders: [], bills: [], clicks: [lost] });
   });
 
-  it("gives a compacted log its values of that time, or says that they are later", async () => {
+  it("restores a compacted log's values of that time, or warns that they are later", async () => {
     const { cluster: old, disk } = await shop(19);
     const map = await old.create("map", { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 });
     await old.on(map).append("k", "first");
@@ -341,7 +341,7 @@ describe("a restore from several backups", () => {
     expect(missing["bills"]).toEqual([expect.stringContaining("may read records again")]);
   });
 
-  it("does not take a compacted log for unchanged that has dropped a later deletion", async () => {
+  it("treats a compacted log as changed if it has dropped a later tombstone", async () => {
     const { cluster: old, disk } = await shop(20);
     const settings = { cleanupPolicy: "compact", deleteRetentionMs: 0 } as const;
     const map = await old.create("map", { ...settings, minCleanableDirtyRatio: 0 });
@@ -386,7 +386,7 @@ describe("a restore from several backups", () => {
     expect(await cluster.groupsOf(bills)).toMatchObject([{ stopped: true }]);
   });
 
-  it("has the logs of that time, whichever were deleted or created since", async () => {
+  it("restores the logs that existed then, whatever was deleted or created since", async () => {
     const { cluster: old, orders, bills, disk } = await shop(14);
     await backUpAll(old, disk);
     const to = await now(old);
@@ -407,7 +407,7 @@ describe("a restore from several backups", () => {
     expect(await named.cluster.counts(young)).toEqual([3, 3, 3]);
   });
 
-  it("restores the other logs where no backup reaches back for one", async () => {
+  it("restores the other logs when no backup reaches back far enough for one", async () => {
     const { cluster: old, orders, bills, disk } = await shop(15);
     const to = await now(old);
     await old.on(bills).fill(1);
@@ -421,7 +421,7 @@ describe("a restore from several backups", () => {
     expect(await cluster.on(bills).append("k", "next")).toMatchObject({ offset: 6 });
   });
 
-  it("takes a log that a backup lacks from an older one, which prune keeps", async () => {
+  it("takes a log that a backup lacks from an older backup, which prune keeps", async () => {
     const { cluster: old, orders, bills, disk } = await shop(16);
     await backUpAll(old, disk);
     for (const log of [orders, bills]) await old.on(log).fill(1);
@@ -454,7 +454,7 @@ describe("a restore from several backups", () => {
     expect((await cluster.create("next")).id[0]).toBe("3");
   });
 
-  it("passes over a backup with a corrupt file, and says so", async () => {
+  it("skips a backup with a corrupt file, and reports it", async () => {
     const { cluster: old, orders, disk } = await shop(18);
     await backUpAll(old, disk);
     await old.on(orders).fill(1);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { statusText } from "../../src/cli/commands/status.ts";
+import { statusText, unraisedText } from "../../src/cli/commands/status.ts";
 import { transferText } from "../../src/cli/output/numbers.ts";
 import type { WireNodeStatus } from "../../src/wire/messages/log-messages.ts";
 
@@ -32,6 +32,24 @@ function node(nodeId: string, changes: Partial<WireNodeStatus>): WireNodeStatus 
     ...changes,
   };
 }
+
+describe("the status during an upgrade", () => {
+  const log = (name: string, clusterVersion?: number) => {
+    const status = clusterVersion === undefined ? null : node("n1", { clusterVersion });
+    return { id: name, name, status, bytes: 0 };
+  };
+  const nodes = [node("n1", { clusterVersion: 8 }), node("n2", { clusterVersion: 0 })];
+
+  it("names the logs that are not raised yet", () => {
+    expect(unraisedText(nodes, [log("a", 7), log("b", 8), log("c", 7)])).toBe(
+      "These logs are not raised to cluster version 8 yet: a, c.\n",
+    );
+  });
+
+  it("says nothing about logs that are raised or not open", () => {
+    expect(unraisedText(nodes, [log("a", 8), log("b")])).toBe("");
+  });
+});
 
 describe("the table of nodes", () => {
   it("shows when the cluster version can be raised", () => {

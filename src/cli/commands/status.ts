@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
-import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
+import type { WireListedLog, WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import {
   askLogs,
@@ -82,9 +82,22 @@ async function otherLogs(args: LogCommandArguments, nodes: Nodes): Promise<strin
   const mayHaveLogs = nodes.some(({ clusterVersion }) => clusterVersion >= SINCE_VERSION.logs);
   if (chosenLog(args) !== undefined || !mayHaveLogs) return "";
   const found = await askLogs(args, "local").catch(() => undefined);
-  const more = found === undefined ? 0 : found.logs.length + found.hidden - 1;
+  if (found === undefined) return "";
+  const more = found.logs.length + found.hidden - 1;
   if (more < 1) return "";
-  return `This is the default log; \`balsa log list\` shows ${counted(more, "other")}.\n`;
+  const others = `This is the default log; \`balsa log list\` shows ${counted(more, "other")}.\n`;
+  return others + unraisedText(nodes, found.logs);
+}
+
+/** Returns a line that names the logs whose cluster version is below that of the default log. */
+export function unraisedText(nodes: Nodes, logs: readonly WireListedLog[]): string {
+  const version = Math.max(...nodes.map(({ clusterVersion }) => clusterVersion));
+  const names = logs
+    .filter(({ name }) => name !== DEFAULT_LOG.name)
+    .filter((log) => (log.status?.clusterVersion ?? version) < version)
+    .map(({ name }) => name);
+  if (names.length === 0) return "";
+  return `These logs are not raised to cluster version ${version} yet: ${names.join(", ")}.\n`;
 }
 
 function isStopped({ corruption }: WireNodeStatus): boolean {

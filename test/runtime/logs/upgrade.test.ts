@@ -1,10 +1,13 @@
 import { describe, expect, it } from "vitest";
 import { CLUSTER_VERSION } from "../../../src/common/cluster-version.ts";
 import { LogError } from "../../../src/common/errors.ts";
+import { seededRandom } from "../../../src/common/ports.ts";
 import type { NodePorts } from "../../../src/runtime/context.ts";
+import { Rescue } from "../../../src/runtime/rescue/rescue.ts";
 import { upgrade } from "../../../src/service/upgrade.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import type { PeerTransport } from "../../../src/transport/peer-transport.ts";
+import { gathered, putBack } from "../rescue/many-logs-cluster.ts";
 import { logOn, LogsCluster } from "./logs-cluster.ts";
 
 const OLD_VERSION = 7;
@@ -50,7 +53,10 @@ function versionsIn(cluster: LogsCluster) {
 
 function untilAllRaised(cluster: LogsCluster, logs: number): Promise<void> {
   const raised = () => versionsIn(cluster).filter((version) => version === CLUSTER_VERSION);
-  return cluster.until("every log is raised", () => raised().length === 3 * logs);
+  return cluster.until(
+    "every log is raised",
+    () => raised().length === cluster.nodes.length * logs,
+  );
 }
 
 /** Starts the call on this node. The promise resolves with the answer or with the error. */
@@ -126,5 +132,26 @@ describe.each(SEEDS)("an upgrade with seed %i", (seed) => {
     }
     await untilAllRaised(cluster, 4);
     for (const id of ids) expect(await cluster.appendTo(id, "new")).toBe(1);
+  });
+});
+
+describe("an upgrade of a cluster that is lost before its named logs are raised", () => {
+  it("is completed by the rescued node", async () => {
+    const { cluster } = await oldCluster(1);
+    await cluster.result((await cluster.leader()).catalogue.upgrade());
+    expect(versionsIn(cluster)).toContain(OLD_VERSION);
+    for (const host of cluster.simulation.hosts) cluster.simulation.kill(host);
+    const disk = gathered(cluster.simulation.hosts);
+    const ports = { fileSystem: disk.mount(), random: seededRandom(1) };
+    const rescue = await Rescue.open(ports, ["n1", "n2"]);
+    const { best } = await rescue.preview();
+    await rescue.run();
+    await rescue.close();
+    putBack(disk, cluster.host(best.nodeId));
+    await cluster.restarted(cluster.host(best.nodeId));
+    await untilAllRaised(cluster, 4);
+    expect(versionsIn(cluster)).toHaveLength(4);
+    const again = upgradeOn(cluster, best.nodeId);
+    expect(await cluster.result(again)).toEqual({ clusterVersion: CLUSTER_VERSION });
   });
 });

@@ -248,12 +248,12 @@ describe("the access file", () => {
     ["clients:\n  alice: &all [read]\n  bob: *all", 2],
     [
       `tokens:\n  ci:\n    sha256: ${"a".repeat(64)}\n    rights: []\n    expires:`,
-      "access.yaml:5: tokens.expires: is no date such as 2027-01-31",
+      "access.yaml:5: tokens.expires: is not a date such as 2027-01-31",
     ],
     ["revoked: [1A]\nrevoked: [1B]", "access.yaml:2: the key of line 1 is there twice"],
     [`tokens:\n  ci: { sha256: ${"a".repeat(64)} }`, "access.yaml:2: tokens.rights: is missing"],
     ["clients:\n  alice: [reed]", `access.yaml:2: clients: ${RIGHT_FORMS}`],
-    ["clients:\n  alice: read", "access.yaml:2: clients: is no list such as [read, append]"],
+    ["clients:\n  alice: read", "access.yaml:2: clients: is not a list such as [read, append]"],
     ["clients: {}\ntokenz: {}", 'access.yaml:2: unknown key, did you mean "tokens"?'],
     ["tokens:\n  ci:\n    rights: [read]", "access.yaml:2: tokens.sha256: is missing"],
   ])("%j gives %j", (text, expected) => expect(fault(text)).toBe(expected));

@@ -27,7 +27,7 @@ export interface AccessRules {
  * commented out, counts as an empty list.
  */
 function list<Item extends z.ZodType>(item: Item, example: string) {
-  return z.preprocess((given) => given || [], z.array(item, `is no list such as ${example}`));
+  return z.preprocess((given) => given || [], z.array(item, `is not a list such as ${example}`));
 }
 
 const rights = list(z.custom<Right>(isRight, RIGHT_FORMS), "[read, append]");
@@ -36,17 +36,17 @@ const token = z.strictObject(
   {
     sha256: z.string("is missing").regex(/^[0-9a-fA-F]{64}$/, "is not 64 hex digits"),
     rights: z.custom((given) => given !== undefined, "is missing").pipe(rights),
-    expires: z.iso.date("is no date such as 2027-01-31").optional(),
+    expires: z.iso.date("is not a date such as 2027-01-31").optional(),
   },
   "a token has the keys sha256, rights and expires",
 );
 
 /** Builds the schema of a map of names. A key without a value counts as an empty map. */
 function section<Entry extends z.ZodType>(entry: Entry) {
-  return z.preprocess((given) => given || {}, z.record(z.string(), entry, "is no map of names"));
+  return z.preprocess((given) => given || {}, z.record(z.string(), entry, "is not a map of names"));
 }
 
-const NO_SERIAL = "is no serial number in hex";
+const NO_SERIAL = "is not a serial number in hex";
 
 const schema = z.strictObject(
   {

@@ -35,8 +35,8 @@ function profileFlags(profile: string | undefined, name: string): readonly strin
 }
 
 /**
- * Each case has clusters of its own: other loads would leave work behind, and code that was
- * compiled for them.
+ * Each case has its own clusters. Another load would leave background work behind, and code that
+ * was optimized for that load.
  */
 async function measureCases(options: BenchOptions): Promise<readonly Measured[]> {
   const measured: Measured[] = [];
@@ -48,7 +48,7 @@ async function measureCases(options: BenchOptions): Promise<readonly Measured[]>
   return measured;
 }
 
-/** Balsa and the ceiling run side by side; one of them has work. */
+/** Balsa and the ceiling run side by side, but only one of them has load at a time. */
 async function measureSideBySide(
   one: BenchCase,
   perSecond: number | undefined,
@@ -83,7 +83,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   const machine = describeMachine(directory);
   if (machine.fileSystem === "tmpfs")
     console.error(`${directory} is in memory: its syncs cost nothing. Choose --dir.`);
-  // First: what is not installed is told before minutes have passed.
+  // This comes first, so that a missing system is reported before minutes have passed.
   const others = options.peers ? installedSystems() : [];
   const peers = options.peerTable ? await measurePeers(others, options) : [];
   const paths = await measurePaths(others, {
@@ -95,7 +95,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
     nodeFlags: (name) => profileFlags(profile, name),
   });
   const cases = await measureCases(options);
-  // Each on a cluster of its own: nothing else runs beside it.
+  // Each of these runs on its own cluster, with nothing else beside it.
   const own = { directory: join(directory, "own") };
   const kills = names.has("failover")
     ? await withCluster(own, (cluster) => measureFailover(cluster, options.kills))
@@ -146,7 +146,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
 
 async function bench(options: BenchOptions): Promise<void> {
   const { directory, out, json, compare, profile } = options;
-  // Read first: a wrong name is refused before minutes have passed.
+  // The file is read first, so that a wrong name is refused before minutes have passed.
   const old = compare === undefined ? undefined : readReport(compare);
   mkdirSync(directory, { recursive: true });
   const report = await measureAll(options).finally(() =>

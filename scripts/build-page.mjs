@@ -39,7 +39,7 @@ export async function buildForBrowser(entryPoints, folder) {
     entryPoints,
     outdir: resolve(folder),
     bundle: true,
-    // What the page loads later is a file of its own.
+    // Code that the page loads later goes into separate files.
     splitting: true,
     minify: true,
     format: "esm",

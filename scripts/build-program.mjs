@@ -6,22 +6,23 @@ import { build } from "esbuild";
 
 const root = resolve(import.meta.dirname, "..");
 const folder = join(root, "dist/bin");
-/** Programs that run while they are built again may still load parts of the old one. */
+/** Old parts are kept this long, because a running program may still load them after a rebuild. */
 const OLD_PARTS_STAY_MS = 86_400_000;
 
 const { metafile } = await build({
   absWorkingDir: root,
-  // Not src/: in a loop, esbuild's code for `using` throws the error of an earlier round again.
+  // The input is not src/, because in a loop esbuild's code for `using` throws the error of an
+  // earlier round again.
   entryPoints: { balsa: "dist/cli/main.js" },
   outdir: folder,
   bundle: true,
-  // What only some commands need is a file of its own, which they load.
+  // Code that only some commands need goes into separate files, which they load.
   splitting: true,
   platform: "node",
   format: "esm",
   target: "node20",
   packages: "external",
-  // For `node --enable-source-maps`, which names files of src/ in stack traces.
+  // With `node --enable-source-maps`, stack traces then name the files of src/.
   sourcemap: true,
   metafile: true,
   logLevel: "warning",

@@ -1,5 +1,5 @@
-// Replaces dist/wire/schemas.js, which parses the files of proto/, by a module that holds them
-// parsed. A bundler takes modules along, but no other files.
+// Replaces dist/wire/schemas.js, which parses the files of proto/, with a module that holds the
+// parsed schemas. A bundler includes modules, but no other files.
 import { readdir, rename, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import protobuf from "protobufjs";
@@ -11,7 +11,7 @@ const target = join(root, "dist/wire/schemas.js");
 const files = (await readdir(folder, { recursive: true })).filter((name) =>
   name.endsWith(".proto"),
 );
-// As text: a process parses only the schemas that it uses.
+// Each schema is stored as text, so that a process parses only those that it uses.
 const schemas = Object.fromEntries(
   files.toSorted().map((file) => [file, JSON.stringify(protobuf.loadSync(join(folder, file)))]),
 );

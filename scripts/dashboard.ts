@@ -11,7 +11,7 @@ import { repositoryPath } from "./local-cluster/repository-path.ts";
  */
 export const DASHBOARD = "deploy/grafana/balsa.json";
 
-/** The page `/metrics` of a node that has just started. */
+/** Returns the page `/metrics` of a node that has just started. */
 export async function metricsPage(): Promise<string> {
   const directory = mkdtempSync(join(tmpdir(), "balsa-metrics-"));
   const anyPort = ["--listen-client", "127.0.0.1:0", "--listen-http", "127.0.0.1:0"];
@@ -39,14 +39,14 @@ export interface ServedMetric {
   readonly kind: string;
 }
 
-/** What a page has, with or without samples. */
+/** Returns the metrics of a page, with or without samples. */
 export function metricsOn(page: string): readonly ServedMetric[] {
   return [...page.matchAll(/^# HELP (\S+) (.*)\n# TYPE \S+ (\S+)$/gm)].map(
     ([, name = "", help = "", kind = ""]) => ({ name, help, kind }),
   );
 }
 
-/** The metrics of each row, by their names. The first row that fits takes a metric. */
+/** The metrics of each row of the dashboard. A metric goes into the first row that matches. */
 const ROWS: Readonly<Record<string, RegExp>> = {
   "Leader and commits": /^balsa_(raft|commit|apply|proposals)_/,
   Followers: /^balsa_(peer|snapshot_install)_/,
@@ -83,14 +83,14 @@ function named(series: string): string {
   return `label_replace(${series}, "log", "default", "log", "")`;
 }
 
-/** The series of the logs that the variable `log` chooses. */
+/** Selects the series of the logs that the variable `log` chooses. */
 function ofLogs(series: string): string {
   const name = 'label_replace(vector(1), "name", "default", "", "")';
   const ifDefaultIsChosen = `label_replace(${name}, "log", "default", "name", "$log")`;
   return `${named(series)} and on(log) (balsa_raft_voter{log=~"$log"} or ${ifDefaultIsChosen})`;
 }
 
-/** What an operator looks at first. */
+/** The charts that an operator looks at first. */
 const OVERVIEW: readonly Chart[] = [
   chart("Who leads", "1 on the leader.", "short", ofLogs(`balsa_raft_is_leader${OF_NODES}`)),
   chart(
@@ -162,7 +162,9 @@ function chartOf({ name, help, kind }: ServedMetric): Chart {
   return chart(title, help, "short", chosen(`increase(${name}${OF_NODES}${RATE})`));
 }
 
-/** What happens many times in a second. Of elections or repairs it is better to see each. */
+/**
+ * Matches counters of frequent events. Rare ones, such as elections, are better shown as counts.
+ */
 const FREQUENT = /_(offsets|records|requests|committed|applied)_total$/;
 
 const DATA_SOURCE = { type: "prometheus", uid: "${datasource}" };
@@ -170,7 +172,7 @@ const COLUMNS = 3;
 const WIDTH = 8;
 const HEIGHT = 7;
 
-/** A chart in Grafana's format, at its place below line `top` of the grid. */
+/** Returns a chart in Grafana's format, at its place below line `top` of the grid. */
 function panelOf({ title, description, unit, queries }: Chart, at: number, top: number): object {
   return {
     type: "timeseries",
@@ -194,9 +196,9 @@ function panelOf({ title, description, unit, queries }: Chart, at: number, top: 
   };
 }
 
-/** The dashboard for all metrics of a page. */
+/** Returns the dashboard for all metrics of a page. */
 export function dashboardOf(page: string): object {
-  // The start is a moment, which no chart over time shows.
+  // The start time is a constant, so it gets no chart.
   const left = new Set(metricsOn(page).filter(({ name }) => name !== "process_start_time_seconds"));
   let top = Math.ceil(OVERVIEW.length / COLUMNS) * HEIGHT;
   const rows = Object.entries(ROWS).map(([title, names]) => {

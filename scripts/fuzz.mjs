@@ -30,7 +30,7 @@ const settings = Object.entries(env)
 const command = [...settings, "npm run fuzz", ...(wanted.length > 0 ? ["--", ...wanted] : [])];
 const replay = `fuzz: seed ${env.FUZZ_SEED}. To replay: ${command.join(" ")}`;
 
-// Also before the run: it may hang, or be interrupted.
+// The command is also printed before the run, because that may hang or be interrupted.
 console.log(replay);
 const vitest = join(root, "node_modules/vitest/vitest.mjs");
 const options = { cwd: root, env, stdio: "inherit" };

@@ -7,7 +7,10 @@ import protobuf from "protobufjs";
 
 const root = resolve(import.meta.dirname, "..");
 
-/** Other parts of requests and responses begin with `Wire`: the runtime has types of their names. */
+/**
+ * These types keep their names. Other parts of requests and responses get the prefix `Wire`,
+ * because the runtime has types with the same names.
+ */
 const UNPREFIXED = new Set([
   "AppendAcks",
   "AppendFailure",
@@ -96,7 +99,7 @@ function declarationOf(item) {
   return `interface ${nameOf(item)} {\n${item.fieldsArray.map(fieldText).join("\n")}\n}`;
 }
 
-/** The services, messages and enums of a namespace, also the nested ones. */
+/** Returns the services, messages and enums of a namespace, including the nested ones. */
 function itemsOf({ nestedArray = [] }) {
   return nestedArray.flatMap((item) => [item, ...itemsOf(item)]);
 }

@@ -5,7 +5,7 @@ import { type MutantsOptions, parseMutantsOptions, USAGE } from "./mutants/optio
 import { asJson, asList, asMarkdown, asText, summaryLine, summaryOf } from "./mutants/report.ts";
 import { Workshop } from "./mutants/workshop.ts";
 
-/** The unchanged source, having run for a while in every kind of simulation that is asked for. */
+/** Runs the unchanged source for a while in every requested kind of simulation. */
 async function patrolled(options: MutantsOptions, seedRun: string): Promise<Control> {
   const control = new Control(seedRun, ({ seed, found }) =>
     console.error(`without any bug, seed ${seed}: ${found[0]?.name}: ${found[0]?.message}`),
@@ -18,7 +18,7 @@ async function patrolled(options: MutantsOptions, seedRun: string): Promise<Cont
   return control;
 }
 
-/** Several at a time; outcomes in the order of the list. */
+/** Searches for several bugs at a time. Returns the outcomes in the order of the list. */
 async function huntAll(options: MutantsOptions, how: Hunt): Promise<readonly Outcome[]> {
   const { mutants, jobs } = options;
   const outcomes = new Map<Mutant, Outcome>();

@@ -32,7 +32,7 @@ function isEquivalent(change: Change): boolean {
   return equivalent.has(nameOf(change));
 }
 
-/** A change that is in one sample stays in it while other lines are edited. */
+/** Draws a sample. A change that is in the sample stays in it when other lines are edited. */
 function sampleOf(all: readonly number[], size: number, key: (number: number) => string) {
   const hash = (number: number) => createHash("sha256").update(key(number)).digest("hex");
   const drawn = all.map((number) => ({ number, hash: hash(number) }));

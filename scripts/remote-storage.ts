@@ -52,10 +52,10 @@ const SEGMENT_BYTES = Math.ceil(KEPT_BYTES / 8);
 const AWAY_MS = parseDurationMs(values.away);
 
 const BUCKET = "balsa";
-/** In every record. */
+/** Every record contains this text. */
 const SECRET = "this sentence can be read";
 const RECORD_BYTES = 1000;
-/** Between two kills, besides the time until all nodes are well again. */
+/** The pause between two kills, in addition to the time until all nodes are healthy again. */
 const CALM_MS = 20_000;
 
 const startedMs = performance.now();
@@ -162,7 +162,7 @@ async function writeInput(path: string, bytes: number): Promise<string> {
   return hash.digest("hex");
 }
 
-/** The SHA-256 of all records, as a node serves them. */
+/** Returns the SHA-256 of all records, as a node serves them. */
 async function readFrom(cluster: LocalCluster, id: string): Promise<string> {
   const where = ["--from-node", id, "--endpoints", cluster.endpoints, "--timeout", "4m"];
   const words = [BALSA, "tail", "-o", "start", "-e", ...where];
@@ -183,7 +183,7 @@ function bytesIn(directory: string): number {
   return filesIn(directory).reduce((sum, path) => sum + sizeOf(path), 0);
 }
 
-/** How many files hold the sentence that is in every record. */
+/** Counts the files that contain the sentence that is in every record. */
 async function readableFiles(directories: readonly string[]): Promise<number> {
   let count = 0;
   for (const path of directories.flatMap(filesIn)) {
@@ -219,7 +219,7 @@ async function demonstrate(cluster: LocalCluster, server: Server, folder: string
     say(`${id} serves ${isEqual ? "exactly the input" : "SOMETHING ELSE"}, from its start`);
     if (!isEqual) process.exitCode = 1;
   });
-  // They find their nodes before the first one is killed.
+  // The readers find their nodes before the first node is killed.
   const moreKills = new Kills(cluster);
   await Promise.all([...reads, sleep(5000).then(() => server.beAway())]);
   await moreKills.stop();

@@ -35,7 +35,7 @@ async function hashOf(faults, seed) {
   return `${faults} ${seed}: ${hash} ${lines.length} events, ${violations.length} violations`;
 }
 
-/** In a process of its own, since a run uses one core. */
+/** Serves the runs of the parent in a child process, because a run uses only one core. */
 function answerParent() {
   const answer = async ({ faults, seed }) => process.send(await hashOf(faults, seed));
   process.on("message", (run) => void answer(run));

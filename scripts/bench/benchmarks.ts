@@ -58,7 +58,7 @@ export type BenchmarkName = (typeof BENCHMARKS)[number]["name"];
 
 export const BENCHMARK_NAMES: readonly BenchmarkName[] = BENCHMARKS.map(({ name }) => name);
 
-/** The name of the benchmark with this name or id, in any case. */
+/** Returns the name of the benchmark with this name or id, in upper or lower case. */
 export function findBenchmark(wanted: string): BenchmarkName | undefined {
   const found = BENCHMARKS.find(
     ({ name, id }) => name === wanted.toLowerCase() || id === wanted.toUpperCase(),
@@ -70,12 +70,12 @@ export function idOf(name: BenchmarkName): string {
   return BENCHMARKS.find((one) => one.name === name)?.id ?? name;
 }
 
-/** Adds the benchmark's id, as JSON has it. */
+/** Adds the benchmark's id, which the JSON output includes. */
 export function withId<T extends { readonly name: BenchmarkName }>(result: T): T & { id: string } {
   return { id: idOf(result.name), ...result };
 }
 
-/** Replaces ids by names: the report of an older version has only ids. */
+/** Replaces ids with names, because the report of an older version has only ids. */
 export function withNames(text: string): string {
   return text.replaceAll(/\bP\d+\b/g, (id) => findBenchmark(id) ?? id);
 }

@@ -4,13 +4,13 @@ import type { Load, Run } from "./load.ts";
 
 type Reading = "recordsPerSecond" | "p50Ms" | "p99Ms" | "p999Ms" | "nodesCpuUs";
 
-/** One load, given in turn to Balsa and to the ceiling, and what is read off it. */
+/** A load that runs on Balsa and on the ceiling in turn, and the figures that it yields. */
 export interface BenchCase {
   readonly name: BenchmarkName;
   readonly load: Omit<Load, "seconds">;
-  /** The case whose median throughput, halved, is the rate of this one. */
+  /** If set, this case runs at half of the median throughput of the named case. */
   readonly atHalfOf?: BenchmarkName;
-  /** Goals are for the ratio to the ceiling. */
+  /** The figures to report. Their goals apply to the ratio to the ceiling. */
   readonly figures: readonly {
     readonly what: string;
     readonly reads: Reading;
@@ -70,7 +70,10 @@ export interface Measured {
   readonly rounds: readonly Readonly<Record<Subject, Run>>[];
 }
 
-/** Rounds run forwards and backwards in turn, so that a machine that slows down favours nobody. */
+/**
+ * Measures a case. The order alternates between rounds, so that a machine that slows down favours
+ * neither side.
+ */
 export async function measureCase(
   { name, load }: BenchCase,
   count: number,
@@ -96,7 +99,7 @@ const UNITS = {
   nodesCpuUs: "us",
 } as const;
 
-/** What a case sends. */
+/** Returns the load of a case. */
 export function loadOf(name: BenchmarkName): BenchCase["load"] {
   const found = BENCH_CASES.find((one) => one.name === name);
   if (found === undefined) throw new Error(`no case ${name}`);

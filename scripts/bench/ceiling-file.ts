@@ -1,9 +1,9 @@
 import { fdatasync, fsyncSync, openSync, writeSync, writevSync } from "node:fs";
 
 const MIB = 1 << 20;
-/** The file is used in a circle. */
+/** The size of the file. Writes wrap around at its end. */
 const FILE_BYTES = 256 * MIB;
-/** Kept free for the group written last. */
+/** The space at the end of the file that is kept free for the last group. */
 const CIRCLE_MARGIN = 16 * MIB;
 
 interface Write {
@@ -12,9 +12,9 @@ interface Write {
 }
 
 /**
- * One file, one writer, one `fdatasync` in flight: what arrives meanwhile is the next group. The
- * same group commit as Balsa's, without index entries, segments or recovery. All blocks of the file
- * exist before the first write: a growing file costs half of the throughput.
+ * A file with one writer and one `fdatasync` at a time. Writes that arrive meanwhile form the next
+ * group. This is Balsa's group commit without index entries, segments or recovery. All blocks exist
+ * before the first write, because a growing file costs half of the throughput.
  */
 export class CeilingFile {
   readonly #fd: number;

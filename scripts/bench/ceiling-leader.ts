@@ -50,7 +50,10 @@ function frame(request: Request, index: number): Uint8Array {
   return header;
 }
 
-/** Frames what came in one turn, writes it, ships it, acknowledges what a majority has synced. */
+/**
+ * Frames the appends of one turn, writes and replicates them, and acknowledges what a majority has
+ * synced.
+ */
 export class CeilingLeader {
   readonly #file: CeilingFile;
   readonly #followers: readonly CeilingFollower[];

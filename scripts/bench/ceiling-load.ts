@@ -2,7 +2,7 @@
 import { type Acks, connectPipeline, type Request } from "./ceiling-proto.ts";
 import { type Load, LoadMeter } from "./load.ts";
 
-/** Balsa's client puts what waits in one message, up to this size. */
+/** Balsa's client puts waiting appends into one message, up to this size. */
 const MESSAGE_BYTES = 1 << 20;
 
 const [port = "", json = "{}"] = process.argv.slice(2);

@@ -30,7 +30,7 @@ interface PipelineService {
   readonly service: grpc.ServiceDefinition;
 }
 
-/** The same bounds and switches on both ends; channelz costs and is off in Balsa too. */
+/** Both ends use these options. Channelz costs time, and Balsa also turns it off. */
 export const GRPC_OPTIONS = {
   "grpc.max_receive_message_length": 64 << 20,
   "grpc.max_send_message_length": 64 << 20,

@@ -6,7 +6,7 @@ import type { Load, LoadResult, Run } from "./load.ts";
 
 const run = promisify(execFile);
 
-/** Compiled sibling of this file. */
+/** Returns the path of a compiled script in this folder. */
 function scriptPath(name: string): string {
   return fileURLToPath(new URL(`${name}.js`, import.meta.url));
 }
@@ -43,7 +43,7 @@ interface Target {
   readonly pids: readonly number[];
 }
 
-/** Runs a script in a process of its own, and answers the JSON that it prints. */
+/** Runs a script in its own process, and returns the JSON that it prints. */
 export async function runScript<Result>(
   script: string,
   words: readonly string[],

@@ -6,15 +6,16 @@ import { repositoryPath } from "../local-cluster/repository-path.ts";
 import { cpuTimeOfEndedChildrenUs, cpuTimesUs } from "./cpu-time.ts";
 import type { Figure } from "./figure.ts";
 
-/** Runs of each program in one round: the kernel counts CPU time in ticks of 10 ms. */
+/** The runs of each program in one round. The kernel counts CPU time only in ticks of 10 ms. */
 const RUNS = 10;
 
-/** Answers the CPU time of one run in milliseconds. */
+/** Returns the CPU time of one run in milliseconds. */
 type Program = () => number | Promise<number>;
 
 /**
- * CPU time of commands that do almost nothing, beside that of the least program that could do
- * the same. `balsa start` counts until the node leads a cluster of one and takes appends.
+ * Measures the CPU time of commands that do almost nothing, and that of the smallest program that
+ * could do the same. `balsa start` counts until the node leads a cluster of one and accepts
+ * appends.
  */
 export async function measureCommands(
   cluster: LocalCluster,
@@ -59,7 +60,7 @@ export async function measureCommands(
   ];
 }
 
-/** CPU time of one run of Node.js with these words. */
+/** Returns the CPU time of one run of Node.js with these arguments. */
 function cpuMsOf(words: readonly string[]): number {
   const beforeUs = cpuTimeOfEndedChildrenUs();
   for (let run = 0; run < RUNS; run++)
@@ -67,7 +68,7 @@ function cpuMsOf(words: readonly string[]): number {
   return (cpuTimeOfEndedChildrenUs() - beforeUs) / RUNS / 1000;
 }
 
-/** CPU time of a node from the start of its process until it takes appends. */
+/** Returns the CPU time of a node from the start of its process until it accepts appends. */
 function cpuMsOfStart(directory: string): Promise<number> {
   return withCluster({ directory: join(directory, "one"), size: 1 }, ({ pids }) =>
     Promise.resolve(cpuTimesUs(pids) / 1000),

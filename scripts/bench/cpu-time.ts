@@ -1,13 +1,13 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 
-/** Length of the kernel's clock tick in microseconds: what `/proc/PID/stat` counts in. */
+/** The length of the kernel's clock tick in microseconds. `/proc/PID/stat` counts in ticks. */
 const TICK_US = 1e6 / Number(execFileSync("getconf", ["CLK_TCK"], { encoding: "utf8" }));
 
-/** Two neighbouring fields of `/proc/PID/stat`, in user and kernel mode, in microseconds. */
+/** Adds two adjacent fields of `/proc/PID/stat`, for user and kernel mode, in microseconds. */
 function cpuTimeUs(pid: number | "self", first: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-  // The name, in parentheses, may hold anything: the fields begin after it, with the third.
+  // The name in parentheses may contain anything, so the split begins after it, at the third field.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   return (Number(fields[first]) + Number(fields[first + 1])) * TICK_US;
 }

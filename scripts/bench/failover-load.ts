@@ -3,7 +3,9 @@ import type { AppendAck, Producer } from "balsa";
 const IN_FLIGHT = 64;
 const RECORD_BYTES = 100;
 
-/** Appends single records, so many at a time, until it is stopped; leaders may come and go. */
+/**
+ * Keeps a fixed number of single appends pending until it is stopped, through changes of leader.
+ */
 export class FailoverLoad {
   readonly #producer: Producer;
   readonly #value = Buffer.alloc(RECORD_BYTES, "a");
@@ -31,7 +33,7 @@ export class FailoverLoad {
     await this.#watch(() => --left <= 0);
   }
 
-  /** When the first acknowledgement of a term newer than now's arrives, by `performance.now()`. */
+  /** Resolves with the `performance.now()` of the first acknowledgement from a newer term. */
   firstAckOfNextTerm(): Promise<number> {
     const term = this.#term;
     return this.#watch((ack) => ack.term > term);

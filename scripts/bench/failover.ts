@@ -4,19 +4,19 @@ import { FailoverLoad } from "./failover-load.ts";
 import type { Figure } from "./figure.ts";
 import { percentile } from "./percentile.ts";
 
-/** Appends that are acknowledged before the next kill: the load is on its feet again. */
+/** The number of acknowledged appends before the next kill, so that the load has recovered. */
 const SETTLED_APPENDS = 500;
 
-/** One kill: milliseconds after it at which things happened. */
+/** The events after one kill, each in milliseconds since the kill. */
 export interface Kill {
   readonly killed: string;
-  /** First acknowledgement of a newer term: what a client sees. */
+  /** The first acknowledgement from a newer term, which is what a client notices. */
   readonly firstAckMs: number;
-  /** A survivor asked for pre-votes, won, and took appends, by the flight recorders. */
+  /** When a survivor asked for pre-votes, won, and accepted appends, according to the traces. */
   readonly campaignMs: number | undefined;
   readonly wonMs: number | undefined;
   readonly readyMs: number | undefined;
-  /** Elections it took. */
+  /** The number of elections that were needed. */
   readonly elections: number;
 }
 
@@ -73,7 +73,7 @@ interface Told {
   readonly afterMs: number;
 }
 
-/** What the survivors' flight recorders hold from `sinceMs` (wall clock) on. */
+/** Returns the survivors' trace events since the wall-clock time `sinceMs`. */
 async function storySince(cluster: LocalCluster, sinceMs: number): Promise<readonly Told[]> {
   const events = "preVote.started,election,leader";
   const text = await cluster.balsa("trace", "--last", "30s", "--event", events, "-w", "ndjson");
@@ -85,7 +85,7 @@ async function storySince(cluster: LocalCluster, sinceMs: number): Promise<reado
     .filter(({ afterMs }) => afterMs >= 0);
 }
 
-/** From the kill to the first new acknowledgement. */
+/** Returns the figures for the time from a kill to the first new acknowledgement. */
 export function failoverFigures(kills: readonly Kill[]): readonly Figure[] {
   const times = kills.map(({ firstAckMs }) => firstAckMs);
   const figure = (name: string, share: number, goal: number): Figure => ({
@@ -99,7 +99,7 @@ export function failoverFigures(kills: readonly Kill[]): readonly Figure[] {
   return [figure("p50", 0.5, 200), figure("p99", 0.99, 600)];
 }
 
-/** Where the time went. */
+/** Returns a line that shows how long each phase of the failover took. */
 export function failoverLine(kills: readonly Kill[]): string {
   const median = (read: (kill: Kill) => number | undefined): string => {
     const known = kills.flatMap((kill) => read(kill) ?? []);

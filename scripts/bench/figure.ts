@@ -7,14 +7,14 @@ export interface Figure {
   readonly what: string;
   readonly unit: "/s" | "ms" | "us" | "MB/s" | "MiB" | "%" | "reads";
   readonly better: "higher" | "lower";
-  /** For the ratio, if there is one, else for the value. */
+  /** The goal for the ratio if there is one, and otherwise for the value. */
   readonly goal?: number;
-  /** What the ratio is taken to. */
+  /** The name of what the value is compared with. */
   readonly against?: string;
   readonly rounds: readonly FigureRound[];
 }
 
-/** A figure in JSON. That of an older version has no name. */
+/** A figure in JSON. In a file from an older version it has no name. */
 export type StoredFigure = Figure & { readonly id: string };
 
 /** Both sides of a ratio are measured side by side, in one round. */
@@ -30,25 +30,25 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? high : (high + (sorted[middle - 1] ?? Number.NaN)) / 2;
 }
 
-/** What is judged: the ratio, if there is one, else the value. */
+/** Returns the number to judge: the ratio if there is one, and otherwise the value. */
 function judge({ value, against }: FigureRound): number {
   return against === undefined ? value : value / against;
 }
 
-/** The round that stands for all: half of the others are not better, half are not worse. */
+/** Returns the round with the median result. */
 function medianRound({ rounds }: Figure): FigureRound {
   const sorted = rounds.toSorted((a, b) => judge(a) - judge(b));
   return sorted[(sorted.length - 1) >> 1] ?? { value: Number.NaN };
 }
 
-/** Absent where there is no goal. */
+/** Tells whether the figure reaches its goal. Returns undefined if it has none. */
 export function isReached(figure: Figure): boolean | undefined {
   if (figure.goal === undefined) return undefined;
   const now = judge(medianRound(figure));
   return figure.better === "higher" ? now >= figure.goal : now <= figure.goal;
 }
 
-/** Three digits, or all before the point. */
+/** Formats a number with three digits, or with all digits before the decimal point. */
 export function numberText(value: number): string {
   if (value >= 1000) return Math.round(value).toLocaleString("en");
   return value >= 100 ? value.toFixed(0) : String(Number(value.toPrecision(3)));
@@ -86,11 +86,13 @@ export function figureTable(figures: readonly Figure[]): readonly string[] {
   return columns([["", "WHAT", "BALSA", "AGAINST", "RATIO", "GOAL", ""], ...figures.map(rowOf)]);
 }
 
-/** Smaller changes are noise, also where all rounds agree; a single round says less. */
+/**
+ * Smaller changes count as noise, even if all rounds agree. A single round needs a larger change.
+ */
 const LEAST_CHANGE = 0.1;
 const LEAST_CHANGE_OF_ONE = 0.25;
 
-/** Rates and times of one machine at one hour say nothing about another hour. */
+/** Absolute rates and times cannot be compared between runs, because a machine's speed varies. */
 function isComparable({ against, unit }: Figure): boolean {
   return against !== undefined || ["MiB", "%", "reads"].includes(unit);
 }

@@ -4,13 +4,13 @@ import { columns, numberText } from "./figure.ts";
 import type { Load, Run } from "./load.ts";
 import { GrownCluster } from "./scale/grown-cluster.ts";
 
-/** How the cost of an append grows with one thing. */
+/** A series that shows how the cost of an append grows with one parameter. */
 export interface GrowthSeries {
-  /** The thing. */
+  /** The name of the parameter. */
   readonly what: string;
-  /** Where the cost is in proportion to a count: of what. */
+  /** If the cost is proportional to a count, the name of the thing that is counted. */
   readonly each?: string;
-  /** What is done each second, for the chart; it needs more than two points. */
+  /** The work per second that the chart shows. A chart needs more than two points. */
   readonly work?: string;
   readonly points: readonly GrowthPoint[];
 }
@@ -19,12 +19,12 @@ interface GrowthPoint extends Run {
   readonly count: number;
 }
 
-/** As `default-producer`. Each series changes one thing of it. */
+/** The load of `default-producer`. Each series varies one of its parameters. */
 const BASE = { inFlight: 1024, recordsPerAppend: 1, recordBytes: 100 };
-/** Half of what a producer buffers. */
+/** This is half of what a producer buffers. */
 const MOST_KB_IN_FLIGHT = 16_000;
 
-/** Measured on one cluster of three. */
+/** These series are measured on one cluster of three nodes. */
 const SERIES: readonly {
   readonly what: string;
   readonly each?: string;
@@ -101,7 +101,7 @@ export async function measureGrowth(
   ];
 }
 
-/** A small table for each series. */
+/** Returns a small table for each series. */
 export function growthLines(all: readonly GrowthSeries[]): readonly string[] {
   return all.flatMap(({ what, each, points }) => {
     const head = ["", "appends/s", "p50 ms", "CPU us: client", "all nodes"];
@@ -118,10 +118,10 @@ export function growthLines(all: readonly GrowthSeries[]): readonly string[] {
   });
 }
 
-/** The standard colour can hardly be seen on white. */
+/** The default colour is hard to see on white. */
 const STYLE = `%%{init: {"themeVariables": {"xyChart": {"plotColorPalette": "#0969da"}}}}%%`;
 
-/** Mermaid blocks for Markdown: work per second grows up to what the machine can do. */
+/** Returns Mermaid charts that show how the work per second grows up to the machine's limit. */
 export function growthCharts(all: readonly GrowthSeries[]): string {
   const charts = all.flatMap(({ what, each, work, points }) => {
     if (work === undefined) return [];

@@ -10,10 +10,10 @@ import { memoryOf } from "./scale/process-figures.ts";
 const SETTLE_MS = 10_000;
 const MEASURED_MS = 20_000;
 
-/** Enough for some sealed segments, which the nodes read again and again. */
+/** This much load fills some sealed segments, which the nodes read again and again. */
 const LOG_SECONDS = 15;
 
-/** In percent of one core, of all nodes together. */
+/** Returns the CPU use of all nodes together, in percent of one core. */
 export async function shareOfCore(
   pids: readonly number[],
   { settleMs = SETTLE_MS, measuredMs = MEASURED_MS } = {},
@@ -26,7 +26,7 @@ export async function shareOfCore(
   return (100 * cpuMs) / (performance.now() - beforeMs);
 }
 
-/** Three nodes that have nothing to do, without and with a log. */
+/** Measures three idle nodes, first with an empty log and then with a filled one. */
 export async function measureIdle(cluster: LocalCluster): Promise<readonly Figure[]> {
   const { pids } = cluster;
   const share = await shareOfCore(pids);

@@ -8,15 +8,15 @@ import { type Figure, median } from "./figure.ts";
 
 const FEW_KEYS = 100_000;
 const MANY_KEYS = 1_000_000;
-/** The keys of one prefix. They are spread over the whole log. */
+/** The number of keys with one prefix. They are spread over the whole log. */
 const LISTED_KEYS = 10;
 const LONE_KEYS = 1000;
 const GETS = 1000;
-/** A round lists prefixes for so long, and at least three. */
+/** A round lists prefixes for this long, and lists at least three. */
 const LIST_MS = 1000;
 const VALUE = Buffer.alloc(100, "a");
 
-/** A cluster whose compacted log has `keyCount` keys from a bulk load, after some lone ones. */
+/** A cluster whose compacted log has some single appends, then `keyCount` keys from a bulk load. */
 interface KeyedLog {
   readonly cluster: LocalCluster;
   readonly view: View;
@@ -135,7 +135,7 @@ async function get(view: View, key: string): Promise<void> {
   if ((await view.get(key)) === undefined) throw new Error(`${key} is missing`);
 }
 
-/** One get at a time. */
+/** Returns the nodes' CPU time for a get, with one get at a time. */
 async function getCpuUs({ cluster, view }: KeyedLog, key: () => string): Promise<number> {
   const beforeUs = cpuTimesUs(cluster.pids);
   for (let at = 0; at < GETS; at++) await get(view, key());
@@ -148,7 +148,7 @@ async function longestTurnMs({ cluster, view }: KeyedLog, key: () => string): Pr
   return switchTurnMeters(cluster);
 }
 
-/** Switches the meters of `turn-meter.ts` on or off. Answers the longest turn that they saw. */
+/** Switches the meters of `turn-meter.ts` on or off. Returns the longest turn that they saw. */
 async function switchTurnMeters(cluster: LocalCluster): Promise<number> {
   const longest = cluster.nodes.map(async ({ id, logPath }) => {
     const answers = () => [...readFileSync(logPath, "utf8").matchAll(/longest turn: (\S+)\n/g)];

@@ -2,30 +2,30 @@ import type { TlsFiles } from "balsa";
 import { percentile } from "./percentile.ts";
 
 /**
- * How long a system works before it is measured, after each change of the load: compilers need that
- * long.
+ * How long a system runs after each change of the load before it is measured. JIT compilers need
+ * this time.
  */
 export const WARM_UP_SECONDS = 10;
 
 /** One measurement: what is appended, how, and for how long. */
 export interface Load {
-  /** Appends that wait for their acknowledgement at any time. */
+  /** The number of appends that wait for their acknowledgement at any time. */
   readonly inFlight: number;
-  /** Open loop: so many appends are sent every second, whatever is in flight. */
+  /** If set, this many appends are sent every second, however many are pending (an open loop). */
   readonly perSecond?: number | undefined;
   readonly recordsPerAppend: number;
   readonly recordBytes: number;
-  /** True: each append is an entry of its own. Else Balsa's producer has its default options. */
+  /** If true, each append is its own entry. Otherwise Balsa's producer has its default options. */
   readonly ownEntry?: boolean;
-  /** Balsa's producers, which share `inFlight`. Default: 1. */
+  /** The number of Balsa's producers, which share `inFlight`. The default is 1. */
   readonly producers?: number;
-  /** Readers that follow the log; an append counts when each of them has it. Default: none. */
+  /** The number of tails, by default none. An append counts when each of them has its record. */
   readonly tails?: number;
   /** Files with which Balsa's client uses TLS. */
   readonly tls?: TlsFiles;
-  /** The client appends that long before it is measured. Default: 1. */
+  /** How long the client appends before it is measured. The default is 1. */
   readonly warmUpSeconds?: number;
-  /** Measured time. */
+  /** The duration of the measurement. */
   readonly seconds: number;
 }
 
@@ -40,7 +40,7 @@ export interface LoadResult {
   readonly p999Ms: number;
   /** CPU time of the client's process for each append, warm-up included, in microseconds. */
   readonly clientCpuUs: number;
-  /** Acknowledged from first to last, warm-up included. */
+  /** The number of all acknowledged appends, including the warm-up. */
   readonly allAppends: number;
 }
 
@@ -65,7 +65,7 @@ export class LoadMeter {
     this.#endMs = this.#warmMs + load.seconds * 1000;
   }
 
-  /** No more appends are sent then; those that were sent are still timed. */
+  /** Whether the measurement is over. No more appends are sent then, but pending ones are timed. */
   get ended(): boolean {
     return performance.now() >= this.#endMs;
   }

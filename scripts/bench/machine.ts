@@ -10,16 +10,16 @@ import {
 import { cpus, release, totalmem } from "node:os";
 import { join } from "node:path";
 
-/** What figures depend on and what another machine may not have. */
+/** The properties of a machine on which the figures depend. */
 export interface Machine {
   readonly cpu: string;
   readonly cores: number;
   readonly memoryGib: number;
   readonly kernel: string;
   readonly fileSystem: string;
-  /** Median of one `fdatasync` after 4 KiB to a growing file. */
+  /** The median time of one `fdatasync` after a write of 4 KiB to a growing file. */
   readonly fdatasyncMs: number;
-  /** The same where the blocks exist already. */
+  /** The median time of such a sync if the blocks already exist. */
   readonly fdatasyncPreallocatedMs: number;
 }
 
@@ -41,7 +41,7 @@ function syncMs(path: string, preallocate: boolean): number {
   return times.toSorted((a, b) => a - b)[SYNCS >> 1] ?? Number.NaN;
 }
 
-/** Type of the file system that holds `directory`: of the longest mount point above it. */
+/** Returns the type of the file system at the longest mount point above `directory`. */
 function fileSystemOf(directory: string): string {
   try {
     const mounts = readFileSync("/proc/mounts", "utf8").trim().split("\n");

@@ -30,22 +30,22 @@ transport and the same syncs that decides nothing.
 Benchmarks:
 ${columns(BENCHMARKS.map(({ name, sentence }) => [`  ${name}`, sentence])).join("\n")}`;
 
-/** They take minutes and answer questions of their own. */
+/** These benchmarks run only if they are named, because they take minutes. */
 const WHEN_NAMED: readonly BenchmarkName[] = ["failover", "growth"];
 
-/** Whether `--peers` measures other systems beside it. */
+/** Tells whether `--peers` also measures other systems for this benchmark. */
 function hasPeers(name: BenchmarkName): boolean {
   return isPath(name) || name.startsWith("logs-");
 }
 
 export interface BenchOptions {
-  /** What is measured. */
+  /** The benchmarks to run. */
   readonly names: ReadonlySet<BenchmarkName>;
   /** Whether to measure other systems, too. */
   readonly peers: boolean;
   /** Whether to measure the table of their appends, which takes minutes. */
   readonly peerTable: boolean;
-  /** Leaders to kill for `failover`. */
+  /** The number of leaders to kill for `failover`. */
   readonly kills: number;
   /** Lengths of the long logs. */
   readonly gigabytes: readonly number[];
@@ -72,7 +72,7 @@ function benchmarksIn(list: string): readonly BenchmarkName[] {
     if (name !== undefined) return name;
     throw new Error(`--only ${wanted}: there is ${BENCHMARK_NAMES.join(", ")}`);
   });
-  // One runs at half of the rate that the other reaches.
+  // `half-load` runs at half of the rate that `default-producer` reaches.
   return names.includes("half-load") ? [...names, "default-producer"] : names;
 }
 

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 interface CallFrame {
   readonly functionName: string;
   readonly url: string;
-  /** From 0. */
+  /** The line number, counted from 0. */
   readonly lineNumber: number;
 }
 
@@ -17,10 +17,12 @@ interface CpuProfile {
   readonly timeDeltas: readonly number[];
 }
 
-/** Waiting is left out: the load is where a process was busy for this share of a slice. */
+/** Idle time is left out: a slice counts only if the process was busy for `BUSY_SHARE` of it. */
 const SLICE_US = 1_000_000;
 const BUSY_SHARE = 0.3;
-/** Slices before the load can have begun: start-up, and the ceiling, which is measured first. */
+/**
+ * The slices before the load can have begun. They cover the start-up and the run of the ceiling.
+ */
 const STARTUP_SLICES = 5;
 const OWNERS_TOLD = 10;
 const FUNCTIONS_TOLD = 14;
@@ -28,7 +30,9 @@ const FUNCTIONS_TOLD = 14;
 /** The lines of the files in `dist/bin/`, by their address. */
 const bundles = new Map<string, readonly string[]>();
 
-/** The folder of a function's module: in `dist/bin/`, a comment names it before each. */
+/**
+ * Returns the folder of a function's module. In `dist/bin/`, a comment before each module names it.
+ */
 function sourceFolder({ url, lineNumber }: CallFrame): string | undefined {
   const folder = /\/dist\/([\w-]+)\//.exec(url)?.[1];
   if (folder !== "bin") return folder;
@@ -38,7 +42,7 @@ function sourceFolder({ url, lineNumber }: CallFrame): string | undefined {
   return module?.split("/")[3];
 }
 
-/** Whose code a function is: a folder of ours, a package, the platform. */
+/** Returns the owner of a function: a folder of Balsa, a package, or the platform. */
 function ownerOf(frame: CallFrame): string {
   const { url, functionName } = frame;
   const packages = [...url.matchAll(/\/node_modules\/((?:@[\w-]+\/)?[\w.-]+)/g)];
@@ -69,7 +73,7 @@ interface Sample {
   readonly timeUs: number;
 }
 
-/** The samples in slices of a second each. */
+/** Splits the samples into slices of one second. */
 function slicesOf({ nodes, samples, timeDeltas }: CpuProfile): readonly (readonly Sample[])[] {
   const frames = new Map(nodes.map(({ id, callFrame }) => [id, callFrame]));
   const slices: Sample[][] = [];
@@ -113,7 +117,7 @@ function summarize(name: string, profile: CpuProfile): string {
   ].join("\n");
 }
 
-/** Self time under load, for every process that left a profile below `directory`. */
+/** Sums up the self time under load for every process that left a profile below `directory`. */
 export function summarizeProfiles(directory: string): string {
   const processes = existsSync(directory) ? readdirSync(directory).toSorted() : [];
   return processes

@@ -8,12 +8,12 @@ import { etcdFigures, type PeerFigures, peerLines } from "./peers/figures.ts";
 import type { ScaleFigures } from "./scale/figures.ts";
 import { scaleFigures, scaleLines } from "./scale/scale-lines.ts";
 
-/** What `--out` writes and `--json` prints. */
+/** The report that `--out` writes and `--json` prints. */
 export interface BenchReport {
   readonly machine: Machine;
   readonly node: string;
   readonly settings: Readonly<Record<string, string | number>>;
-  /** All that has a goal or is compared with something. */
+  /** All figures that have a goal or a comparison. */
   readonly figures: readonly StoredFigure[];
   /** Each run of the cases. */
   readonly cases: readonly Measured[];
@@ -42,7 +42,7 @@ export function allFigures(
     .map(withId);
 }
 
-/** Without noise from other programs CPU time says more than throughput. */
+/** Reports CPU time, which other programs on the machine disturb less than throughput. */
 function cpuLines(cases: readonly Measured[]): readonly string[] {
   return cases.map(({ name, rounds }) => {
     const us = (subject: "balsa" | "ceiling", key: "clientCpuUs" | "nodesCpuUs"): string =>

@@ -12,7 +12,7 @@ import { runLoad } from "./child.ts";
 import type { Figure } from "./figure.ts";
 import type { Load, Run } from "./load.ts";
 
-/** What a cluster has that the one beside it lacks. */
+/** A security feature that one of the two compared clusters has. */
 interface Protection {
   readonly name: BenchmarkName;
   readonly title: string;
@@ -49,7 +49,7 @@ const OWN_ENTRIES: Compared = {
   figures: RATE_AND_CPU,
 };
 
-/** A cluster with TLS beside one without. */
+/** Compares a cluster with TLS to one without. */
 export async function measureTls(
   directory: string,
   seconds: number,
@@ -67,7 +67,7 @@ export async function measureTls(
   return measure(protection, [SINGLE, MANY], directory, seconds, rounds);
 }
 
-/** A cluster that encrypts its records beside one that does not. */
+/** Compares a cluster that encrypts its records to one that does not. */
 export async function measureEncryption(
   directory: string,
   seconds: number,
@@ -81,7 +81,7 @@ export async function measureEncryption(
   return measure(protection, [SINGLE, MANY, OWN_ENTRIES], directory, seconds, rounds);
 }
 
-/** Both clusters run; one of them has work. */
+/** Both clusters run, but only one of them has load at a time. */
 async function measure(
   { name, title, options, load }: Protection,
   compared: readonly Compared[],

@@ -7,15 +7,15 @@ import { promisify } from "node:util";
 import { BALSA, type Exit, NodeProcess } from "./node-process.ts";
 
 export interface LocalClusterOptions {
-  /** Made if need be, and removed with everything in it by `remove`. */
+  /** The directory is created if necessary, and `remove` deletes it with everything in it. */
   readonly directory: string;
-  /** Default: 3. */
+  /** The number of nodes. The default is 3. */
   readonly size?: number;
-  /** `log.segment.bytes` of the config files; absent: Balsa's default. */
+  /** The `log.segment.bytes` of the config files. If omitted, Balsa's default applies. */
   readonly segmentBytes?: string;
   /** Further keys of the config files, by their full names. */
   readonly settings?: Readonly<Record<string, string>>;
-  /** Directory of `balsa certs`: nodes use TLS, and commands are those of the client admin. */
+  /** A directory of `balsa certs`. If set, nodes use TLS, and commands run as the client admin. */
   readonly certificates?: string;
   /** Flags for Node itself, by node id, such as `--cpu-prof`. */
   readonly nodeFlags?: (nodeId: string) => readonly string[];
@@ -30,7 +30,7 @@ export interface LocalNode {
   readonly peerAddress: string;
 }
 
-/** Enough for nodes that are killed, and started on a machine that is busy or slow. */
+/** This timeout is enough for killed nodes to restart on a busy or slow machine. */
 const PATIENCE = ["--timeout", "4m"] as const;
 
 const run = promisify(execFile);
@@ -59,7 +59,7 @@ function configOf(
   ].join("\n");
 }
 
-/** The files of a node or a client in a directory of `balsa certs`. */
+/** Returns the files of a node or a client in a directory of `balsa certs`. */
 export function filesOf(directory: string, name: string) {
   const [cert, key] = [join(directory, `${name}.crt`), join(directory, `${name}.key`)];
   return { ca: join(directory, "ca.crt"), cert, key };
@@ -77,7 +77,7 @@ async function newNodes(directory: string, names: readonly string[]): Promise<Lo
   }));
 }
 
-/** Runs `balsa` from `dist/`; rejects when it exits with anything but 0. Answers its stdout. */
+/** Runs `balsa` from `dist/`, and returns its stdout. Rejects if it does not exit with 0. */
 export async function runBalsa(...words: readonly string[]): Promise<string> {
   const { stdout } = await run(process.execPath, [BALSA, ...words], { maxBuffer: 256 << 20 });
   return stdout;
@@ -120,14 +120,14 @@ export class LocalCluster {
     return node;
   }
 
-  /** The node is no member any more: nobody asks it. Resolves when its process is gone. */
+  /** Waits until the process of a removed member is gone, and drops it from `nodes`. */
   async forget(id: string): Promise<Exit | undefined> {
     const exit = await this.#processes.get(id)?.exited;
     this.nodes = this.nodes.filter((node) => node.id !== id);
     return exit;
   }
 
-  /** Client addresses, joined as `--endpoints` wants them. */
+  /** The client addresses, in the form that `--endpoints` takes. */
   get endpoints(): string {
     return this.nodes.map(({ clientAddress }) => clientAddress).join(",");
   }
@@ -138,7 +138,7 @@ export class LocalCluster {
     return found;
   }
 
-  /** @param program another release's `dist/cli/main.js`; default: this one's. */
+  /** @param program the `dist/cli/main.js` of another release, instead of the current one */
   start(id: string, program?: string): void {
     const { configPath, logPath } = this.node(id);
     const flags = this.#options.nodeFlags?.(id) ?? [];
@@ -149,12 +149,12 @@ export class LocalCluster {
     for (const { id } of this.nodes) this.start(id, program);
   }
 
-  /** Of the nodes that were started. */
+  /** The process ids of the nodes that were started. */
   get pids(): readonly number[] {
     return [...this.#processes.values()].flatMap(({ pid }) => pid ?? []);
   }
 
-  /** Absent when it was not started. */
+  /** Returns the process id of a node, or undefined if it was not started. */
   pidOf(id: string): number | undefined {
     return this.#processes.get(id)?.pid;
   }
@@ -164,7 +164,7 @@ export class LocalCluster {
     return this.#processes.get(id)?.kill(signal);
   }
 
-  /** Nodes that ended by themselves, with the end of what they said. */
+  /** Describes the nodes that exited by themselves, with the end of their output. */
   casualties(): readonly string[] {
     return this.nodes.flatMap(({ id, logPath }) => {
       const exit = this.#processes.get(id)?.exit;
@@ -174,7 +174,7 @@ export class LocalCluster {
     });
   }
 
-  /** Asks all to stop, then insists. */
+  /** Sends SIGTERM to all nodes, and SIGKILL after ten seconds. */
   async stop(): Promise<void> {
     const insist = setTimeout(() => void this.#signalAll("SIGKILL"), 10_000);
     await this.#signalAll("SIGTERM");
@@ -188,8 +188,8 @@ export class LocalCluster {
   }
 
   /**
-   * Runs a `balsa` command that talks to this cluster and answers what it printed.
-   * @throws when it fails, with the end of what nodes said that had ended by themselves
+   * Runs a `balsa` command against this cluster, and returns what it printed.
+   * @throws if it fails, with the last output of the nodes that had exited by themselves
    */
   async balsa(...words: readonly string[]): Promise<string> {
     try {
@@ -200,7 +200,7 @@ export class LocalCluster {
     }
   }
 
-  /** `balsa append < path`; rejects, with what it said, unless every line was acknowledged. */
+  /** Runs `balsa append < path`. Rejects with its output unless every line was acknowledged. */
   async feed(path: string): Promise<void> {
     const input = openSync(path, "r");
     const words = [BALSA, "append", "--quiet", ...this.#flags];

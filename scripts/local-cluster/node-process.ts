@@ -10,7 +10,7 @@ export interface Exit {
   readonly signal: NodeJS.Signals | null;
 }
 
-/** One `balsa start`, its output in a file. */
+/** One `balsa start` process, whose output goes to a file. */
 export class NodeProcess {
   readonly #child: ChildProcess;
   readonly exited: Promise<Exit>;
@@ -25,7 +25,7 @@ export class NodeProcess {
   ) {
     const log = openSync(logPath, "a");
     const command = [...nodeFlags, program, "start", "--config", configPath];
-    // An open stdin: the node ends with this process, even if that is killed.
+    // The node exits when its stdin closes, so it ends with this process, even if that is killed.
     const env = { ...process.env, BALSA_SUPERVISED: "1" };
     this.#child = spawn(process.execPath, command, { stdio: ["pipe", log, log], env });
     closeSync(log);
@@ -38,7 +38,7 @@ export class NodeProcess {
     });
   }
 
-  /** Absent when it could not be started. */
+  /** Undefined if the process could not be started. */
   get pid(): number | undefined {
     return this.#child.pid;
   }

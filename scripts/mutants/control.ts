@@ -54,7 +54,7 @@ export class Control {
   }
 }
 
-/** The finding without its node, entry and time. */
+/** Returns the text of a finding without its node, entry and time. */
 function kindOf({ check, message }: Finding): string {
   return `${check}: ${message.replaceAll(/\d+/g, "0").slice(0, 60)}`;
 }

@@ -2,7 +2,7 @@
 export interface Edit {
   /** Path below `src/`. */
   readonly file: string;
-  /** Occurs in the file exactly once; otherwise the mutant is stale. */
+  /** The text to replace. It must occur in the file exactly once, or the mutant is stale. */
   readonly find: string;
   readonly replace: string;
 }
@@ -21,12 +21,12 @@ export interface SimulationChoice {
 
 /** Part of `SimulationOptions` (`src/sim/options.ts`). */
 export interface FixedSizes {
-  /** Segments are deleted and compacted. */
+  /** If true, segments are deleted and compacted. */
   readonly maintenance?: boolean;
-  /** Records have keys, of so many. */
+  /** If set, records have keys, drawn from this many. */
   readonly keys?: number;
   readonly segmentBytes?: number;
-  /** By the names of `LogSettings`. */
+  /** The settings of the log, by their names in `LogSettings`. */
   readonly settings?: Readonly<Record<string, string | number>>;
 }
 

@@ -73,7 +73,7 @@ function checksOf(outcome: Extract<Outcome, { kind: "found" }>): string {
 export interface Summary {
   readonly total: number;
   readonly found: number;
-  /** Their ids, or names where they have none. */
+  /** The ids of the bugs that were not found, or their names if they have no id. */
   readonly missed: readonly string[];
   readonly missedNames: readonly string[];
   readonly medianCpuSeconds: number;

@@ -4,7 +4,7 @@ import { ENGINE_FLAGS } from "../local-cluster/engine-flags.ts";
 import type { SimulationChoice } from "./mutant.ts";
 import { failedRun, type SeedReport } from "./seed-report.ts";
 
-/** A simulation without output for this long does not end. That is a finding, too. */
+/** A simulation without output for this long counts as endless, which is also a finding. */
 const SILENCE_MS = 120_000;
 
 export interface SeedRange {
@@ -13,8 +13,8 @@ export interface SeedRange {
   readonly budgetSeconds: number;
   readonly simulation?: SimulationChoice | undefined;
   /**
-   * The first seed gave no output before. Only a second time proves that the machine is not the
-   * cause.
+   * True if the first seed gave no output in an earlier run. Only a second silence proves that the
+   * machine is not the cause.
    */
   readonly again?: boolean;
 }

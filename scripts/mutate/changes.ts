@@ -49,7 +49,7 @@ const ARITHMETIC: ReadonlyMap<string, string> = new Map([
   ["+=", "-="],
   ["-=", "+="],
 ]);
-/** Functions that are easily confused. The file may not import the other one of this project. */
+/** Functions that are easily confused. Some map to `Math`, as the file may not import the twin. */
 const TWINS: ReadonlyMap<string, string> = new Map([
   ["smaller", "Math.max"],
   ["larger", "Math.min"],
@@ -58,7 +58,7 @@ const TWINS: ReadonlyMap<string, string> = new Map([
   ["some", "every"],
   ["every", "some"],
 ]);
-/** In place of a call or an assignment. */
+/** The text that replaces a removed call or assignment. */
 const NOTHING = "void 0";
 /** Functions that return a neighbour of their argument. */
 const STEPS = ["next", "previous"];
@@ -70,7 +70,7 @@ export class ChangedFile {
   readonly #text: string;
   readonly #places = new Map<string, Place>();
   readonly #within = new Map<Place, string>();
-  /** Assertions are the purpose of this file. In others they only stop what must not happen. */
+  /** Whether this file is the invariant checker. Only there are assertions changed, too. */
   readonly #isChecker: boolean;
 
   constructor(file: string, text: string) {
@@ -145,7 +145,9 @@ export class ChangedFile {
     for (const text of texts) if (!place.texts.includes(text)) place.texts.push(text);
   }
 
-  /** Types, the text of errors, and what is only written to the trace. */
+  /**
+   * Tells whether a node is skipped: types, the text of errors, and what only goes to the trace.
+   */
   #saysNothing(node: Node): boolean {
     switch (node.type) {
       case "TemplateLiteral":
@@ -195,7 +197,7 @@ export class ChangedFile {
     return [...valuesOf(node, parent), ...this.#operators(node), ...literals(node, parent)];
   }
 
-  /** The expression with another operator, function or operand. */
+  /** Returns the expression with another operator, function or operand. */
   #operators(node: Node): readonly string[] {
     switch (node.type) {
       case "LogicalExpression":
@@ -277,7 +279,7 @@ function isCondition(node: Node): boolean {
   }
 }
 
-/** Another constant. The names of events, effects and messages stay: without them nothing works. */
+/** Returns other constants. Names of events, effects and messages stay, or nothing would work. */
 function literals(node: Node, parent: Node | undefined): readonly string[] {
   if (node.type !== "Literal" || parent === undefined) return [];
   if (typeof node.value === "boolean") return [String(!node.value)];

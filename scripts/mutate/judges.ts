@@ -3,9 +3,9 @@ import { repositoryPath } from "../local-cluster/repository-path.ts";
 
 interface UnitTests {
   readonly folders: readonly string[];
-  /** They get the changes that no other test has found. */
+  /** The slow tests, which get only the changes that no other test has found. */
   readonly slow: readonly string[];
-  /** They would take hours. */
+  /** The tests that are left out, because they would take hours. */
   readonly tooSlow: readonly string[];
 }
 
@@ -25,7 +25,7 @@ const OF_THE_LOG: UnitTests = {
   ],
 };
 
-/** The quick tests first. */
+/** Returns the unit tests for these files, the quick ones first. */
 function unitTestsFor(files: readonly string[]): readonly string[] {
   const inCore = files.every((file) => file.startsWith("src/raft/"));
   const { folders, slow, tooSlow } = inCore ? OF_THE_CORE : OF_THE_LOG;
@@ -36,7 +36,7 @@ function unitTestsFor(files: readonly string[]): readonly string[] {
     .sort((a, b) => slow.indexOf(nameOf(a)) - slow.indexOf(nameOf(b)));
 }
 
-/** What can find a change, and the test files that do it. */
+/** The kinds of tests that can find a change, each with its test files. */
 export const JUDGES = {
   unit: unitTestsFor,
   schedules: () => ["scripts/mutate/schedules.judge.ts"],

@@ -6,7 +6,7 @@ import { type Change, ChangedFile } from "./changes.ts";
 export interface Plan {
   /** Source files with changes, by their paths below the repository. */
   readonly files: readonly string[];
-  /** Numbers of the changes to try; absent: all. */
+  /** The numbers of the changes to try. If omitted, all are tried. */
   readonly only?: readonly number[];
   /** Test files. */
   readonly tests: readonly string[];

@@ -4,14 +4,14 @@ import { setImmediate } from "node:timers/promises";
 import { type RunnerTestCase, type RunnerTestSuite, TestRunner } from "vitest";
 import { planned } from "./plan.ts";
 
-/** A program that takes so many times the steps of the unchanged one counts as endless. */
+/** A program that takes this many times the steps of the unchanged one counts as endless. */
 const PATIENCE = 20;
 const MIN_STEPS = 100_000;
-/** So does one that takes so many times as long: it may wait for ever, without a step. */
+/** A program that takes this many times as long is endless, too. It may wait without any step. */
 const TIME_PATIENCE = 5;
 const MIN_MS = 1_000;
 
-/** What all test files of a process share. */
+/** The state that all test files of a process share. */
 class Switch {
   readonly #wanted: ReadonlySet<number> | undefined;
   readonly #findings: string;

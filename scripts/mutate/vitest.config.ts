@@ -7,7 +7,9 @@ import { numbered, planned } from "./plan.ts";
 const { files, tests } = planned();
 const sources = new Map(numbered(files).map((file) => [repositoryPath(file.source.file), file]));
 
-/** The order of the plan: the quick tests leave few changes to the slow ones. */
+/**
+ * Runs the files in the order of the plan, so that the quick tests leave few changes to the slow.
+ */
 class PlannedOrder extends BaseSequencer {
   override async sort(specifications: TestSpecification[]): Promise<TestSpecification[]> {
     const at = ({ moduleId }: TestSpecification) =>

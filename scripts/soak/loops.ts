@@ -82,7 +82,7 @@ async function groupCommit(rig: Rig): Promise<Round> {
   };
 }
 
-/** Calls with one answer. */
+/** This loop makes calls that have a single answer. */
 async function reads(rig: Rig): Promise<Round> {
   const { client } = await rig.start();
   const view = client.view({ codec: codecs.text });
@@ -90,7 +90,7 @@ async function reads(rig: Rig): Promise<Round> {
   return () => view.get("k", { signal: rig.signal });
 }
 
-/** A tail that begins and ends. */
+/** This loop opens and closes tails. */
 async function shortStreams(rig: Rig): Promise<Round> {
   const { client } = await rig.start();
   const view = client.view({ codec: codecs.text });

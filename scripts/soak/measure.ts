@@ -13,14 +13,14 @@ export interface Loop {
 }
 
 export interface Verdict {
-  /** What is alive after each quarter of the rounds. */
+  /** The size of the live heap after each quarter of the rounds. */
   readonly heapBytes: readonly number[];
-  /** In the second half: in the first one caches fill. */
+  /** The growth in the second half of the rounds. In the first half, caches still fill. */
   readonly bytesPerRound: number;
   readonly isFlat: boolean;
 }
 
-/** More than a heap varies by itself. With 200 000 rounds it is about ten bytes for each. */
+/** This is more than a heap varies by itself: about ten bytes for each of 200 000 rounds. */
 export const MAX_GROWTH_BYTES = 1 << 20;
 
 /** Runs `loop`. Its clients and its node are in this process, so one heap shows both sides. */
@@ -38,7 +38,7 @@ export async function soak(loop: Loop, rounds: number): Promise<Verdict> {
   return { heapBytes, bytesPerRound: growth / (rounds / 2), isFlat: growth <= MAX_GROWTH_BYTES };
 }
 
-/** Without compiled code, which comes and goes. */
+/** Returns the size of the live heap without compiled code, whose size varies. */
 async function liveBytes(): Promise<number> {
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as () => void;

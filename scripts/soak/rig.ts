@@ -29,7 +29,7 @@ export class Rig implements AsyncDisposable {
     setMaxListeners(0, this.#stop.signal);
   }
 
-  /** Lasts for all rounds, like the signal that stops a program. */
+  /** A signal that lasts for all rounds, like the one that stops a program. */
   get signal(): AbortSignal {
     return this.#stop.signal;
   }
@@ -39,13 +39,13 @@ export class Rig implements AsyncDisposable {
     return { "data-dir": join(this.#directory, "n1"), "listen-client": "127.0.0.1:0" };
   }
 
-  /** Closes `part` at the end, before those that were there earlier. */
+  /** Registers `part` to be closed at the end, before the parts that were registered earlier. */
   keep<Part extends { close(): Promise<void> }>(part: Part): Part {
     this.#open.push(part);
     return part;
   }
 
-  /** Resolves when the node leads. */
+  /** Starts a node and a client. Resolves when the node leads. */
   async start(): Promise<{ client: Client; endpoint: string; node: NodeApi }> {
     const quiet = (): void => {};
     const logger = { trace: quiet, say: quiet, warn: console.error, rename: quiet, fatal: quiet };
@@ -68,7 +68,9 @@ export class Rig implements AsyncDisposable {
   }
 }
 
-/** Runs the timers of one period once in a round, however long that is. Other timers are real. */
+/**
+ * Runs the timers of one period once per round, however long the period is. Other timers are real.
+ */
 export class Metronome implements Scheduler {
   readonly #periodMs: number;
   readonly #due = new Set<{ readonly run: () => void }>();
@@ -88,7 +90,7 @@ export class Metronome implements Scheduler {
     systemScheduler.defer(run);
   }
 
-  /** Waits until a timer is set, runs all that are, and lets their messages travel. */
+  /** Waits until a timer is set, runs all set timers, and lets their messages arrive. */
   async tick(): Promise<void> {
     const turn = () => new Promise<void>((resolve) => this.defer(resolve));
     const endMs = performance.now() + MAX_WAIT_MS;

@@ -40,15 +40,16 @@ type Settle = (result: AppendAck | LogError) => void;
 const noNamedLogs = () => new LogError("UNAVAILABLE", "a fake node has only the default log");
 
 /**
- * A node in memory for tests of service and client: a log, a high watermark, and levers for what
- * a cluster does to them. The real producer fences and waiters, no consensus.
+ * An in-memory node for tests of the service and the client. It has a log and a high watermark,
+ * which a test changes as a cluster would. It uses the real producer fences and waiters, but no
+ * consensus.
  */
 export class FakeNode implements NodeApi, LogApi {
   readonly nodeId: NodeId;
   readonly id = DEFAULT_LOG.id;
   readonly name = DEFAULT_LOG.name;
   readonly deleted = new AbortController().signal;
-  /** It has only the default log. */
+  /** The fake has only the default log. */
   readonly catalogue = {
     upgrade: () => this.maintenance.upgrade(),
     list: async () => [],
@@ -57,36 +58,36 @@ export class FakeNode implements NodeApi, LogApi {
   readonly logsAwaiting = () => [];
   readonly problems = () => [];
   readonly whyNotReady = () => (this.healthy ? undefined : "no leader is known");
-  /** One object plays both the node and its default log. */
+  /** This object is both the node and its default log. */
   readonly defaultLog = this;
   readonly registry = new NodeMetrics();
   readonly maintenance = new FakeMaintenance();
   readonly cursors = new FakeCursors();
-  /** What {@link metrics} answers. */
+  /** The result of {@link metrics}. */
   families: readonly MetricFamily[] = [];
-  /** Client addresses by node: filled when the services have their ports. */
+  /** The client address of each node. The map is filled when the services have their ports. */
   readonly addresses = new Map<NodeId, string>();
   membersChanged = (): void => undefined;
-  /** Everything stamped, committed or not. */
+  /** All frames of the log, committed or not. */
   frames: Frame[] = [];
-  /** The segments in its status, and how often they were asked for. */
+  /** The segments that the status lists. `listings` counts how often they were requested. */
   segments: NodeStatus["segments"] = [];
   listings = 0;
-  /** Frames that are committed. */
+  /** The number of committed frames. */
   committed = 0;
   term = 0;
   leaderId: NodeId | undefined;
   logStartOffset = 0;
-  /** Below it {@link frames} may have holes. */
+  /** The offset below which {@link frames} may have gaps. */
   compactedTo: Offset | undefined;
   deletionsDroppedTo = Offset(0);
   healthy = true;
   clusterId: string | undefined = "c0ffee";
   membership: Membership;
-  /** What the leader knows of its learners, and who does not answer it. */
+  /** The progress of the learners. `down` holds the members that do not answer the leader. */
   progress: readonly LearnerProgress[] = [];
   down: ReadonlySet<NodeId> = new Set();
-  /** Where no member answers. */
+  /** The addresses at which no member answers. */
   deserted: readonly string[] = [];
   readonly members: MembersApi = {
     present: () => this.membership,
@@ -108,13 +109,13 @@ export class FakeNode implements NodeApi, LogApi {
     position: Offset(0),
     offsetsOf: () => undefined,
   };
-  /** False: appends are stamped and wait for {@link commitAll}. */
+  /** If false, appends enter the log but wait for {@link commitAll}. */
   autoCommit = true;
-  /** Answers the next appends instead of stamping them. */
+  /** If set, appends fail with this error and do not enter the log. */
   refuseAppends: LogError | undefined;
-  /** What `offsets`, `read` and ReadIndex answer instead. */
+  /** If set, `offsets`, `read` and ReadIndex fail with this error. */
   refuseReads: LogError | undefined;
-  /** Calls of `offsets` and `read`, by consistency. */
+  /** The consistency of each call of `offsets` and `read`. */
   readonly reads: Consistency[] = [];
   readonly #fences = new ProducerFences();
   readonly #listeners = new Set<() => void>();
@@ -168,7 +169,7 @@ export class FakeNode implements NodeApi, LogApi {
     return Offset(last === undefined ? 0 : last.baseOffset + last.recordCount);
   }
 
-  /** Becomes leader of `term`: a no-op, committed, and everything before it. */
+  /** Becomes the leader of `term`, and commits a no-op with everything before it. */
   lead(term: number): void {
     this.term = term;
     this.leaderId = this.nodeId;
@@ -178,7 +179,7 @@ export class FakeNode implements NodeApi, LogApi {
     this.changed();
   }
 
-  /** Leads no more: what was stamped and not committed is unknown. */
+  /** Becomes a follower. Appends that are not committed get an unknown outcome. */
   follow(leaderId: NodeId | undefined, term: number): void {
     this.term = term;
     this.leaderId = leaderId;
@@ -193,7 +194,7 @@ export class FakeNode implements NodeApi, LogApi {
     this.changed();
   }
 
-  /** Takes over another node's log; `count` frames of it (default: all). */
+  /** Copies the first `count` frames of another node's log, or all of them by default. */
   copyLog(from: FakeNode, count = from.frames.length): void {
     this.frames = from.frames.slice(0, count);
     this.committed = Math.min(from.committed, count);
@@ -312,7 +313,7 @@ export class FakeNode implements NodeApi, LogApi {
     return { file: "00000000000000000000.log", position: 0, frame: found.bytes };
   }
 
-  /** What {@link readFile} answers, by the kind of the file. */
+  /** The bytes that {@link readFile} returns for each kind of file. */
   readonly files = new Map<string, Uint8Array>();
 
   async readFile({ kind }: ImmutableFile, position: number): Promise<FilePiece | undefined> {
@@ -340,7 +341,7 @@ export class FakeNode implements NodeApi, LogApi {
     return { index, baseOffset, recordCount, term, timestamp, file, position, length };
   }
 
-  /** Tails that wait at the end of the log. */
+  /** The number of tails that wait at the end of the log. */
   waiting = 0;
 
   async waitBeyond(offset: Offset, options?: CallOptions): Promise<void> {

@@ -26,9 +26,8 @@ interface Given extends Partial<Omit<NodeContext, "options" | "transport" | "tra
 }
 
 /**
- * The context of a node, `n1` of three, for a test of one part. Unless the test gives something
- * else, time stands still, timers never fire, nothing can be sent or stored, and what ends a node
- * throws.
+ * Returns the context of node `n1` of three, for a test of one component. By default time stands
+ * still, timers never fire, nothing can be sent or stored, and a fatal error is thrown.
  */
 export function testContext(given: Given = {}): NodeContext {
   const { options, transport, trace = () => undefined, traceDetails = false, ...rest } = given;
@@ -61,7 +60,7 @@ export function testContext(given: Given = {}): NodeContext {
   };
 }
 
-/** Some members of `T`, as far as the tested part uses them. */
+/** The members of `T` that the tested component uses. */
 type Fake<T> = { readonly [Member in keyof T]?: unknown };
 
 interface ReplicaGiven extends Given {
@@ -77,7 +76,7 @@ interface ReplicaGiven extends Given {
   readonly raft?: Partial<RaftStatus>;
 }
 
-/** The context of a replica on the node of {@link testContext}; its log is empty. */
+/** Returns the context of a replica with an empty log, on the node of {@link testContext}. */
 export function testReplicaContext(given: ReplicaGiven = {}): ReplicaContext {
   const { directory = {}, log, compacted, state, validation = {}, time = {}, ...others } = given;
   const { post = () => undefined, raft = {}, ...rest } = others;

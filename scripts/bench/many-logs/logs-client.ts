@@ -3,13 +3,13 @@ import { connect } from "balsa";
 /** A cluster with many logs, numbered from 0. */
 export interface LogsClient {
   readonly create: (log: number) => Promise<unknown>;
-  /** The function appends one record. It waits for a new leader if need be. */
+  /** Returns a function that appends one record, and waits for a new leader if necessary. */
   readonly appender: (log: number) => Promise<() => Promise<unknown>>;
   /** The node that leads log 0: n1, n2 or n3. */
   readonly leader: () => Promise<string | null>;
 }
 
-/** Rejects while the cluster has no leader. */
+/** Opens a client. Rejects while the cluster has no leader. */
 export type OpenLogsClient = (
   addresses: readonly string[],
   value: Uint8Array,

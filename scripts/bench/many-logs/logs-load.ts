@@ -12,7 +12,7 @@ export type Step =
   /** Kills the leader of log 0, and prints a {@link Failover}. `pids`: those of n1, n2 and n3. */
   | { readonly kind: "failover"; readonly logs: number; readonly pids: readonly number[] };
 
-/** Appends go to so many logs, from the log `first` on. */
+/** The logs that get appends: `logs` of them, from the number `first` on. */
 export interface Spread {
   readonly first: number;
   readonly logs: number;
@@ -20,13 +20,13 @@ export interface Spread {
 
 export interface Failover {
   readonly killed: string;
-  /** Until every log has acknowledged an append. */
+  /** The time until every log has acknowledged an append. */
   readonly ms: number;
 }
 
 const IN_FLIGHT = 1000;
 const RECORD_BYTES = 100;
-/** Before the first rate the compilers have work. */
+/** The first rate needs a longer warm-up, for the JIT compilers. */
 const FIRST_WARM_UP_SECONDS = 5;
 
 const [target = "{}", json = "{}"] = process.argv.slice(2);
@@ -42,7 +42,7 @@ async function opener(): Promise<OpenLogsClient> {
 const open = await opener();
 const client = await whenReady(() => open(addresses, Buffer.alloc(RECORD_BYTES, "a")));
 
-/** Each has found its leader. */
+/** Returns an appender for each log, after each has found its leader. */
 async function appenders({ first, logs }: Spread): Promise<readonly (() => Promise<unknown>)[]> {
   const all = await Promise.all(
     Array.from({ length: logs }, (_, at) => client.appender(first + at)),

@@ -9,7 +9,7 @@ import type { Failover, Spread, Step } from "./logs-load.ts";
 const LOGS = 100;
 const IDLE = { settleMs: 8000, measuredMs: 8000 };
 const RATE_SECONDS = 3;
-/** For a system whose nodes can be started again; else one. */
+/** The number of kills for a system whose nodes can be restarted. Other systems get one. */
 const KILLS = 3;
 
 const FIRST_LOG: Spread = { first: 0, logs: 1 };
@@ -20,12 +20,12 @@ const SPREADS: readonly Spread[] = [
   { first: 0, logs: LOGS },
 ];
 
-/** Of one cluster. What was not asked for is NaN, or has no rates. */
+/** The results of one cluster. A figure that was not requested is NaN, or an empty list. */
 interface Measured {
-  /** In percent of a core, for each node. */
+  /** The CPU use of each idle node, in percent of a core. */
   readonly idleShare: number;
   readonly idleMib: number;
-  /** In the order of `SPREADS`. */
+  /** The rates, in the order of `SPREADS`. */
   readonly rates: readonly number[];
   readonly failoverMs: number;
 }
@@ -59,7 +59,7 @@ async function measureCluster(
   return { idleShare, idleMib, rates, failoverMs: median(failoversMs) };
 }
 
-/** A system's cluster with one log, and that with many. */
+/** The results of a system with one log, and with many. */
 interface Pair {
   readonly one: Measured;
   readonly many: Measured;
@@ -67,7 +67,7 @@ interface Pair {
 
 interface Row extends Pick<Figure, "name" | "what" | "unit" | "goal"> {
   readonly value: (pair: Pair) => number | undefined;
-  /** The same with one log, if the goal is a ratio to that. */
+  /** Reads the figure of the cluster with one log, if the goal is a ratio to that. */
   readonly withOne?: (one: Measured) => number | undefined;
 }
 
@@ -116,13 +116,13 @@ const ROWS: readonly Row[] = [
   ),
 ];
 
-/** Of one round: Balsa's clusters, and those of other systems by name. */
+/** The results of one round: Balsa's, and those of the other systems by name. */
 interface Round {
   readonly balsa: Pair;
   readonly peers: ReadonlyMap<string, Pair>;
 }
 
-/** Balsa beside itself with one log, and beside each other system with as many logs. */
+/** Compares Balsa with itself with one log, and with each other system with as many logs. */
 function figuresOf(row: Row, rounds: readonly Round[]): readonly Figure[] {
   const { name, what, unit, goal, withOne } = row;
   const valueOf = (pair: Pair | undefined): number => (pair && row.value(pair)) ?? NaN;
@@ -146,7 +146,7 @@ function figuresOf(row: Row, rounds: readonly Round[]): readonly Figure[] {
   return [{ ...figure, ...(goal !== undefined && { goal }), ...own }, ...beside];
 }
 
-/** A round takes minutes. Of `others`, NATS is measured if it syncs. */
+/** Measures many logs; a round takes minutes. From `others`, only NATS with syncs is measured. */
 export async function measureManyLogs(
   others: readonly Subject[],
   options: ManyLogsOptions,

@@ -3,7 +3,7 @@ import type { OpenPathClient, Role } from "./path-client.ts";
 
 const KEY = "key";
 
-/** All options are the defaults. */
+/** Opens Balsa's client with the default options. */
 export const openBalsa: OpenPathClient = async (addresses, value) => {
   const client = await connect({ endpoints: addresses });
   const { leader } = await client.admin.status();

@@ -6,7 +6,7 @@ import { type Path, PATHS } from "./paths.ts";
 
 /** A system's figures in each round, in the order of the path's readings. */
 interface PathRounds {
-  /** With its version. */
+  /** The system's name and version. */
   readonly name: string;
   readonly rounds: readonly (readonly (number | null)[])[];
 }
@@ -16,7 +16,7 @@ interface PathOptions extends Pick<BenchOptions, "names" | "directory" | "rounds
   readonly nodeFlags: (name: string) => readonly string[];
 }
 
-/** Measures the paths that are named, beside those of `others` that are etcd or NATS and sync. */
+/** Measures the named paths on Balsa, and on etcd and NATS if `others` has them with syncs. */
 export async function measurePaths(
   others: readonly Subject[],
   options: PathOptions,
@@ -34,7 +34,7 @@ export async function measurePaths(
   return figures;
 }
 
-/** A figure for each reading and each system that has it; where none has, Balsa's alone. */
+/** Returns a figure for each reading and each system that has it, or else Balsa's figure alone. */
 export function pathFigures(
   { name, readings }: Path,
   balsa: PathRounds["rounds"],

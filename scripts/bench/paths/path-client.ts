@@ -1,4 +1,4 @@
-/** The one node whose address a reading client is given. */
+/** The role of the only node whose address a reading client gets. */
 export type Role = "leader" | "follower";
 
 interface Reader {
@@ -8,7 +8,7 @@ interface Reader {
 
 export type Processor = (records: number) => Promise<() => Promise<void>>;
 
-/** What programs do with a system. A system that cannot do something leaves it out. */
+/** The operations that programs use. A system omits those that it does not support. */
 export interface PathClient {
   /** Writes the value under one key, at the leader. */
   readonly append: () => Promise<unknown>;
@@ -17,10 +17,11 @@ export interface PathClient {
   /** Another client reads the key, linearizably. */
   readonly getter?: (role: Role) => Promise<() => Promise<unknown>>;
   /**
-   * Writes so many inputs. The function reads them and writes one result for each, exactly once.
+   * Writes the inputs. The returned function reads them and writes one result for each, exactly
+   * once.
    */
   readonly processor?: Processor;
-  /** The same with one write for many inputs. */
+  /** Like `processor`, but with one write for many inputs. */
   readonly batchProcessor?: Processor;
 }
 

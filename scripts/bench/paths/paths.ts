@@ -7,20 +7,20 @@ import type { PathClient, Processor, Role } from "./path-client.ts";
 interface Reading {
   readonly what: string;
   readonly unit: "ms" | "/s";
-  /** For the ratio to the other system. */
+  /** The goal for the ratio to the other system. */
   readonly goal?: { readonly against: "etcd" | "NATS"; readonly ratio: number };
-  /** Undefined where the system cannot do it. */
+  /** Measures the figure. Returns undefined if the system lacks the operation. */
   readonly measure: (client: PathClient) => Promise<number | undefined>;
 }
 
-/** Something that programs do. Its figures are taken in order, on a new cluster. */
+/** A typical use of a system. Its figures are measured in order, on a new cluster. */
 export interface Path {
   readonly name: BenchmarkName;
   readonly readings: readonly Reading[];
 }
 
 const ROLES: readonly Role[] = ["leader", "follower"];
-/** Operations before those that are measured, where a path is measured warm. */
+/** The number of operations before the measured ones, if a path is measured warm. */
 const WARM_UP = 2000;
 const LIKE_ETCD = { unit: "ms", goal: { against: "etcd", ratio: 1 } } as const;
 
@@ -76,7 +76,7 @@ export function isPath(name: BenchmarkName): boolean {
   return PATHS.some((path) => path.name === name);
 }
 
-/** Runs `action` so many times, one after the other. */
+/** Runs `action` `count` times, one after the other, and returns the median time. */
 async function medianMs(
   count: number,
   action: () => Promise<unknown>,
@@ -92,7 +92,7 @@ async function medianMs(
   return percentile(times, 0.5);
 }
 
-/** From the call of an append until it is acknowledged and the reader has it, at a low rate. */
+/** Measures the time until an append is acknowledged and the reader has it, at a low rate. */
 async function deliveryMs({ append, follow }: PathClient, role: Role): Promise<number> {
   const { next, stop } = await follow(role);
   const deliver = (): Promise<unknown> => Promise.all([append(), next()]);

@@ -1,8 +1,8 @@
 import { columns, type Figure, median, numberText } from "../figure.ts";
 
-/** What is measured of one system in one round. */
+/** The results of one system in one round. */
 export interface PeerRound {
-  /** Median latency. */
+  /** The median latency with one append at a time. */
   readonly oneAtATimeMs: number;
   /** CPU time of three nodes for each of these appends. */
   readonly cpuUs: number;
@@ -42,7 +42,7 @@ export function peerLines(figures: readonly PeerFigures[]): readonly string[] {
       const value = numberText(median(rounds.map((round) => round[key])));
       const ratios = rounds.map((round, at) => (balsa[at]?.[key] ?? Number.NaN) / round[key]);
       const ratio = Number(median(ratios).toPrecision(2));
-      // The bare pipeline does nothing when it is idle.
+      // The bare pipeline does nothing when it is idle, so its ratio may not be finite.
       const compared = rounds !== balsa && Number.isFinite(ratio);
       return compared ? `${value} (${ratio})` : value;
     }),
@@ -57,7 +57,7 @@ export function peerLines(figures: readonly PeerFigures[]): readonly string[] {
   ];
 }
 
-/** What a person notices first has a goal; none where etcd was not measured. */
+/** Returns the figures with goals against etcd, or none if etcd was not measured. */
 export function etcdFigures(figures: readonly PeerFigures[]): readonly Figure[] {
   const balsa = figures[0]?.rounds ?? [];
   return figures

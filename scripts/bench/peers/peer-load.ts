@@ -13,7 +13,7 @@ const load = JSON.parse(json) as Load;
 const values = Array.from({ length: load.recordsPerAppend }, () =>
   Buffer.alloc(load.recordBytes, "a"),
 );
-// They are no part of the build, because their packages are not installed everywhere.
+// The clients are not part of the build, because their packages are not installed everywhere.
 const clients = (await import(
   repositoryPath("scripts/bench/peers/clients/clients.mjs")
 )) as Clients;

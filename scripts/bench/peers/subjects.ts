@@ -22,11 +22,11 @@ type NodeFlags = (nodeId: string) => readonly string[];
 
 /** Three nodes: of Balsa, of the bare pipeline, or of another system. */
 export interface Running {
-  /** Absent for the bare pipeline, which has no client. */
+  /** Undefined for the bare pipeline, which has no client. */
   readonly target?: PeerTarget;
   readonly pids: readonly number[];
   readonly append: (load: Load) => Promise<Run>;
-  /** Starts a node that was killed, and waits until it has caught up. Only Balsa has it. */
+  /** Restarts a killed node, and waits until it has caught up. Only Balsa supports this. */
   readonly restart?: (nodeId: string) => Promise<void>;
   readonly remove: () => Promise<void>;
 }
@@ -72,7 +72,7 @@ async function nodesIn(directory: string): Promise<readonly PeerNode[]> {
   }));
 }
 
-/** Resolves at once; the load waits until the nodes take appends. */
+/** Starts the nodes without waiting for them. The load waits until they accept appends. */
 async function startPeer(system: FoundSystem, directory: string): Promise<Running> {
   const nodes = await nodesIn(directory);
   const children = nodes.map((node) => {
@@ -141,7 +141,7 @@ export const BALSA: Subject = {
   start: startBalsa,
 };
 
-/** It shows how much of a difference is due to Node and its gRPC library. */
+/** The bare pipeline shows how much of a difference is due to Node and its gRPC library. */
 export const CEILING: Subject = {
   name: "Bare pipeline",
   syncs: true,
@@ -150,8 +150,8 @@ export const CEILING: Subject = {
 };
 
 /**
- * Starts and measures one subject after the other: some need much of a core even when they are
- * idle. Rounds run forwards and backwards in turn. Answers the rounds of each subject.
+ * Starts and measures one subject after the other, because some need much of a core even when idle.
+ * The order alternates between rounds. Returns the rounds of each subject.
  */
 export async function measureInTurn<Round>(
   subjects: readonly Subject[],

@@ -23,7 +23,7 @@ interface Program {
   /** Environment variable that says where the program is. */
   readonly variable: string;
   readonly install: string;
-  /** Where it is unless the variable is set. */
+  /** The command to look for on the PATH if the variable is not set. */
   readonly onPath: string;
   /** @throws Error when there is no such program at `path` */
   readonly version: (path: string) => string;
@@ -67,7 +67,7 @@ const NATS: Program = {
   command: (path, config) => [path, "--config", config],
 };
 
-/** As Kafka's own scripts start it. The data directory must be formatted first. */
+/** This starts Kafka as its own scripts do. The data directory must be formatted first. */
 const START_KAFKA = `
   java -cp "$0/libs/*" kafka.tools.StorageTool format -t 4L6g3nShT-eMCtK--X86sw -c "$1" &&
   exec java -Xms1g -Xmx1g -XX:+UseG1GC -XX:MaxGCPauseMillis=20 \\
@@ -173,12 +173,12 @@ export const PEER_SYSTEMS: readonly PeerSystem[] = [
 
 /** A system whose program was found. */
 export interface FoundSystem extends PeerSystem {
-  /** With its version. */
+  /** The system's name and version. */
   readonly name: string;
   readonly path: string;
 }
 
-/** Where each program is, or one line about how to get it. */
+/** Finds each program, or returns one line about how to install it. */
 export function findSystems(env: NodeJS.ProcessEnv): {
   readonly found: readonly FoundSystem[];
   readonly missing: readonly string[];

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 const PATIENCE_MS = 60_000;
 
-/** Tries again and again: a cluster that has just started may have no leader yet. */
+/** Retries `open`, because a cluster that has just started may have no leader yet. */
 export async function whenReady<T>(open: () => Promise<T>): Promise<T> {
   for (;;)
     try {

@@ -6,7 +6,7 @@ import { Client, credentials } from "@grpc/grpc-js";
 const TIMEOUT_MS = 1000;
 const OPTIONS = { "grpc.enable_channelz": 0, "grpc.initial_reconnect_backoff_ms": 10 };
 
-/** One node, asked itself: the client would go to another one. */
+/** Calls one node directly. The client library would switch to another node. */
 export class DirectCalls {
   readonly #client: Client;
 
@@ -52,7 +52,7 @@ export class DirectCalls {
   }
 }
 
-/** Asks again every `everyMs` until an answer holds. */
+/** Repeats `ask` every `everyMs` until `holds` accepts the answer. */
 export async function answered<T>(
   ask: () => Promise<T>,
   everyMs: number,

@@ -1,30 +1,32 @@
 import type { Memory } from "./process-figures.ts";
 
-/** One reader at one follower. */
+/** The figures of one reader at one follower. */
 export interface TailFigures {
   readonly gigabytes: number;
   readonly coldMbPerSecond: number;
   /** CPU seconds that each GB cost the follower and the reader. */
   readonly nodeCpuSeconds: number;
   readonly readerCpuSeconds: number;
-  /** While `batches` runs: what the reader got, and how many records it was behind at its end. */
+  /** The reader's rate while `batches` runs. `liveLag` is its lag in records at the end. */
   readonly liveMbPerSecond: number;
   readonly liveLag: number;
-  /** The same records, now in the page cache: as raw frames, and decoded by the client library. */
+  /**
+   * The rates for the same records from the page cache: as raw frames, and decoded by the client.
+   */
   readonly readers: readonly {
     readonly rawMbPerSecond: number;
     readonly decodedMbPerSecond: number;
   }[];
 }
 
-/** A follower that was killed, on cold files; medians of its starts. */
+/** The median figures of the restarts of a killed follower, with a cold page cache. */
 export interface RestartFigures {
   readonly gigabytes: number;
   readonly segments: number;
-  /** From the start of the process to its first answer to a reader. */
+  /** The time from the start of the process to its first answer to a reader. */
   readonly servingMs: number;
   readonly cpuMs: number;
-  /** All that it read until then, its own program included. */
+  /** The data that the process read until then, including its own program. */
   readonly readMib: number;
   readonly memory: Memory;
 }
@@ -39,10 +41,10 @@ export interface MemoryFigures {
   readonly followersPeakMib: readonly number[];
 }
 
-/** A follower that was wiped. */
+/** The figures of a follower that was wiped and catches up. */
 export interface CatchUpFigures {
   readonly gigabytes: number;
-  /** From the start of its process until it has, durably, what the leader had then. */
+  /** The time from the start of the follower until it has synced what the leader had then. */
   readonly seconds: number;
   readonly mbPerSecond: number;
   /** CPU seconds for each GB. */
@@ -52,14 +54,14 @@ export interface CatchUpFigures {
   readonly followerPeakMib: number;
 }
 
-/** Reads of the disk for each lookup. */
+/** The number of disk reads for each lookup. */
 export interface LookupFigures {
   readonly gigabytes: number;
   readonly by: "offset" | "time";
   readonly lookups: number;
   readonly mostReads: number;
   readonly meanReads: number;
-  /** Share of lookups that took at most two. */
+  /** The share of lookups that needed at most two reads. */
   readonly withinTwo: number;
   readonly p50Ms: number;
   readonly mostMs: number;

@@ -1,4 +1,4 @@
-/** A process of its own: its memory is nobody's figure. usage: grow-log JSON */
+/** Grows a log in its own process, so that its memory is not measured. usage: grow-log JSON */
 import { adoptLog, type StoppedNode } from "./log-adoption.ts";
 import { growLog } from "./log-growth.ts";
 import type { LogShape } from "./log-shape.ts";

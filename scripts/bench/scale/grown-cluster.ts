@@ -10,14 +10,14 @@ import { dropPageCache } from "./page-cache.ts";
 
 const run = promisify(execFile);
 
-/** Runs a script of this folder to its end, in a process of its own; answers what it printed. */
+/** Runs a script of this folder in its own process, and returns what it printed. */
 export async function runScript(name: string, task: object): Promise<string> {
   const script = fileURLToPath(new URL(`${name}.js`, import.meta.url));
   const { stdout } = await run(process.execPath, [script, JSON.stringify(task)]);
   return stdout;
 }
 
-/** Three nodes whose logs are as long as one likes, without having been replicated. */
+/** Three nodes whose logs can be made as long as needed, without replication. */
 export class GrownCluster {
   readonly cluster: LocalCluster;
 
@@ -25,7 +25,7 @@ export class GrownCluster {
     this.cluster = cluster;
   }
 
-  /** Runs, with an empty log. */
+  /** Starts the nodes with an empty log. */
   static async start(
     directory: string,
     nodeFlags: (nodeId: string) => readonly string[],
@@ -47,7 +47,7 @@ export class GrownCluster {
     await this.#up();
   }
 
-  /** New processes, which have nothing in memory. */
+  /** Restarts all nodes, so that they have nothing in memory. */
   async restart(): Promise<void> {
     await this.cluster.stop();
     await this.#up();
@@ -78,18 +78,18 @@ export class GrownCluster {
     return pid;
   }
 
-  /** What the log of `node` has in the page cache goes. */
+  /** Removes the log of `node` from the page cache. */
   forget(node: LocalNode): void {
     dropPageCache(join(node.dataDirectory, "log"));
   }
 
-  /** Everything that a stopped node had. */
+  /** Deletes all data of a stopped node. */
   wipe(node: LocalNode): void {
     rmSync(node.dataDirectory, { recursive: true });
     mkdirSync(node.dataDirectory);
   }
 
-  /** Stopped, not killed: profiles are written at the end of a process. */
+  /** The nodes are stopped and not killed, because a process writes its profile when it exits. */
   async remove(): Promise<void> {
     await this.cluster.stop();
     await this.cluster.remove();

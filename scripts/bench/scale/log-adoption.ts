@@ -10,9 +10,9 @@ export interface StoppedNode {
 }
 
 /**
- * Gives a stopped node of the same cluster the log of another. Files that nobody writes any more
- * are shared (hard links): three logs of 10 GB take the disk of one. Two newest segments are
- * copied: recovery writes in them.
+ * Gives a stopped node the log of another node of its cluster. Files that no longer change are hard
+ * links, so three logs of 10 GB need the space of one. The two newest segments are copied, because
+ * recovery writes to them.
  */
 export async function adoptLog(from: StoppedNode, to: StoppedNode): Promise<void> {
   for (const folder of ["log", "snapshots"]) {

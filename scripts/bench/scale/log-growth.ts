@@ -17,22 +17,22 @@ import { type LogShape, shapedEntries } from "./log-shape.ts";
 
 const RECORD_BYTES = 100;
 const SETTINGS = { segmentBytes: 64 << 20, segmentMs: undefined };
-/** Stamped at once; twice as much is on its way to the disk. */
+/** The bytes that are stamped at once. Twice as many may wait for the disk. */
 const GROUP_BYTES = 4 << 20;
 const MAX_ENTRIES = 20_000;
 
 export interface Growth {
   readonly dataDirectory: string;
   readonly nodeId: string;
-  /** Frame bytes to reach, and then half a segment more: that much is scanned at a start. */
+  /** The frame bytes to reach. Half a segment is added, which a start has to scan. */
   readonly bytes: number;
   readonly shape: LogShape;
 }
 
 /**
- * Appends to the log of a stopped node with the same code that a leader's log runs: stamped,
- * written, synced, rowed, sealed, a checkpoint at every seal; only nobody else is asked. A
- * directory that belongs to no cluster yet becomes one of its own.
+ * Appends to the log of a stopped node with the code that a leader uses, but without replication.
+ * It stamps, writes, syncs, indexes and seals, and writes a checkpoint at every seal. A directory
+ * that belongs to no cluster yet becomes a cluster of its own.
  */
 export async function growLog({ dataDirectory, nodeId, bytes, shape }: Growth): Promise<void> {
   const random = seededRandom(1);
@@ -96,7 +96,7 @@ class Grower {
     let bytes = 0;
     while (bytes < GROUP_BYTES && inputs.length < MAX_ENTRIES) {
       const { records, pauseMs } = this.#shape.next().value;
-      // One group has one time, as a leader's has.
+      // All entries of a group have the same time, as on a leader.
       if (pauseMs > 0) this.#nowMs += pauseMs;
       const payload = this.#batchOf(records);
       bytes += payload.length;

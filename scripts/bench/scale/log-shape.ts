@@ -1,4 +1,4 @@
-/** What a grown log is made of. */
+/** The kinds of entries in a grown log. */
 export type LogShape = "batches" | "mixed";
 
 /** One entry of a grown log, and the pause of the clock before it. */
@@ -7,7 +7,7 @@ export interface ShapedEntry {
   readonly pauseMs: number;
 }
 
-/** Records of the atomic batches of `batches` and `tail`. */
+/** The number of records in an atomic batch of the benchmarks `batches` and `tail`. */
 const BATCH_RECORDS = 1000;
 
 function* batches(): Generator<ShapedEntry, never> {
@@ -15,8 +15,8 @@ function* batches(): Generator<ShapedEntry, never> {
 }
 
 /**
- * Long runs of single records, then of batches of every size, then silence: offsets and times grow
- * in leaps, so that nobody finds a row by its share of the segment.
+ * Yields long runs of single records, then batches of every size, then a pause. Offsets and times
+ * grow unevenly, so that interpolation does not find an index entry.
  */
 function* mixed(random: () => number): Generator<ShapedEntry, never> {
   for (;;) {
@@ -32,7 +32,7 @@ function* mixed(random: () => number): Generator<ShapedEntry, never> {
   }
 }
 
-/** Endless. `random`: between 0 and 1. */
+/** Returns an endless sequence of entries. `random` returns numbers between 0 and 1. */
 export function shapedEntries(shape: LogShape, random: () => number): Iterator<ShapedEntry, never> {
   return shape === "batches" ? batches() : mixed(random);
 }

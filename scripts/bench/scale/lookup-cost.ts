@@ -7,7 +7,7 @@ import type { LookupResult, LookupTask } from "./lookups.ts";
 
 const LOOKUPS = 300;
 
-/** Lookups, in a log of its own, in which offsets and times grow in leaps. */
+/** Measures lookups in a separate log, in which offsets and times grow unevenly. */
 export async function measureLookups(
   directory: string,
   gigabytes: number,

@@ -16,7 +16,7 @@ import type { StoppedNode } from "./log-adoption.ts";
  * again. usage: lookups JSON
  */
 export interface LookupTask extends StoppedNode {
-  /** Lookups of each kind. */
+  /** The number of lookups of each kind. */
   readonly count: number;
 }
 
@@ -33,7 +33,7 @@ export interface LookupResult {
 
 let reads = 0;
 
-/** The machine's disk, its reads counted. */
+/** The machine's file system, wrapped to count reads. */
 const fileSystem = altered(nodeFileSystem, {
   async open(path, mode) {
     const file = await nodeFileSystem.open(path, mode);

@@ -21,7 +21,7 @@ import { measureTail } from "./tail-rate.ts";
 const ON_GROWN_LOG: readonly BenchmarkName[] = ["tail", "restart", "memory", "catch-up"];
 
 export interface ScaleOptions {
-  /** Those that need no long log are measured elsewhere. */
+  /** The benchmarks to run. Those that need no long log are measured elsewhere. */
   readonly names: ReadonlySet<BenchmarkName>;
   /** Lengths of the log, ascending. */
   readonly gigabytes: readonly number[];
@@ -32,7 +32,7 @@ export interface ScaleOptions {
   readonly nodeFlags: (nodeId: string) => readonly string[];
 }
 
-/** Every figure at every length; what is written is removed. */
+/** Measures every figure at every length of the log, and then removes the files. */
 export async function measureScale(options: ScaleOptions): Promise<ScaleFigures> {
   const found = new Found();
   const { names, gigabytes, directory } = options;

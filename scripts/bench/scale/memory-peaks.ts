@@ -3,7 +3,7 @@ import type { MemoryFigures } from "./figures.ts";
 import type { GrownCluster } from "./grown-cluster.ts";
 import { memoryOf, resetPeak } from "./process-figures.ts";
 
-/** Runs the benchmark `name` and answers how much memory each node had at most meanwhile. */
+/** Runs the benchmark `name`, and returns the peak memory of each node during the run. */
 export async function measurePeaks<T>(
   grown: GrownCluster,
   gigabytes: number,

@@ -16,7 +16,7 @@ export function memoryOf(pid: number): Memory {
   return { rssMib: mib("VmRSS"), peakMib: mib("VmHWM") };
 }
 
-/** From now on the peak is that of what follows. */
+/** Resets the kernel's record of the peak memory of a process. */
 export function resetPeak(pid: number): void {
   writeFileSync(`/proc/${pid}/clear_refs`, "5");
 }

@@ -1,7 +1,7 @@
 import type { Figure } from "../figure.ts";
 import type { ScaleFigures } from "./figures.ts";
 
-/** What has a goal, for each length of the log. */
+/** Returns the figures that have a goal, for each length of the log. */
 export function scaleFigures(scale: ScaleFigures): readonly Figure[] {
   return [
     ...scale.tails.flatMap(({ gigabytes, coldMbPerSecond, readers }): readonly Figure[] => [
@@ -69,7 +69,7 @@ export function scaleFigures(scale: ScaleFigures): readonly Figure[] {
   ];
 }
 
-/** What else is worth knowing about them: a line each. */
+/** Returns a line for each of the other results. */
 export function scaleLines(scale: ScaleFigures): readonly string[] {
   return [
     ...scale.tails.map((tail) =>

@@ -9,11 +9,11 @@ import { Client, credentials } from "@grpc/grpc-js";
  */
 export interface TailTask {
   readonly address: string;
-  /** Offset where what is there ends. */
+  /** The offset at which the existing records end. */
   readonly end: number;
 }
 
-/** Bytes of frames, in so many seconds. `lag`: records not read at the end. */
+/** The bytes of frames that were read, and the time for that. `lag` counts the unread records. */
 export interface TailPart {
   readonly bytes: number;
   readonly seconds: number;

@@ -139,7 +139,7 @@ function fileOf({ kind, index, sha256 }: admin.ReadFileRequest): ImmutableFile {
   if (kind === "segment" || kind === "checkpoint") return { kind, index: index as LogIndex };
   if (kind === "compacted") return { kind, sha256 };
   if (kind === "manifest") return { kind };
-  throw new LogError("INVALID_ARGUMENT", `${JSON.stringify(kind)} is no kind of file`, {
+  throw new LogError("INVALID_ARGUMENT", `${JSON.stringify(kind)} is not a known kind of file`, {
     hint: "use segment, checkpoint, manifest or compacted",
   });
 }

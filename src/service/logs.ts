@@ -79,9 +79,9 @@ async function namedLogs(
 }
 
 /**
- * Returns the id of the log with this name. A caller without a right to the log
- * does not learn whether it exists.
- * @throws LogError LOG_NOT_FOUND only if a majority confirms it, also for a `local` caller
+ * Returns the id of the log with this name. A caller without a right to the log does not learn
+ * whether it exists.
+ * @throws LogError LOG_NOT_FOUND only if a majority confirms it, even for a `local` caller
  */
 export async function idOfLog(
   node: NodeApi,

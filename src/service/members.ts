@@ -206,7 +206,7 @@ export function withChange(
     case "replace":
       return withReplacement(present, request, down);
     default:
-      throw invalid(`"${change}" is no change of a member`);
+      throw invalid(`"${change}" is not a known member change`);
   }
 }
 
@@ -328,7 +328,8 @@ function withReplacement(
       `\`balsa members remove ${nodeId}\` removes the other`,
     );
   }
-  if (!voters.includes(nodeId)) throw invalid(`${nodeId} is no voter: there is nothing to replace`);
+  if (!voters.includes(nodeId))
+    throw invalid(`${nodeId} is not a voter: there is nothing to replace`);
   const added = learners.includes(by) ? present : withLearner(present, { ...request, nodeId: by });
   return withGivenAddress(added, withPromotion(added, { nodeId: by, replaces: nodeId }), request);
 }
@@ -375,7 +376,7 @@ function withNewDisk(
 
 function noMember(nodeId: string): LogError {
   return invalid(
-    `${nodeId} is no member`,
+    `${nodeId} is not a member`,
     `add it first: \`balsa members add ${nodeId} HOST:PORT\``,
   );
 }

@@ -46,7 +46,7 @@ describe("a change of the members", () => {
     // The log does not name a founder before the first change.
     expect(update("n3", "n3:1")?.nodes).toEqual([node, { nodeId: "n3", peerAddress: "n3:1" }]);
     expect(() => update("n3", "n2:1")).toThrow(/n2 is at n2:1 already/);
-    expect(() => update("n9", "n9:1")).toThrow(/n9 is no member/);
+    expect(() => update("n9", "n9:1")).toThrow(/n9 is not a member/);
   });
 
   it.each(["", "n4", "n4:0", "0.0.0.0:7201", "[::]:7201", "http://n4:1"])(

@@ -29,6 +29,7 @@ describe("the reason of an error", () => {
     expect(reasonIn(status.UNAVAILABLE, "a:1: no TLS connection: it does not use TLS")).toBe(
       "noTls",
     );
+    expect(reasonIn(status.UNAVAILABLE, "a:1 closed the connection")).toBe("closedInHandshake");
     expect(reasonOf(fromStatus(toStatus(deletedLog()), false))).toBe("deletedLogId");
     expect(reasonOf(fromStatus(toStatus(unknownLog("orders")), false))).toBeUndefined();
   });

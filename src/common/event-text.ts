@@ -31,6 +31,9 @@ export function readsText(steps: readonly { readonly readBytes: number }[]): str
 /** The facts of an event, and its term. */
 type EventFacts = Readonly<Record<string, unknown>>;
 
+/** The `reason` of the trace event `cluster.waiting` while a node recovers its default log. */
+export const RECOVERING = "recovering the log";
+
 /**
  * The text for each trace event. It follows the name of the node in the terminal and in the story
  * of the page. An empty text is not printed.
@@ -47,7 +50,7 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
   "node.stopped": () => "stopped gracefully",
   "node.halted": ({ reason }) => `halted: ${text(reason)}`,
   // Recovery usually takes only a moment, and `status` shows it when it takes longer.
-  "cluster.waiting": ({ reason }) => (reason === "recovering the log" ? "" : text(reason)),
+  "cluster.waiting": ({ reason }) => (reason === RECOVERING ? "" : text(reason)),
   "cluster.formed": ({ clusterId }) => `formed cluster ${text(clusterId).slice(0, 8)}`,
   "members.changed": ({ voters, outgoing, learners }) =>
     `knows the voters ${text(voters)}` +

@@ -8,7 +8,7 @@ import { TimeSlice } from "../client/time-slice.ts";
 import { type NodeId, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { type Clock, type Random, randomHex, type Scheduler } from "../common/ports.ts";
-import { pause } from "../runtime/context.ts";
+import { sleep } from "../common/scope.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import type { AppendAck } from "../runtime/replica/appends/append-api.ts";
 import type { EmbeddedState } from "../runtime/replica/embedded-state.ts";
@@ -197,7 +197,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
         } catch (thrown) {
           // Retry while there is briefly no leader.
           if (!LogError.from(thrown).retryable) throw thrown;
-          await pause(scheduler, PAUSE_MS);
+          await sleep(scheduler, PAUSE_MS);
         }
     });
   }
@@ -243,7 +243,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
         if (code === "CORRUPT") this.#readError = error;
         if (code === "OFFSET_TRIMMED" && logStartOffset !== undefined)
           this.#seekSnapshotFrom(logStartOffset);
-        else await pause(scheduler, PAUSE_MS);
+        else await sleep(scheduler, PAUSE_MS);
       }
   }
 
@@ -378,7 +378,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
       if (content !== undefined) await this.#applied.wait(await this.#append(covered, content));
       await node.defaultLog.replica().maintenance.trim(Offset(this.#newest.covered));
     } catch {
-      if (!this.#isStopped) await pause(scheduler, SAVE_AGAIN_MS);
+      if (!this.#isStopped) await sleep(scheduler, SAVE_AGAIN_MS);
     }
   }
 

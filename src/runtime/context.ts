@@ -169,7 +169,3 @@ interface DefaultLog {
   /** The cluster version that the default log has applied. Undefined before its recovery. */
   clusterVersion(): number | undefined;
 }
-
-export function pause(scheduler: Scheduler, delayMs: number): Promise<void> {
-  return new Promise((resolve) => void scheduler.after(delayMs, resolve));
-}

@@ -3,18 +3,13 @@ import { FatalError, LogError } from "../common/errors.ts";
 import { messageAbout } from "../common/log-hints.ts";
 import { DEFAULT_LOG, isDefaultLog, type LogRef } from "../common/log-id.ts";
 import type { Scheduler } from "../common/ports.ts";
+import { sleep } from "../common/scope.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import { inlineWorkers } from "../storage/compaction/index.ts";
 import { LOGS_DIRECTORY } from "../storage/disk/layout.ts";
 import { batchCodec } from "../wire/records/record-batch.ts";
 import { ClusterMembers } from "./cluster-members.ts";
-import {
-  type LogPolicy,
-  type NodeContext,
-  type NodeOptions,
-  type NodePorts,
-  pause,
-} from "./context.ts";
+import type { LogPolicy, NodeContext, NodeOptions, NodePorts } from "./context.ts";
 import type { NodeMetrics } from "./metrics/metrics.ts";
 import { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
 import { immediateTimeouts, TimeoutsInTurns } from "./replica/timeouts.ts";
@@ -66,7 +61,7 @@ export function logContext(ports: NodePorts, parts: LogParts): NodeContext {
     fileSystem,
     codec: batchCodec,
     encryption: encryption && { cipher: encryption, random },
-    pause: (delayMs: number) => pause(ports.scheduler, delayMs),
+    pause: (delayMs: number) => sleep(ports.scheduler, delayMs),
   };
   return {
     ...ports,

@@ -1,5 +1,6 @@
 import type { NodeId, Term } from "../common/brand.ts";
 import { FatalError, LogError } from "../common/errors.ts";
+import { RECOVERING } from "../common/event-text.ts";
 import { MAX_TAIL_CACHE_BYTES } from "../common/limits.ts";
 import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
 import { hasDeleted } from "../statemachine/catalogue.ts";
@@ -182,6 +183,11 @@ export class LogNode implements NodeApi {
     return this.#all();
   }
 
+  /** Whether a leader has told this node that it has not been added to the cluster yet. */
+  get waitsToBeAdded(): boolean {
+    return this.#notAdded !== undefined;
+  }
+
   logsAwaiting(nodeId: NodeId): readonly string[] {
     return this.#members.awaitedBy(nodeId);
   }
@@ -250,7 +256,7 @@ export class LogNode implements NodeApi {
         clusterId: cluster.clusterId,
       });
     handshakes.start();
-    this.#wait("recovering the log");
+    this.#wait(RECOVERING);
     const replica = await this.#default.start();
     if (replica === undefined) return;
     this.#space.start();

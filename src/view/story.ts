@@ -1,4 +1,4 @@
-import { EVENT_TEXTS, listed, readsText } from "../common/event-text.ts";
+import { EVENT_TEXTS, listed, RECOVERING, readsText } from "../common/event-text.ts";
 import type { EventRecord } from "../common/scene.ts";
 import type { SceneHistory } from "./history.ts";
 import { Moment } from "./moment.ts";
@@ -68,8 +68,7 @@ const TEXTS: Readonly<Record<string, (facts: Facts) => string>> = {
     `${preVote === true ? "would" : "does"} not vote for ${String(candidateId)}: ${String(reason)}`,
   "log.trimmed": ({ logStartOffset }) => `begins its log at offset ${String(logStartOffset)} now`,
   "snapshot.taken": ({ upTo }) => `has a snapshot up to entry ${String(upTo)}`,
-  "cluster.waiting": ({ reason }) =>
-    reason === "recovering the log" ? "" : `is ${String(reason)}`,
+  "cluster.waiting": ({ reason }) => (reason === RECOVERING ? "" : `is ${String(reason)}`),
   "node.ready": ({ lastIndex }) =>
     lastIndex === 0 ? "" : `has read its log, up to entry ${String(lastIndex)}`,
   // These events are left out, because the next event says the same at once.

@@ -165,9 +165,9 @@ export class Simulation {
       membership.outgoing === undefined &&
       this.liveLogs.every((log) => this.#hasSettledMembers(log)) &&
       this.hosts.every(({ halted, node, nodeId, retired }) => {
-        const { raft, waiting = "" } = node?.defaultLog.status() ?? {};
+        const { raft } = node?.defaultLog.status() ?? {};
         const { configuration, lastIndex = 0 } = raft ?? {};
-        const isNew = lastIndex === 0 || waiting.startsWith("is not added yet");
+        const isNew = lastIndex === 0 || node?.waitsToBeAdded === true;
         const waits = isNew && !members.has(nodeId);
         const known = [...membersOf(configuration?.membership ?? membership)];
         const isLost = !members.has(nodeId) && !known.some((other) => members.has(other));

@@ -59,11 +59,15 @@ export function isLogName(value: unknown): value is string {
 export function checkLogName(name: unknown): string {
   if (isLogName(name)) return name;
   if (typeof name !== "string")
-    throw new LogError("INVALID_ARGUMENT", `a value of type ${typeof name} is no name for a log`, {
-      hint: 'give a string, such as "orders" or the `name` of a handle',
-    });
+    throw new LogError(
+      "INVALID_ARGUMENT",
+      `a value of type ${typeof name} is not a valid log name`,
+      {
+        hint: 'give a string, such as "orders" or the `name` of a handle',
+      },
+    );
   const shown = JSON.stringify(name.slice(0, MAX_LOG_NAME_LENGTH + 1));
-  throw new LogError("INVALID_ARGUMENT", `${shown} is no name for a log`, {
+  throw new LogError("INVALID_ARGUMENT", `${shown} is not a valid log name`, {
     hint:
       `a name has up to ${MAX_LOG_NAME_LENGTH} letters, digits and . _ -, ` +
       "and begins with a letter or a digit",

@@ -118,7 +118,7 @@ const OF_LEADER: readonly StateRule[] = [
   ],
   ["a leader that repairs its log takes no appends", (s) => !s.repairing || !s.ready],
   [
-    "a leader that is no voter steps down when that is committed",
+    "a leader that is not a voter steps down when that is committed",
     (s) => votes(s) || s.configuration.index > s.commitIndex,
   ],
   ["a leader's followers are the other members", followsMembers],

@@ -43,7 +43,7 @@ function obstacle(
   peer: NodeId,
   follower: Progress | undefined,
 ): string | undefined {
-  if (follower === undefined) return `${peer} is no other voter`;
+  if (follower === undefined) return `${peer} is not another voter`;
   if (!membershipOf(state).voters.includes(peer) || !counts(state, peer))
     return `${peer} does not vote`;
   const silentMs = state.nowMs - follower.lastContactMs;

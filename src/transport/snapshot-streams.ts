@@ -248,7 +248,7 @@ export class SnapshotReceiving {
     if (term < 1 || last.index < 1 || last.term < 1 || last.term > term)
       return "an offer of an entry that cannot be";
     if (totalBytes < 1 || totalBytes > MAX_SNAPSHOT_BYTES) return `a snapshot of ${totalBytes} B`;
-    return SHA256_HEX.test(hash) ? undefined : "the hash is no SHA-256 in hex";
+    return SHA256_HEX.test(hash) ? undefined : "the hash is not a SHA-256 in hex";
   }
 
   #job(work: () => Promise<void>): void {

@@ -159,7 +159,7 @@ describe("A named log", () => {
     "cannot have the name %j",
     async (name) => {
       const { client } = await started(1, 1);
-      expect(() => client.log(name as string)).toThrow("is no name for a log");
+      expect(() => client.log(name as string)).toThrow("is not a valid log name");
       expect((await failure(client.logs.create(name as string))).code).toBe("INVALID_ARGUMENT");
     },
   );

@@ -74,7 +74,7 @@ export class SandboxOperator {
     return this.#changeMembers(`${nodeId} is not removed`, (present) => {
       const wanted = withoutMember(present, nodeId);
       if (membersOf(present).has(nodeId) && wanted.voters.length > 0) return wanted;
-      throw new LogError("INVALID_ARGUMENT", "it is no member, or the only voter");
+      throw new LogError("INVALID_ARGUMENT", "it is not a member, or the only voter");
     });
   }
 

@@ -73,7 +73,7 @@ describe("a named log", () => {
     for (const name of ["orders", "default"])
       await expect(cluster.create(name)).rejects.toMatchObject({ code: "LOG_EXISTS" });
     for (const name of ["", "../x", "a b", "-a", "ä", "x".repeat(65)])
-      await expect(cluster.create(name)).rejects.toThrow("is no name for a log");
+      await expect(cluster.create(name)).rejects.toThrow("is not a valid log name");
     const names = Array.from({ length: MAX_LOGS - 2 }, (_, at) => `log${at}`);
     await cluster.result(Promise.all(names.map((name) => catalogue.create(name, {}))));
     await expect(cluster.create("more")).rejects.toThrow("at most 100 logs");

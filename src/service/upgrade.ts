@@ -12,7 +12,7 @@ const PATIENCE_MS = 3000;
 const CHECK_EVERY_MS = 50;
 
 /** The error names at most this many logs. */
-const MAX_NAMES = 10;
+const NAMES_SHOWN = 10;
 
 /**
  * Raises the cluster version of the default log, and waits until the leaders of the named logs have
@@ -48,10 +48,10 @@ async function logsBelow(node: NodeApi, version: number): Promise<readonly strin
 }
 
 function notRaised(version: number, names: readonly string[]): LogError {
-  const more = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : "";
+  const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : "";
   const message =
     `the default log has cluster version ${version}, but these logs are not raised yet: ` +
-    `${names.slice(0, MAX_NAMES).join(", ")}${more}; each is raised as soon as it has a leader`;
+    `${names.slice(0, NAMES_SHOWN).join(", ")}${more}; each is raised as soon as it has a leader`;
   const hint = "`balsa check` shows what is wrong; `balsa upgrade` waits again";
   return new LogError("UNAVAILABLE", message, { hint, outcome: "unknown" });
 }

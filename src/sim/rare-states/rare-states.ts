@@ -1,3 +1,5 @@
+import type { FatalError } from "../../common/errors.ts";
+import { IoError } from "../../storage/disk/file-system.ts";
 import type { Operations } from "../clients/operations.ts";
 import type { Fault, ReadLog, RunRecord } from "../observations/history.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
@@ -10,6 +12,17 @@ import type { RareState } from "./list.ts";
 
 const CHECK_EVERY_MS = 250;
 const LEADERLESS_MS = 3000;
+
+/** The rare state for each disk operation whose failure can halt a node. */
+const STATE_OF_ACTION: Readonly<Record<string, RareState>> = {
+  write: "disk.writeFailed",
+  create: "disk.writeFailed",
+  "create the directory": "disk.writeFailed",
+  sync: "disk.syncFailed",
+  "sync the directory": "disk.syncFailed",
+  read: "disk.readFailed",
+  open: "disk.readFailed",
+};
 
 /** Counts the rare states of one simulation. It changes nothing and draws no random numbers. */
 export class RareStates {
@@ -34,7 +47,7 @@ export class RareStates {
       boots,
       new CrashStates(this.count),
       new MaintenanceStates(this.count),
-      { ending: ({ halted }) => this.#ended(halted?.message) },
+      { ending: ({ halted }) => this.#ended(halted) },
     );
     this.#check();
   }
@@ -114,10 +127,8 @@ export class RareStates {
     }
   }
 
-  #ended(reason: string | undefined): void {
-    if (reason === undefined) return;
-    if (/cannot (write|create)/.test(reason)) this.count("disk.writeFailed");
-    if (/cannot sync/.test(reason)) this.count("disk.syncFailed");
-    if (/cannot (read|open)/.test(reason)) this.count("disk.readFailed");
+  #ended(halted: FatalError | undefined): void {
+    const state = halted instanceof IoError ? STATE_OF_ACTION[halted.action] : undefined;
+    if (state !== undefined) this.count(state);
   }
 }

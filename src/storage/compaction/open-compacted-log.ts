@@ -183,14 +183,12 @@ function inspectFile(
   });
 }
 
-const ABSENT = "absent";
-
 function absent(file: string, why: string): CompactedCorruption {
-  return { file, position: 0, what: `${ABSENT}, although ${why}` };
+  return { file, position: 0, what: `absent, although ${why}`, isAbsent: true };
 }
 
 function corruptionAtStart(directory: string, corruption: CompactedCorruption): FatalError {
-  const { file, position, what } = corruption;
-  const place = what.startsWith(ABSENT) ? "" : `byte ${position}: `;
+  const { file, isAbsent, position, what } = corruption;
+  const place = isAbsent ? "" : `byte ${position}: `;
   return new FatalError("corruption", `${join(directory, file)}: ${place}${what}; ${NEXT}`);
 }

@@ -107,6 +107,8 @@ export interface CompactedCorruption {
   /** The first corrupt byte, or the start of the frame or index entry that holds it. */
   readonly position: number;
   readonly what: string;
+  /** True if the whole file is missing, so that `position` means nothing. */
+  readonly isAbsent?: true;
 }
 
 /** A file that is sent to another node. */

@@ -98,6 +98,17 @@ const REASONS: Readonly<Record<string, readonly [reason: string, fix: string]>> 
   ENFILE: ["too many files are open on this machine", "raise fs.file-max, then start again"],
 };
 
+/** A disk operation that has failed. */
+export class IoError extends FatalError {
+  /** The operation, such as `write` or `sync the directory`. */
+  readonly action: string;
+
+  constructor(action: string, message: string, cause: unknown) {
+    super("io", message, cause);
+    this.action = action;
+  }
+}
+
 /** Creates the error for a failed disk operation, with the path, reason and fix in one line. */
 export function ioError(
   action: string,
@@ -110,7 +121,7 @@ export function ioError(
   const [reason, fix] = known ?? [why, "check the disk, then start the node again"];
   const suffix = known === undefined ? "" : ` (${code})`;
   const from = cause ?? (code === undefined ? undefined : Object.assign(new Error(code), { code }));
-  return new FatalError("io", `cannot ${action} ${path}: ${reason}${suffix}; ${fix}`, from);
+  return new IoError(action, `cannot ${action} ${path}: ${reason}${suffix}; ${fix}`, from);
 }
 
 /** Returns the system's code for an error, such as `ENOSPC`. */

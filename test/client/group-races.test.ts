@@ -37,7 +37,7 @@ describe("A commit", () => {
     const { group, next } = await start();
     await next();
     const commit = given as unknown as LogRecord<string>;
-    const refusal = { code: "INVALID_ARGUMENT", message: expect.stringContaining("no record") };
+    const refusal = { code: "INVALID_ARGUMENT", message: expect.stringContaining("not a record") };
     await expect(group.commit(commit)).rejects.toMatchObject(refusal);
     await expect(group.append([{ value: "a" }], { commit })).rejects.toMatchObject(refusal);
   });

@@ -152,7 +152,7 @@ export class Effects implements Sender {
     for (const peer of before) if (!members.peers.includes(peer)) transport.closeStreams(peer);
     for (const peer of members.peers)
       core.post({ type: "peerAdmitted", peer, admitted: validation.marks.isAdmitted(peer) });
-    // If this node was removed, no other disk has taken its place, so the core is told nothing.
+    // If this node was removed, no other disk has taken its place, so the core gets no event.
     if (membersOf(membership).has(nodeId))
       core.post({ type: "peerAdmitted", peer: nodeId, admitted: validation.marks.ownDiskIsVoter });
     // The event is not traced if only an address has changed, which is common.

@@ -207,7 +207,7 @@ export class SnapshotReceiver {
       return discardCorrupt(incoming, "the snapshot holds no checkpoint of what was offered");
     const fault = checkpointFault(this.#context.state, checkpoint);
     if (fault !== undefined) return discardCorrupt(incoming, fault);
-    // The files are extracted before the core is told, because nothing may fail once it decides to
+    // The files are extracted before the core knows, because nothing may fail once it decides to
     // install the snapshot.
     const compacted = await incoming.extract(rest);
     if (this.#stopped) return;

@@ -293,8 +293,11 @@ function uncheckedAdmin(context: ClientContext): Admin {
     async changeSettings(changes, options) {
       const request = toWireChanges(changes);
       const { settings } = await callCluster(context, "change", "ChangeSettings", request, options);
-      if (settings !== null) return fromWireSettings(settings);
-      throw new LogError("UNAVAILABLE", "the node answered without settings");
+      if (settings === null)
+        throw new LogError("UNAVAILABLE", "the node answered without settings");
+      if (request.changes?.keyIndex && settings.keyIndex === undefined)
+        throw keyIndexIgnored("it has changed only the other settings");
+      return fromWireSettings(settings);
     },
     async trim(beforeOffset, options) {
       if (!Number.isSafeInteger(beforeOffset) || beforeOffset < 0)
@@ -420,6 +423,8 @@ export interface LogSettings {
   readonly deleteRetentionMs: number;
   readonly snapshotMaxRecordBytes: number;
   readonly snapshotMaxIntervalMs: number;
+  /** Whether the nodes index all records by key. A compacted log cannot have this. */
+  readonly keyIndex: boolean;
   /** Whether sealed segments are copied to the remote store. */
   readonly remoteStorageEnable: boolean;
   /**
@@ -443,10 +448,13 @@ const KEYS: ReadonlySet<string> = new Set<Key>([
   "deleteRetentionMs",
   "snapshotMaxRecordBytes",
   "snapshotMaxIntervalMs",
+  "keyIndex",
   "remoteStorageEnable",
   "localRetentionMs",
   "localRetentionBytes",
 ]);
+
+const SWITCHES: ReadonlySet<string> = new Set<Key>(["keyIndex", "remoteStorageEnable"]);
 
 function fromWireSettings(wire: WireLogSettings): LogSettings {
   const { minCleanableDirtyRatioMillionths: ratio = 0, ...same } = wire;
@@ -456,6 +464,7 @@ function fromWireSettings(wire: WireLogSettings): LogSettings {
     retentionBytes: null,
     localRetentionMs: null,
     localRetentionBytes: null,
+    keyIndex: false,
     remoteStorageEnable: false,
     ...same,
     minCleanableDirtyRatio: ratio / MILLION,
@@ -494,9 +503,17 @@ function checkedType(key: string, value: string | boolean): string | boolean {
   const refusal = (hint: string) => invalid(`${key} cannot be ${JSON.stringify(value)}`, hint);
   if (/(Ms|Bytes)$/.test(key) && !/^\d+$/.test(String(value)))
     throw refusal(`give a number of ${key.endsWith("Ms") ? "milliseconds" : "bytes"}`);
-  if (key === "remoteStorageEnable" && String(value) !== String(Boolean(value)))
+  if (SWITCHES.has(key) && String(value) !== String(Boolean(value)))
     throw refusal("give true or false");
   return value;
+}
+
+/** Returns the error for a node so old that it has ignored `key.index`, and done the rest. */
+export function keyIndexIgnored(done: string): LogError {
+  return new LogError("INVALID_ARGUMENT", `the leader is too old for key.index: ${done}`, {
+    outcome: "unknown",
+    hint: "run this version on every node, then `balsa upgrade`, and then set key.index",
+  });
 }
 
 function invalid(message: string, hint?: string): LogError {

@@ -3,7 +3,7 @@ import { deletedLog } from "../common/log-errors.ts";
 import { checkLogName, DEFAULT_LOG, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { randomHex } from "../common/ports.ts";
 import type { WireListedLog } from "../wire/messages/log-messages.ts";
-import { type LogSettings, toWireChanges } from "./admin.ts";
+import { type LogSettings, keyIndexIgnored, toWireChanges } from "./admin.ts";
 import { callCluster, type CallOptions, type ClientContext, logIdOf } from "./calls.ts";
 import type { Log } from "./log.ts";
 
@@ -69,8 +69,10 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
       const token = randomHex(cluster.random, TOKEN_BYTES);
       const request = { name, settings: changes, unlimited, token };
       try {
-        const { id } = await callCluster(cluster, "change", "CreateLog", request, options);
-        log.binding.resolved(id);
+        const created = await callCluster(cluster, "change", "CreateLog", request, options);
+        log.binding.resolved(created.id);
+        if (changes?.keyIndex && created.knowsKeyIndex !== true)
+          throw keyIndexIgnored(`it has created the log ${name} without an index`);
       } catch (thrown) {
         const { code, hint, message } = LogError.from(thrown);
         if (code !== "LOG_EXISTS") throw thrown;

@@ -171,7 +171,7 @@ export async function createLog(
     const { code, message } = LogError.from(thrown);
     throw new LogError(code, message, { outcome: "unknown" });
   });
-  return { id };
+  return { id, knowsKeyIndex: true };
 }
 
 /** The pauses double, because many logs may be created at once and keep the node busy. */

@@ -42,6 +42,8 @@ export interface LogSettings {
   /** `min.compaction.lag.ms`: compaction keeps all records that are younger than this. */
   readonly minCompactionLagMs: number;
   readonly compactionStrategy: CompactionStrategy;
+  /** `key.index`: the nodes index all records by key, in a log that is not compacted. */
+  readonly keyIndex: boolean;
   /** `remote.storage.enable`: sealed segments are copied to the remote store. */
   readonly remoteStorageEnable: boolean;
   /**
@@ -68,6 +70,7 @@ export const DEFAULT_LOG_SETTINGS: LogSettings = {
   deleteRetentionMs: 86_400_000,
   minCompactionLagMs: 0,
   compactionStrategy: "key",
+  keyIndex: false,
   remoteStorageEnable: false,
   localRetentionMs: undefined,
   localRetentionBytes: undefined,
@@ -94,6 +97,7 @@ const BOUNDS: Readonly<Record<Key, Bound>> = {
   cleanupPolicy: oneOf(CLEANUP_POLICIES),
   compactionStrategy: oneOf(COMPACTION_STRATEGIES),
   deleteRetentionMs: integer(0, MAX_SETTING_MS),
+  keyIndex: (value) => typeof value === "boolean",
   localRetentionBytes: integer(1, Number.MAX_SAFE_INTEGER),
   localRetentionMs: integer(1, MAX_SETTING_MS),
   minCleanableDirtyRatio: (value) => typeof value === "number" && value >= 0 && value <= 1,
@@ -118,8 +122,7 @@ const OPTIONAL: ReadonlySet<Key> = new Set([
 
 /**
  * Returns the settings as JSON fields with sorted keys. It leaves out undefined settings, and also
- * remote storage while that is off, so that checkpoints have the same bytes as older versions
- * write.
+ * switches that are off, so that checkpoints have the same bytes as older versions write.
  */
 export function settingsFields(settings: LogSettings): Readonly<Record<string, unknown>> {
   const fields: Record<string, unknown> = {};
@@ -154,6 +157,17 @@ export function settingsProblem(settings: LogSettings): string | undefined {
   return badCombination(settings)?.message;
 }
 
+const KEY_INDEX_VERSION = 8;
+
+/** Returns one line if a log of this version cannot have a setting: older nodes would drop it. */
+export function versionProblem(
+  { keyIndex }: Partial<LogSettings>,
+  clusterVersion: number,
+): string | undefined {
+  if (keyIndex !== true || clusterVersion >= KEY_INDEX_VERSION) return undefined;
+  return "key.index needs a newer cluster version: run `balsa upgrade` first";
+}
+
 /** Finds settings whose values are valid alone but not together. */
 export function badCombination(
   settings: LogSettings,
@@ -172,6 +186,13 @@ export function badCombination(
     return {
       key: "remoteStorageEnable",
       message: "a log that is compacted by key stays on the nodes; use cleanup.policy delete",
+    };
+  if (settings.keyIndex && compacts(settings))
+    return {
+      key: "keyIndex",
+      message:
+        "key.index finds the history of a key, which compaction deletes; " +
+        "use cleanup.policy delete, or key.index false",
     };
   if ((localRetentionBytes ?? 0) > (retentionBytes ?? Number.POSITIVE_INFINITY))
     return {

@@ -26,6 +26,7 @@ describe("settings", () => {
       deleteRetentionMs: 86_400_000,
       snapshotMaxRecordBytes: 20 << 20,
       snapshotMaxIntervalMs: 3_600_000,
+      keyIndex: false,
       remoteStorageEnable: false,
       localRetentionMs: null,
       localRetentionBytes: null,

@@ -158,6 +158,7 @@ export const SETTING_PARSERS = {
   "log.cleaner.threads": count(1, 64),
   "log.cleaner.io.max.bytes.per.second": bytes(4096, 2 ** 40),
   "log.compression.type": choice(COMPRESSION_TYPES),
+  "log.key.index": parseSwitch,
   "log.remote.storage.enable": parseSwitch,
   "log.local.retention.ms": optional(duration(1, MAX_SETTING_MS, "ms")),
   "log.local.retention.bytes": optional(bytes(1, 2 ** 50)),

@@ -261,6 +261,12 @@ const DEFINITIONS: Readonly<Record<string, Omit<ConfigKey, "key">>> = {
     fallback: "1h",
     describe: "Time after which a snapshot is taken anyway, if there is a new record",
   },
+  "log.key.index": {
+    flag: "key-index",
+    kind: "switch",
+    fallback: "false",
+    describe: "Index all records by key, for a key's history; proposed by the first leader",
+  },
   "log.remote.storage.enable": {
     flag: "remote-storage-enable",
     kind: "switch",
@@ -316,6 +322,7 @@ export const SETTING_KEYS = {
   deleteRetentionMs: "log.delete.retention.ms",
   snapshotMaxRecordBytes: "snapshot.max.record.bytes.between",
   snapshotMaxIntervalMs: "snapshot.max.interval",
+  keyIndex: "log.key.index",
   remoteStorageEnable: "log.remote.storage.enable",
   localRetentionMs: "log.local.retention.ms",
   localRetentionBytes: "log.local.retention.bytes",

@@ -12,7 +12,12 @@ import {
 } from "../../common/log-id.ts";
 import { Sequencer } from "../../common/promises.ts";
 import type { Catalogue } from "../../statemachine/catalogue.ts";
-import { badCombination, type LogSettings, settingsProblem } from "../../statemachine/settings.ts";
+import {
+  badCombination,
+  type LogSettings,
+  settingsProblem,
+  versionProblem,
+} from "../../statemachine/settings.ts";
 import type { LocalLog } from "../local-log.ts";
 import type { CatalogueApi, CatalogueConsistency } from "../node-api.ts";
 import type { Replica } from "../replica/replica.ts";
@@ -41,7 +46,7 @@ export class CatalogueChanges implements CatalogueApi {
           hint: `\`balsa log describe ${name}\` shows it`,
         });
       checkRoom(catalogue, clusterVersion);
-      const settings = this.#settingsWith(changes);
+      const settings = this.#settingsWith(changes, clusterVersion);
       const voters = replica.members.votersWithDisks();
       const id = newLogId(catalogue.created + 1, this.#defaultLog.context.random, token);
       if (!isLogId(id)) throw new LogError("INVALID_ARGUMENT", "the token is not 16 hex digits");
@@ -87,17 +92,17 @@ export class CatalogueChanges implements CatalogueApi {
     });
   }
 
-  #settingsWith(changes: Partial<LogSettings>): LogSettings {
+  #settingsWith(changes: Partial<LogSettings>, clusterVersion: number): LogSettings {
     const { options, remoteStore } = this.#defaultLog.context;
     const settings = { ...options.settings, ...changes };
     const problem =
       settings.remoteStorageEnable && remoteStore === undefined
         ? "this node has no remote storage: set remote.storage.location on every node first"
-        : settingsProblem(settings);
+        : (settingsProblem(settings) ?? versionProblem(settings, clusterVersion));
     if (problem === undefined) return settings;
     const hint =
       "settings that you do not give come from the nodes' configuration; " +
-      "retention.ms=unlimited or remote.storage.enable=false overrides them";
+      "retention.ms=unlimited, key.index=false or remote.storage.enable=false overrides them";
     throw new LogError("INVALID_ARGUMENT", problem, badCombination(settings) && { hint });
   }
 }

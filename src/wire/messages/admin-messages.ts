@@ -44,6 +44,8 @@ export interface WireLogSettings {
   readonly remoteStorageEnable?: boolean | undefined;
   readonly localRetentionMs?: number | undefined;
   readonly localRetentionBytes?: number | undefined;
+  /** A node that knows this setting always sets it in its answers. An older node ignores it. */
+  readonly keyIndex?: boolean | undefined;
 }
 
 export type GetSettingsRequest = object;
@@ -328,6 +330,8 @@ export interface CreateLogRequest {
 
 export interface CreateLogResponse {
   readonly id: string;
+  /** An older node leaves this unset. It has ignored the setting key_index. */
+  readonly knowsKeyIndex?: boolean | undefined;
 }
 
 export interface DeleteLogRequest {

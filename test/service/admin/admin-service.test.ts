@@ -115,6 +115,7 @@ describe("settings", () => {
       minCompactionLagMs: 0,
       deleteRetentionMs: 86_400_000,
       compactionStrategy: "key",
+      keyIndex: false,
       remoteStorageEnable: false,
     });
   });

@@ -1,6 +1,7 @@
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { Control } from "../../../statemachine/control.ts";
+import { versionProblem } from "../../../statemachine/settings.ts";
 import { nextKey } from "../encryption.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Settle } from "./append-api.ts";
@@ -47,7 +48,9 @@ export class LogBeginning {
     if (key === "awaited") return this.#beginLater();
     const mayBeRemote = state.clusterVersion >= SINCE_VERSION.remoteStorage;
     const remoteStorageEnable = mayBeRemote && options.settings.remoteStorageEnable;
-    const settings = { ...options.settings, remoteStorageEnable };
+    const keyIndex =
+      options.settings.keyIndex && !versionProblem(options.settings, state.clusterVersion);
+    const settings = { ...options.settings, keyIndex, remoteStorageEnable };
     const entry = { control: "settings", settings } as const;
     this.#queue.propose(key === undefined ? [entry] : [key, entry], (result) => {
       // The core refuses settings while a disk is full, for example.

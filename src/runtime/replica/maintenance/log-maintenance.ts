@@ -4,7 +4,7 @@ import { LogError } from "../../../common/errors.ts";
 import { FRAME_HEADER_BYTES } from "../../../common/frame.ts";
 import type { Cancel } from "../../../common/ports.ts";
 import { type Deferred, deferred } from "../../../common/promises.ts";
-import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
+import { compacts, type LogSettings, versionProblem } from "../../../statemachine/settings.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { upgradeProblem } from "../../peers/peer-versions.ts";
 import type { MaintenanceEntry, ProposalQueue } from "../appends/proposals.ts";
@@ -156,7 +156,10 @@ export class LogMaintenance implements MaintenanceApi {
   changeSettings(changes: Partial<LogSettings>): Promise<LogSettings> {
     const refusal = this.#context.embedded && settingsRefusal(changes);
     if (refusal !== undefined) return Promise.reject(refusal);
-    const problem = this.#proposals.open && remoteStorageProblem(this.#context, changes);
+    const problem =
+      this.#proposals.open &&
+      (versionProblem(changes, this.clusterVersion()) ??
+        remoteStorageProblem(this.#context, changes));
     if (problem) return Promise.reject(new LogError("INVALID_ARGUMENT", problem));
     return this.#proposals.changeSettings(changes);
   }

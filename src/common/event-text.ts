@@ -114,6 +114,7 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
   "period.started": ({ timestamp }) =>
     `the clocks of a majority show another time: new records get timestamps from ` +
     `${timeText(Number(timestamp))} on`,
+  "keys.rebuilding": ({ reason }) => `builds a part of the key index again: ${text(reason)}`,
   "upkeep.delayed": ({ reason }) => `cannot delete old segments yet: ${text(reason)}`,
   "segment.compressed": ({ file, bytes, storedBytes }) =>
     `compressed segment ${text(file)} from ${text(bytes)} to ${text(storedBytes)} bytes`,

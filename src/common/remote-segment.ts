@@ -46,6 +46,18 @@ export function objectName(folder: string, firstIndex: LogIndex, random: string)
   return `${folder}/${String(firstIndex).padStart(20, "0")}-${random}`;
 }
 
+const KEYS_SUFFIX = ".keys";
+
+/** Returns the name of the object with the key file of a segment, in a log with `key.index`. */
+export function keysObjectOf(object: string): string {
+  return object + KEYS_SUFFIX;
+}
+
+/** Returns the object of the segment to which a name in the store belongs. */
+export function segmentObjectOf(name: string): string {
+  return name.endsWith(KEYS_SUFFIX) ? name.slice(0, -KEYS_SUFFIX.length) : name;
+}
+
 /** An object may be deleted only by the cluster that has written it, and only for its own log. */
 export function isObjectOf(folder: string, object: string): boolean {
   return isObjectName(object) && object.slice(0, object.lastIndexOf("/")) === folder;

@@ -57,6 +57,7 @@ export const TRACE_EVENT_NAMES = [
   "compaction.started",
   "compaction.finished",
   "upkeep.delayed",
+  "keys.rebuilding",
   "append.rejected",
   "entry.damaged",
   "entry.repaired",

@@ -21,6 +21,10 @@ export const PROBLEM_KINDS = {
   diskStalled: { severity: "critical", fix: "repair or replace this disk" },
   fileCorrupt: { severity: "warning", fix: "start the other nodes: one of them may have the file" },
   keyAwaited: { severity: "warning", fix: "start every member with the same encryption keys" },
+  keyIndex: {
+    severity: "warning",
+    fix: "remove that cause: until then this node may refuse reads and conditions by key",
+  },
   remoteDelayed: {
     severity: "warning",
     fix: "check the remote storage and its settings on this node: its disk fills meanwhile",

@@ -1,4 +1,5 @@
 import type { Offset } from "../common/brand.ts";
+import { HistoryReader } from "../runtime/replica/history/read-history.ts";
 import { startsWith } from "../runtime/replica/reads/ordered-keys.ts";
 import type { KeyIndexApi, ReadAnswer } from "../runtime/replica/reads/read-api.ts";
 import { readNewest } from "../runtime/replica/reads/read-newest.ts";
@@ -15,13 +16,16 @@ export async function getKey(
 ): Promise<GetResponse> {
   const minHighWatermark = bound as Offset | undefined;
   const options = { signal, minHighWatermark };
-  const found = await readNewest(
-    log.replica(),
-    keyReads,
-    key,
-    readConsistency(consistency),
-    options,
-  );
+  const replica = log.replica();
+  const level = readConsistency(consistency);
+  const readIndexed = async () => {
+    const { highWatermark } = await replica.reader.offsets(level, options);
+    const history = new HistoryReader(replica, keyReads, key, options);
+    return { frame: await history.newest(highWatermark), highWatermark };
+  };
+  const found = await (replica.keyHistory.isOn
+    ? readIndexed()
+    : readNewest(replica, keyReads, key, level, options));
   const { frame, highWatermark } = found;
   const [record = null] = frame === undefined ? [] : frameRecords(frame);
   metrics.fetched(1, record?.value?.length ?? 0);

@@ -3,6 +3,7 @@ import { Sequencer } from "../common/promises.ts";
 import { Semaphore } from "../common/semaphore.ts";
 import { FilePool } from "./disk/file-pool.ts";
 import type { FileSystem } from "./disk/file-system.ts";
+import { KeyBlockCache } from "./keys/key-search.ts";
 
 /** Memory for the newest frames of all logs: enough for three busy ones, or many quiet ones. */
 const MAX_CACHED_FRAME_BYTES = 16 << 20;
@@ -15,7 +16,9 @@ const MAX_CACHED_INDEX_BYTES = 8 << 20;
 export class StorageBudgets {
   /** The files that are open for reading. */
   readonly segmentFiles: FilePool;
+  /** Key files use this pool too, because a log with `key.index` is not compacted. */
   readonly compactedFiles: FilePool;
+  readonly keyBlocks = new KeyBlockCache();
   readonly frames = new Budget(MAX_CACHED_FRAME_BYTES);
   readonly indexEntries = new Budget(MAX_CACHED_INDEX_BYTES);
   /** Reading a segment's whole index needs much memory, so only one such read runs at a time. */

@@ -39,6 +39,7 @@ const EVENTS: Decisions = {
   diskStalled: "disk.stalled",
   fileCorrupt: "snapshot.damaged",
   keyAwaited: "key.awaited",
+  keyIndex: "keys.rebuilding",
   remoteDelayed: "remote.delayed",
   unknownDirectory: "log.unknown",
   unknownObjects: "remote.unknown",

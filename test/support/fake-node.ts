@@ -21,6 +21,7 @@ import type {
 import type {
   CallOptions,
   Consistency,
+  KeyHistoryApi,
   KeyIndexApi,
   LogOffsets,
   ReadAnswer,
@@ -143,6 +144,7 @@ export class FakeNode implements NodeApi, LogApi {
       cursors: this.cursors,
       reader: this,
       keyIndex: this.keyIndex,
+      keyHistory: { isOn: false } as KeyHistoryApi,
       maintenance: this.maintenance,
       members: this.members,
       transfer: { request: (to) => this.transferLeadership(to) },

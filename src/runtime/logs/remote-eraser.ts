@@ -2,7 +2,7 @@ import { LogError } from "../../common/errors.ts";
 import { MAX_SEGMENT_BYTES } from "../../common/limits.ts";
 import type { LogId } from "../../common/log-id.ts";
 import type { Cancel } from "../../common/ports.ts";
-import { isObjectOf, objectFolder } from "../../common/remote-segment.ts";
+import { isObjectOf, objectFolder, segmentObjectOf } from "../../common/remote-segment.ts";
 import { type RemoteStore, uploadMs, withDeadlines } from "../../storage/remote/remote-store.ts";
 import type { LocalLog } from "../local-log.ts";
 
@@ -89,7 +89,7 @@ export class RemoteEraser {
     if (this.#stopped || !proposals.open || isTooEarly) return;
     const folder = objectFolder(validation.ours().clusterId ?? "", id);
     for (const object of await store.list(folder))
-      if (isObjectOf(folder, object) && !this.#stopped) await store.delete(object);
+      if (isObjectOf(folder, segmentObjectOf(object)) && !this.#stopped) await store.delete(object);
     if (this.#stopped) return;
     if (emptiedMs === undefined) this.#emptiedMs.set(id, context.clock.nowMs());
     else await proposals.appendMaintenance([{ control: "erasedLog", id }]);

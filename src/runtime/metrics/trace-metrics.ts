@@ -21,6 +21,7 @@ const COUNTED: Partial<Record<TraceEventName, readonly [name: string, help: stri
   "entry.damaged": ["entries_damaged_total", "Entries whose bytes were found corrupt."],
   "entry.repaired": ["entries_repaired_total", "Corrupt entries that were repaired from a peer."],
   "snapshot.damaged": ["checkpoints_damaged_total", "Corrupt checkpoints and compacted segments."],
+  "keys.rebuilding": ["key_index_rebuilds_total", "Key files that could not be read."],
   "upkeep.delayed": ["upkeep_delays_total", "Times segments could not be deleted or compacted."],
 };
 

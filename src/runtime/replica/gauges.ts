@@ -4,6 +4,7 @@ import type { Cursor } from "../../statemachine/cursors.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { flag, readersOf } from "../metrics/computed-metrics.ts";
 import type { NodeMetrics } from "../metrics/metrics.ts";
+import type { KeyHistoryStatistics } from "./history/key-history.ts";
 import type { LogStatus } from "./replica-api.ts";
 
 /** Adds gauges for the replica's role, its positions in the log and its followers' progress. */
@@ -67,6 +68,8 @@ export interface ReplicaStatistics {
   readonly applied: number;
   /** The followers, if this node is the leader. */
   readonly peers: readonly { readonly peer: NodeId; readonly matchIndex: LogIndex }[];
+  /** Undefined unless the log has `key.index`. */
+  readonly keyIndex: KeyHistoryStatistics | undefined;
   /** The consumer groups, each identified by its producer id. */
   readonly groups: readonly (Group & { readonly lag: number; readonly lost: number })[];
   /** The consumer groups that read another log. */
@@ -86,6 +89,10 @@ export function addReplicaGauges(
     ({ committed }) => committed,
   );
   counted("proposals_applied_total", "Entries applied since the start.", ({ applied }) => applied);
+  const { gauge: ofKeys } = readersOf(metrics, () => statistics()?.keyIndex);
+  ofKeys("key_index_lag_records", "Committed records that are not indexed yet.", ({ lag }) => lag);
+  ofKeys("key_index_files", "Files of the key index.", ({ files }) => files);
+  ofKeys("key_index_bytes", "Size of the key index on the disk.", ({ bytes }) => bytes);
   gauge("group_lag", "Records that a group has not committed yet.", ({ groups }) =>
     groups.map((group) => ({ labels: groupLabels(group), value: group.lag })),
   );

@@ -5,7 +5,7 @@ import type { FilePiece, FileWanted } from "../../transport/peer-transport.ts";
 import type { AppendApi, CursorsApi } from "./appends/append-api.ts";
 import type { MaintenanceApi } from "./maintenance/maintenance-api.ts";
 import type { MembersApi, TransferApi } from "./members/members-api.ts";
-import type { KeyIndexApi, ReadApi } from "./reads/read-api.ts";
+import type { KeyHistoryApi, KeyIndexApi, ReadApi } from "./reads/read-api.ts";
 
 /** One replicated log as the service sees it. All promises reject with LogError only. */
 export interface ReplicaApi {
@@ -14,6 +14,7 @@ export interface ReplicaApi {
   readonly cursors: CursorsApi;
   readonly reader: ReadApi;
   readonly keyIndex: KeyIndexApi;
+  readonly keyHistory: KeyHistoryApi;
   /** The operations on settings, segments and snapshots. */
   readonly maintenance: MaintenanceApi;
   readonly members: MembersApi;

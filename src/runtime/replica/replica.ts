@@ -23,6 +23,7 @@ import { Effects } from "./effects.ts";
 import { awaitedKey, keysWith, needKeys } from "./encryption.ts";
 import { EntryRepair } from "./entry-repair.ts";
 import type { ReplicaStatistics } from "./gauges.ts";
+import { KeyHistory } from "./history/key-history.ts";
 import { Leadership } from "./leadership.ts";
 import type { ReplicaApi, LogStatus } from "./replica-api.ts";
 import { LogTime } from "./log-time.ts";
@@ -60,6 +61,7 @@ export class Replica implements ReplicaApi {
   readonly transfer: LeadershipTransfer;
   readonly reader: LogReader;
   readonly keyIndex: KeyIndex;
+  readonly keyHistory: KeyHistory;
   readonly maintenance: LogMaintenance;
   readonly members: MemberChanges;
   readonly snapshotSender: SnapshotSender;
@@ -96,7 +98,8 @@ export class Replica implements ReplicaApi {
     this.state = context.state;
     this.reader = new LogReader(context);
     this.keyIndex = new KeyIndex(context, this.reader, () => this.#cleaner.wake());
-    this.proposals = new ProposalQueue(context, this.reader.gate, this.keyIndex);
+    this.keyHistory = new KeyHistory(context, this.reader);
+    this.proposals = new ProposalQueue(context, this.reader.gate, this);
     this.cursors = new Cursors(context, this.proposals, this.reader.gate);
     this.transfer = new LeadershipTransfer(context, this.proposals);
     this.messages = new PeerMessages(context);
@@ -213,6 +216,7 @@ export class Replica implements ReplicaApi {
     });
     this.snapshotReceiver.start();
     this.keyIndex.applied();
+    this.keyHistory.applied();
     this.maintenance.start(this.#restored);
     for (const peer of members.peers) {
       const admitted = this.#context.validation.marks.isAdmitted(peer);
@@ -256,6 +260,7 @@ export class Replica implements ReplicaApi {
       diskSlow: this.transfer.slowDisk,
       fileCorrupt: this.fileRepair.awaited,
       upkeepDelayed: this.#cleaner.delay,
+      keyIndex: this.keyHistory.delay,
       clock: leadsCluster ? this.#context.time.wrongClocks : undefined,
       keyAwaited: leadsCluster ? awaitedKey(this.#context) : undefined,
     });
@@ -342,6 +347,7 @@ export class Replica implements ReplicaApi {
           ? []
           : [{ encrypted, id, name, isStopped: stopped || sources.isDeleted(source) }],
       ),
+      keyIndex: this.keyHistory.statistics(),
       pendingProposals: this.proposals.pending,
       committed: Math.max(0, commitIndex - atStart),
       applied: Math.max(0, appliedIndex - atStart),
@@ -364,12 +370,14 @@ export class Replica implements ReplicaApi {
     this.transfer.stop(error);
     this.proposals.close(error);
     this.keyIndex.stop();
+    this.keyHistory.stop();
     this.reader.close();
   }
 
   /** Waits for disk work to end, and closes the files. Must be called after `stop`. */
   async close(): Promise<void> {
     await this.#ended;
+    await this.keyHistory.close();
     await this.snapshotReceiver.close();
     await this.fileRepair.close();
     await this.#context.remote.close();
@@ -411,6 +419,7 @@ export class Replica implements ReplicaApi {
     this.transfer.applied(index);
     this.reader.applied(term === leader.term);
     this.keyIndex.applied();
+    this.keyHistory.applied();
     core.post({ type: "applied", index });
     this.maintenance.applied();
     this.proposals.openSoon();
@@ -484,6 +493,7 @@ export class Replica implements ReplicaApi {
     if (!keepSuffix) this.#applier.reset();
     this.#cleaner.checkpointer.replaced(keepSuffix ? last.index : Number.POSITIVE_INFINITY);
     this.keyIndex.applied();
+    this.keyHistory.applied();
     this.maintenance.stateReplaced();
     this.reader.applied(false);
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });

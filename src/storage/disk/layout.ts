@@ -14,6 +14,8 @@ export const LOG_LIST_FILE = "log-list";
 export const JOURNAL_FILE = "journal";
 /** This directory caches the data that readers have fetched from the remote store. */
 export const REMOTE_CACHE_DIRECTORY = "remote-cache";
+/** This directory has the files of `key.index`. They are derived from the log. */
+export const KEYS_DIRECTORY = "keys";
 /** This file reserves disk space, and is deleted when the disk is nearly full. */
 export const RESERVE_FILE = "RESERVE";
 
@@ -33,6 +35,7 @@ const OURS: ReadonlySet<string> = new Set([
   SNAPSHOT_DIRECTORY,
   JOURNAL_FILE,
   REMOTE_CACHE_DIRECTORY,
+  KEYS_DIRECTORY,
   RESERVE_FILE,
   // This name exists if the directory is a mount point.
   "lost+found",

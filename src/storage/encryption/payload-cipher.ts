@@ -30,6 +30,7 @@ const NONCE_BYTES = 12;
 const NO_SALT = new Uint8Array(0);
 const PAYLOAD_PURPOSE = "balsa payload";
 const NAME_PURPOSE = "balsa name";
+const INDEX_PURPOSE = "balsa key index";
 
 /**
  * The number of derived keys that are cached. Each leadership and each compacted file has its own.
@@ -151,6 +152,13 @@ export class PayloadCipher {
     const parameters = { key: cipherKey, nonce: nonceOf(0), header: Buffer.from(hash, "hex") };
     const plain = this.#functions.decrypt(bytes.subarray(BATCH_AT), parameters);
     return plain && Buffer.from(plain).toString("utf8");
+  }
+
+  /** Returns the secret with which the key index of this log hashes the keys of records. */
+  indexSecret(keyId: string, salt: string): Uint8Array {
+    const key = this.#keys.get(keyId);
+    if (key === undefined) throw missingKey(keyId, this.keyIds);
+    return this.#derive(key, Buffer.from(salt), INDEX_PURPOSE);
   }
 
   #cipherKey(keyId: string, randomValue: Uint8Array): Uint8Array {

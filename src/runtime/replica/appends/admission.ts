@@ -9,9 +9,9 @@ import {
 } from "../../../statemachine/cursors.ts";
 import { checkControl } from "../../../statemachine/log-state.ts";
 import { splitBatch } from "../../../wire/records/record-batch.ts";
-import type { KeyIndex } from "../reads/key-index.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 import type { AppendAck, Expectation } from "./append-api.ts";
+import { CommittedKeys, type KeyIndexes } from "./committed-keys.ts";
 import { StampedKeys } from "./stamped-keys.ts";
 
 /**
@@ -28,14 +28,14 @@ export type DeferredAnswer = () => AppendAck | LogError;
  */
 export class Admission {
   readonly #context: ReplicaContext;
-  readonly #index: KeyIndex;
+  readonly #index: CommittedKeys;
   #cursors = new CursorTable();
   /** Undefined until the first append with a condition on a key arrives. */
   #keys: StampedKeys | undefined;
 
-  constructor(context: ReplicaContext, index: KeyIndex) {
+  constructor(context: ReplicaContext, indexes: KeyIndexes) {
     this.#context = context;
-    this.#index = index;
+    this.#index = new CommittedKeys(context, indexes);
   }
 
   /** The named producers and groups as they will be when all stamped entries are applied. */
@@ -71,8 +71,19 @@ export class Admission {
 
   /** Begins a group of appends that will be stamped together, after all entries stamped so far. */
   group(): AppendChecks {
-    const keys = () => (this.#keys ??= new StampedKeys(this.#index, this.#context.log.tail));
-    return new AppendChecks(this.#context, this.#cursors, keys);
+    return new AppendChecks(this.#context, this.#cursors, () => this.#stampedKeys());
+  }
+
+  /**
+   * Returns a promise if the append at `at` has a condition on a key that needs the disk. The
+   * append can be decided when it has resolved.
+   */
+  load(appends: readonly ProposedEntry[], at: number): Promise<void> | undefined {
+    return this.#index.load(appends, at, (key) => this.#stampedKeys().asksIndex(key));
+  }
+
+  #stampedKeys(): StampedKeys {
+    return (this.#keys ??= new StampedKeys(this.#index, this.#context.log.tail));
   }
 
   /** @throws LogError if a named producer may not append in this epoch */

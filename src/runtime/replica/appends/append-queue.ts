@@ -67,6 +67,12 @@ export class AppendQueue {
     return group;
   }
 
+  /** Returns appends that were taken and must wait, so that they stay ahead of later ones. */
+  putBack(appends: readonly ProposedEntry[]): void {
+    this.#gathered = [...appends, ...this.#gathered];
+    for (const { bytes } of appends) this.#gatheredBytes += bytes;
+  }
+
   stamped(settle: Settle | undefined, index: LogIndex, offset: Offset): void {
     if (settle !== undefined) this.#stamped.push({ index, offset, settle });
   }

@@ -22,12 +22,12 @@ import { encodeMembers } from "../../../statemachine/members.ts";
 import { type LogSettings, settingsProblem } from "../../../statemachine/settings.ts";
 import { isTimePeriod, stampBlock } from "../../../storage/index.ts";
 import { keyNamedIn } from "../encryption.ts";
-import type { KeyIndex } from "../reads/key-index.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 import { Admission, type AppendChecks, type DeferredAnswer, needsAdmission } from "./admission.ts";
 import type { AppendAck, AppendBatch, ProducerOpened, Settle } from "./append-api.ts";
 import { AppendQueue } from "./append-queue.ts";
+import type { KeyIndexes } from "./committed-keys.ts";
 import { LogBeginning, type NextKey } from "./log-beginning.ts";
 import { ProducerFences } from "./producer-fences.ts";
 import { TracedEntries } from "./traced-entries.ts";
@@ -61,15 +61,17 @@ export class ProposalQueue {
   #cut: LogError | undefined;
   #open = false;
   #paused = false;
+  /** True while the first gathered append waits for the key index on the disk. */
+  #isLoading = false;
   /** The newest settings that are not applied yet. The next change builds on them. */
   #changing: LogSettings | undefined;
   /** Encrypts the records while this node leads. Undefined if the log has no key yet. */
   #sealer: PayloadSealer | undefined;
 
   /** @param gate confirms that this node still leads */
-  constructor(context: ReplicaContext, gate: ReadGate, keyIndex: KeyIndex) {
+  constructor(context: ReplicaContext, gate: ReadGate, indexes: KeyIndexes) {
     this.#context = context;
-    this.#admission = new Admission(context, keyIndex);
+    this.#admission = new Admission(context, indexes);
     this.#beginning = new LogBeginning(context, {
       propose: (entries, settle) => this.#proposeOwn(entries, settle),
       retry: () => this.#tryOpen(),
@@ -323,6 +325,7 @@ export class ProposalQueue {
 
   #flush(): void {
     if (!this.#open || this.#paused || this.#context.leader.role !== "leader") return;
+    if (this.#isLoading) return;
     let group: ProposedEntry[] = [];
     let bytes = 0;
     const isEncrypted = this.#sealer !== undefined;
@@ -344,7 +347,8 @@ export class ProposalQueue {
       group = [];
       bytes = 0;
     };
-    for (const append of this.#queue.takeGathered(isEncrypted ? ENCRYPTED_AT_ONCE : undefined)) {
+    const taken = this.#queue.takeGathered(isEncrypted ? ENCRYPTED_AT_ONCE : undefined);
+    for (const [at, append] of taken.entries()) {
       // A newer connection of the same producer may have been opened since the append was gathered.
       const fenced = this.#fences.check(append.producer);
       if (fenced !== undefined) {
@@ -353,7 +357,11 @@ export class ProposalQueue {
         continue;
       }
       // A condition on a key sees only stamped records, so the earlier appends are stamped first.
-      if (append.expect?.lastKeyOffset !== undefined) proposeGroup();
+      if (append.expect?.lastKeyOffset !== undefined) {
+        proposeGroup();
+        const loading = this.#open ? this.#admission.load(taken, at) : undefined;
+        if (loading !== undefined) return this.#flushAfter(loading, taken.slice(at));
+      }
       const answer = needsAdmission(append)
         ? (admission ??= this.#admission.group()).admit(append, records)
         : undefined;
@@ -368,6 +376,18 @@ export class ProposalQueue {
     }
     proposeGroup();
     if (this.#queue.gathered > 0) this.#context.scheduler.defer(() => this.#flush());
+  }
+
+  /** Keeps `appends` and all later ones waiting, so that none overtakes another. */
+  #flushAfter(loading: Promise<void>, appends: readonly ProposedEntry[]): void {
+    const { fail, scheduler } = this.#context;
+    this.#queue.putBack(appends);
+    this.#isLoading = true;
+    const resume = () => {
+      this.#isLoading = false;
+      this.#flush();
+    };
+    loading.then(() => scheduler.defer(resume), fail);
   }
 
   /**

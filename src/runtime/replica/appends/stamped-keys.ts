@@ -1,9 +1,9 @@
 import type { Offset } from "../../../common/brand.ts";
 import type { LogError } from "../../../common/errors.ts";
 import { splitBatch } from "../../../wire/records/record-batch.ts";
-import type { KeyIndex } from "../reads/key-index.ts";
 import { keyName } from "../reads/ordered-keys.ts";
 import type { NewestRecord } from "../reads/read-api.ts";
+import type { CommittedKeys } from "./committed-keys.ts";
 
 /**
  * The most memory for keys that the index has not read yet. Beyond it, conditions on keys are
@@ -18,7 +18,7 @@ const KEY_OVERHEAD_BYTES = 100;
  * covers committed records, and this class holds the keys that the index has not read yet.
  */
 export class StampedKeys {
-  readonly #index: KeyIndex;
+  readonly #index: CommittedKeys;
   /** The index must have read all records below this offset. */
   #from: Offset;
   /**
@@ -29,7 +29,7 @@ export class StampedKeys {
   #newer = new Map<string, NewestRecord>();
   #newerBytes = 0;
 
-  constructor(index: KeyIndex, { nextOffset }: { readonly nextOffset: Offset }) {
+  constructor(index: CommittedKeys, { nextOffset }: { readonly nextOffset: Offset }) {
     this.#index = index;
     this.#from = nextOffset;
     this.#olderEnd = nextOffset;
@@ -60,6 +60,13 @@ export class StampedKeys {
     const problem = this.#index.problem(this.#from);
     const isBehind = problem?.code === "UNAVAILABLE";
     return (problem !== undefined && !isBehind) || this.#newerBytes > MAX_STAMPED_KEY_BYTES;
+  }
+
+  /** Whether {@link newest} would ask the index for this key. */
+  asksIndex(key: Uint8Array): boolean {
+    const name = keyName(key);
+    const isStamped = this.#newer.has(name) || this.#older.has(name);
+    return !isStamped && this.#index.problem(this.#from) === undefined;
   }
 
   /**

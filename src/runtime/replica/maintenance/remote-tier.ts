@@ -5,9 +5,11 @@ import { EVENT_TEXTS } from "../../../common/event-text.ts";
 import { randomHex } from "../../../common/ports.ts";
 import {
   isObjectOf,
+  keysObjectOf,
   objectFolder,
   objectName,
   type RemoteSegment,
+  segmentObjectOf,
 } from "../../../common/remote-segment.ts";
 import { continues, isDeleted } from "../../../statemachine/remote-segments.ts";
 import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
@@ -268,7 +270,11 @@ export class RemoteTier {
   async #eraseNext(store: RemoteStore): Promise<boolean> {
     const objects = this.#context.state.remote?.leaving.slice(0, MAX_ERASED) ?? [];
     if (!this.#leads || objects.length === 0) return false;
-    for (const object of objects) if (this.#isOurs(object)) await store.delete(object);
+    for (const object of objects.filter((one) => this.#isOurs(one))) {
+      await store.delete(object);
+      // The log may have had `key.index` at any time.
+      await store.delete(keysObjectOf(object));
+    }
     await this.#proposals.appendMaintenance([{ control: "erased", objects }]);
     return true;
   }
@@ -283,7 +289,8 @@ export class RemoteTier {
     const { segments = [], leaving = [], upload: running } = state.remote ?? {};
     const named = new Set([...segments.map(({ object }) => object), ...leaving, running?.object]);
     const listed = await store.list(this.#folder);
-    const unknown = listed.filter((object) => this.#isOurs(object) && !named.has(object));
+    const isUnknown = (object: string) => this.#isOurs(object) && !named.has(object);
+    const unknown = listed.filter((name) => isUnknown(segmentObjectOf(name)));
     const [first] = unknown;
     const facts = { place: store.place, objects: unknown.length, first };
     if (first !== undefined) tracer.trace("remote.unknown", facts);

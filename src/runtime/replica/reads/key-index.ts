@@ -134,12 +134,7 @@ export class KeyIndex implements KeyIndexApi {
     if (this.#full !== undefined) return tooManyKeys(this.#full.limit, this.#budgets.keys.limit);
     if (this.#context.state.settings === undefined)
       return new LogError("UNAVAILABLE", "this node does not know the settings of the log yet");
-    return new LogError("INVALID_ARGUMENT", "the log is not compacted by key", {
-      hint:
-        "`balsa tail -k KEY -o start -e` prints the records of a key and deletes nothing; " +
-        "`balsa config set cleanup.policy=compact` makes the log a map, but deletes all records " +
-        "of a key except the newest, for good",
-    });
+    return notCompacted(this.#context.state.settings.keyIndex);
   }
 
   /** Whether the index has read everything below `offset`, or never will. */
@@ -240,8 +235,17 @@ export class KeyIndex implements KeyIndexApi {
  * Returns a string that changes whenever compaction drops records. The index alone is not enough,
  * because another node may have dropped more records of the same entries.
  */
-function compactionOf({ manifest, upTo }: ReplicaContext["compacted"]): string {
+export function compactionOf({ manifest, upTo }: ReplicaContext["compacted"]): string {
   return `${upTo.index} ${manifest?.cleanTo}`;
+}
+
+function notCompacted(hasKeyIndex: boolean): LogError {
+  const hint = hasKeyIndex
+    ? "key.index finds the records of one key, but cannot list keys: read the log with a tail"
+    : "`balsa config set key.index=true` finds the records of one key and deletes nothing; " +
+      "`balsa config set cleanup.policy=compact` makes the log a map that can also be listed, " +
+      "but deletes all records of a key except the newest, for good";
+  return new LogError("INVALID_ARGUMENT", "the log is not compacted by key", { hint });
 }
 
 function tooManyKeys(limit: "own" | "shared", maxKeys: number): LogError {

@@ -69,6 +69,11 @@ export class LogReader {
     return Offset(Math.max(this.#context.state.logStartOffset, this.#source.heldFrom));
   }
 
+  /** Whether local reads are served. */
+  get isReadable(): boolean {
+    return this.#readable;
+  }
+
   async offsets(consistency: Consistency, options: ReadOptions = {}): Promise<LogOffsets> {
     await this.#pass(consistency, options);
     const { logStartOffset } = this;

@@ -122,6 +122,30 @@ export interface KeyIndexApi {
   offsetsOf(prefix: Uint8Array): readonly Offset[] | undefined;
 }
 
+/** The keys of a log with `key.index`. */
+export interface KeyHistoryApi {
+  /** Whether the log has that setting. */
+  readonly isOn: boolean;
+  /** The index knows all records below this offset. */
+  readonly position: Offset;
+  /**
+   * Finds the newest record of `key`, once the index knows all records below `end`.
+   * @throws LogError UNAVAILABLE if that takes too long, or CORRUPT if it never will
+   */
+  newest(key: Uint8Array, end: Offset, options: CallOptions): Promise<NewestRecord | undefined>;
+  /**
+   * Finds the first `limit` records of `key` from `from` on, once the index knows that offset.
+   * @throws LogError as `newest` does
+   */
+  offsets(key: Uint8Array, from: Offset, limit: number, options: CallOptions): Promise<KeyOffsets>;
+}
+
+/** The sorted offsets of a key's records up to, but not including, the offset `end`. */
+export interface KeyOffsets {
+  readonly offsets: readonly Offset[];
+  readonly end: Offset;
+}
+
 /** Where the newest record of a key is. */
 export interface NewestRecord {
   readonly offset: Offset;

@@ -1,0 +1,91 @@
+import type { Offset } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import { type KeySearch, ON_DISK } from "../../../storage/keys/key-search.ts";
+import { recordOfBatch } from "../../../wire/records/record-batch.ts";
+import type { KeyHistory } from "../history/key-history.ts";
+import type { KeyIndex } from "../reads/key-index.ts";
+import type { NewestRecord } from "../reads/read-api.ts";
+import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
+
+/** The appends whose keys are read from the disk together. */
+const APPENDS_AT_ONCE = 128;
+/** The longest time that appends wait for the disk. Then their conditions are refused. */
+const LONGEST_LOAD_MS = 1000;
+
+/** The index of a compacted log, and that of a log with `key.index`. At most one is in use. */
+export interface KeyIndexes {
+  readonly keyIndex: KeyIndex;
+  readonly keyHistory: KeyHistory;
+}
+
+/** Finds the newest committed record of a key for a condition, which cannot wait for the answer. */
+export class CommittedKeys {
+  readonly #scheduler: ReplicaContext["scheduler"];
+  readonly #compacted: KeyIndex;
+  readonly #history: KeyHistory;
+  /** Holds the blocks that were loaded for the next appends. */
+  #search: KeySearch | undefined;
+  /** The appends for which the disk was read. None waits twice, so the queue always moves. */
+  readonly #loaded = new WeakSet<ProposedEntry>();
+
+  constructor({ scheduler }: ReplicaContext, { keyHistory, keyIndex }: KeyIndexes) {
+    this.#scheduler = scheduler;
+    this.#compacted = keyIndex;
+    this.#history = keyHistory;
+  }
+
+  /** Returns an error if `newest` does not know all records below `offset`. */
+  problem(offset: Offset): LogError | undefined {
+    return (this.#history.isOn ? this.#history : this.#compacted).problem(offset);
+  }
+
+  unlessTrimmed(record: NewestRecord): NewestRecord | undefined {
+    return this.#compacted.unlessTrimmed(record);
+  }
+
+  newest(key: Uint8Array): NewestRecord | LogError | undefined {
+    if (!this.#history.isOn) return this.#compacted.newest(key);
+    const found = this.#history.newestNow(key, this.#history.search(this.#search));
+    return found === ON_DISK ? NOT_LOADED : found;
+  }
+
+  /**
+   * Reads the blocks that the append at `at` and the next ones need. Returns undefined if that
+   * append need not wait.
+   * @param isAsked whether `newest` will be asked for a key
+   */
+  load(
+    appends: readonly ProposedEntry[],
+    at: number,
+    isAsked: (key: Uint8Array) => boolean,
+  ): Promise<void> | undefined {
+    const history = this.#history;
+    const first = appends[at] as ProposedEntry;
+    if (!history.isOn || this.#loaded.has(first)) return undefined;
+    const search = history.search();
+    const isOnDisk = ({ expect, payload }: ProposedEntry) => {
+      const key = expect?.lastKeyOffset === undefined ? undefined : recordOfBatch(payload, 0).key;
+      return key !== undefined && isAsked(key) && history.newestNow(key, search) === ON_DISK;
+    };
+    if (!isOnDisk(first)) return undefined;
+    const waiting = appends.slice(at, at + APPENDS_AT_ONCE).filter(isOnDisk);
+    for (const append of waiting) this.#loaded.add(append);
+    this.#search = search;
+    return new Promise((resolve, reject) => {
+      let isLate = false;
+      const cancel = this.#scheduler.after(LONGEST_LOAD_MS, () => {
+        isLate = true;
+        resolve();
+      });
+      const loadAll = async () => {
+        for (let left = waiting; left.length > 0 && !isLate; left = left.filter(isOnDisk))
+          await history.load(search);
+      };
+      loadAll().finally(cancel).then(resolve, reject);
+    });
+  }
+}
+
+const NOT_LOADED = new LogError("UNAVAILABLE", "the leader could not read its key index in time", {
+  hint: "try again",
+});

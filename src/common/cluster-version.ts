@@ -14,6 +14,7 @@
  * - 7: `control: createLog` and `deleteLog`: named logs, and members that are leaving.
  * - 7: `control: open` with `source`, and `stop`: groups that read another log.
  * - 8: `control: version` in named logs.
+ * - 8: `control: createQueue`, `deal`, `stopQueue` and `deleteQueue`: queues.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
@@ -33,4 +34,5 @@ export const SINCE_VERSION = {
   names: 5,
   lastingNames: 6,
   logs: 7,
+  queues: 8,
 } as const;

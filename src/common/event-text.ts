@@ -95,6 +95,8 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
     `the disk has space again (${megabytes(Number(freeBytes))} free)`,
   "disk.stalled": ({ syncedIndex, lastIndex }) =>
     `the disk does not answer: synced up to index ${text(syncedIndex)} of ${text(lastIndex)}`,
+  "queue.stalled": ({ reason }) =>
+    `it cannot read the jobs of a queue, and hands over: ${text(reason)}`,
   "disk.slow": () => "its disk is much slower than those of the others",
   "key.awaited": ({ isNewLog, keyId, lacking }) =>
     `${isNewLog === true ? "accepts no records" : "does not encrypt with it"} yet: ` +

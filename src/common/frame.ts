@@ -44,6 +44,8 @@ export interface ProducerStamp {
  * lower ids at random.
  */
 export const FIRST_NAMED_ID = 0x1f_ffff * TWO_32;
+/** The results of a queue have this producer id plus the id of the queue. */
+export const QUEUE_ID_BASE = FIRST_NAMED_ID + 0xf000_0000;
 
 export interface FrameHeader {
   readonly type: EntryType;

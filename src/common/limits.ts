@@ -134,3 +134,33 @@ export type CompressionType = (typeof COMPRESSION_TYPES)[number];
  * How long the active member of a group may be silent. A member survives a pause of two seconds.
  */
 export const DEFAULT_LEASE_MS = 3000;
+
+/** How many jobs of a queue can be open at once, unless it was created with another window. */
+export const DEFAULT_QUEUE_WINDOW = 1024;
+/** The sum of the windows of all queues of a log. Every node keeps each open job in memory. */
+export const MAX_OPEN_JOBS = 16_384;
+/** The queues of a log. Each has its own metrics. */
+export const MAX_QUEUES = 256;
+/** The workers of a queue. The leader compares them all for each job. */
+export const MAX_QUEUE_WORKERS = 1024;
+/** The length of the error that a queue keeps for a job. */
+export const MAX_JOB_ERROR_BYTES = 200;
+/** The longest delay between two attempts. A job keeps its place in the window meanwhile. */
+export const MAX_RETRY_DELAY_MS = 86_400_000;
+/** The longest time limit of a job. It fits into a timer. */
+export const MAX_JOB_TIMEOUT_MS = 21 * 86_400_000;
+/** The largest `maxAttempts`. It keeps the attempt within the u32 of a frame's header. */
+export const MAX_JOB_ATTEMPTS = 1_000_000;
+/** The range of the lease of a group's member or a queue's worker. */
+export const MIN_LEASE_MS = 100;
+export const MAX_LEASE_MS = 3_600_000;
+
+/** The options of a worker that gives none. */
+export const WORKER_DEFAULTS = {
+  places: 1,
+  /** It is longer than that of a group, because losing a job costs an attempt. */
+  leaseMs: 10_000,
+  maxAttempts: 5,
+  retryDelayMs: 1000,
+  jobTimeoutMs: 7_200_000,
+} as const;

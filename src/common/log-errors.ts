@@ -13,13 +13,14 @@ export function deletedLog(name?: string): LogError {
 export const DELETED_LOG_ID = "the log was deleted";
 
 /**
- * Returns the error for a group whose source was deleted. Its position is void in any later log.
+ * Returns the error for a group or a queue whose source was deleted. Its position is void in any
+ * later log.
  */
-export function deletedSource(group: string): LogError {
-  return new LogError("LOG_NOT_FOUND", `the source of the group ${group} was deleted`, {
+export function deletedSource(name: string, kind: "group" | "queue" = "group"): LogError {
+  return new LogError("LOG_NOT_FOUND", `the source of the ${kind} ${name} was deleted`, {
     hint:
-      "a new log of that name is another log: to read it, first delete the group and its " +
-      `position with \`balsa group delete ${group}\``,
+      `a new log of that name is another log: to read it, first delete the ${kind} and its ` +
+      `position with \`balsa ${kind} delete ${name}\``,
   });
 }
 

@@ -9,6 +9,7 @@ export const COMMANDS_OF_A_LOG: readonly string[] = [
   "get",
   "kv",
   "group",
+  "queue",
   "producer",
   "status",
   "wait",

@@ -41,6 +41,7 @@ export const TRACE_EVENT_NAMES = [
   "disk.recovered",
   "disk.stalled",
   "disk.slow",
+  "queue.stalled",
   "log.opened",
   "log.truncated",
   "segment.rolled",

@@ -40,6 +40,11 @@ const LOG_CALLS: Readonly<Record<keyof LogService, Need>> = {
   Names: "inspect",
   SeekGroup: "read",
   ForgetName: "admin",
+  Work: "read",
+  Queues: "inspect",
+  RetryJobs: "admin",
+  DropJobs: "admin",
+  DeleteQueue: "admin",
   Read: "inspect",
   Tail: "inspect",
   Get: "inspect",
@@ -99,14 +104,16 @@ export const NEEDS: ReadonlyMap<string, Need> = new Map([...PLAIN_NEEDS, ...NAME
 const BY_NAME: ReadonlySet<string> = new Set(["ResolveLog", "ListLogs", "CreateLog", "DeleteLog"]);
 
 /**
- * The calls whose handlers receive the rights of the caller. The calls for groups are among them,
- * because a group may have another log as its source.
+ * The calls whose handlers receive the rights of the caller. The calls for groups and queues are
+ * among them, because those may have another log as their source.
  */
 const ASK_FOR_RIGHTS: ReadonlySet<string> = new Set([
   ...BY_NAME,
   "JoinGroup",
   "SeekGroup",
   "Names",
+  "Work",
+  "Queues",
 ]);
 
 /** The calls that affect the whole cluster. A right to a log is not enough for them. */

@@ -1,6 +1,6 @@
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
-import { DEFAULT_LEASE_MS } from "../common/limits.ts";
+import { DEFAULT_LEASE_MS, MAX_LEASE_MS, MIN_LEASE_MS } from "../common/limits.ts";
 import type { CursorOpened, GroupPlace } from "../runtime/replica/appends/append-api.ts";
 import { accept, type ServerCall, type ServerDuplex } from "../wire/call-network.ts";
 import type {
@@ -18,9 +18,6 @@ import type { Received } from "../wire/method.ts";
 import { confirmedLogs, confirmLeader } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";
 import { checkedSource, describeSources } from "./group-sources.ts";
-
-const MIN_LEASE_MS = 100;
-const MAX_LEASE_MS = 3_600_000;
 
 /** Handles `OpenName`: gives the caller the producer name and the sequence to continue with. */
 export async function openName(

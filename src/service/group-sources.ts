@@ -47,11 +47,20 @@ export async function describeSources(
   );
   // The reads run concurrently, so that those of the same log share one confirmation.
   const described = groups.map(async ({ id, source, stopped = false }) => {
-    const log = sourceLog(node, source);
-    const found = log && (await factsOf(log, rights));
-    return [id, { id: source, highWatermark: 0, stopped, ...found }] as const;
+    return [id, await describeSource(node, source, stopped, rights)] as const;
   });
   return new Map(await Promise.all(described));
+}
+
+/** Describes the source of a group or a queue, as far as the caller may see it. */
+export async function describeSource(
+  node: NodeApi,
+  id: SourceId,
+  stopped: boolean,
+  rights: readonly string[],
+): Promise<WireGroupSource> {
+  const log = sourceLog(node, id);
+  return { id, highWatermark: 0, stopped, ...(log && (await factsOf(log, rights))) };
 }
 
 async function factsOf(
@@ -67,7 +76,7 @@ async function factsOf(
 }
 
 /** Returns whether the caller may see this log. The rule is the same as for the list of logs. */
-function isShown(log: LogApi, rights: readonly string[]): boolean {
+export function isShown(log: LogApi, rights: readonly string[]): boolean {
   return isDefaultLog(log) || grants(rights, "any", log.name);
 }
 
@@ -75,7 +84,7 @@ function isShown(log: LogApi, rights: readonly string[]): boolean {
  * Returns the source log, or undefined if it is deleted.
  * @throws LogError UNAVAILABLE while the log is not open on this node
  */
-function sourceLog(node: NodeApi, id: SourceId): LogApi | undefined {
+export function sourceLog(node: NodeApi, id: SourceId): LogApi | undefined {
   try {
     return node.of(id);
   } catch (thrown) {

@@ -26,11 +26,13 @@ import { getKey } from "./keys.ts";
 import { createLog, deleteLog, listLogs, resolveLog } from "./logs.ts";
 import { changeMember, members, preferLeaders } from "./members.ts";
 import { forgetName, joinGroup, names, openName, seekGroup } from "./cursors.ts";
+import { deleteQueue, dropJobs, queues, retryJobs } from "./queues.ts";
 import { entry, findAppends, locate, offsets, read } from "./read.ts";
 import { ServedLogs } from "./served-logs.ts";
 import { status, trace, watch } from "./status.ts";
 import { tail } from "./tail.ts";
 import { upgrade } from "./upgrade.ts";
+import { work } from "./work.ts";
 
 export interface NodeServiceOptions {
   readonly node: NodeApi;
@@ -137,6 +139,11 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
     Names: unary(names),
     SeekGroup: unary(seekGroup),
     ForgetName: unary(forgetName),
+    Work: duplex(work),
+    Queues: unary(queues),
+    RetryJobs: unary(retryJobs),
+    DropJobs: unary(dropJobs),
+    DeleteQueue: unary(deleteQueue),
     Read: unary(read),
     Tail: stream(tail),
     Get: unary(getKey),

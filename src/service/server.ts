@@ -65,8 +65,8 @@ const SERVER_OPTIONS = {
  */
 export async function startService(options: ServiceOptions): Promise<Service> {
   const { node, version, configuration = [], scheduler = systemScheduler } = options;
-  const { AppendStream, GetStream, JoinGroup } = logService();
-  const streaming = [AppendStream.path, GetStream.path, JoinGroup.path];
+  const { AppendStream, GetStream, JoinGroup, Work } = logService();
+  const streaming = [AppendStream.path, GetStream.path, JoinGroup.path, Work.path];
   if (options.access !== undefined) options.access.node = node;
   const port = new GrpcPort({
     listen: options.listen,

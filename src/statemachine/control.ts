@@ -9,6 +9,7 @@ import {
 } from "../common/remote-segment.ts";
 import { type CatalogueControl, catalogueControlOf, descriptorFields } from "./catalogue.ts";
 import { type CursorControl, nameControlFields, nameControlOf } from "./cursors.ts";
+import { type QueueControl, queueControlOf } from "./queue-controls.ts";
 import { type LogSettings, settingsFields, settingsOf } from "./settings.ts";
 
 /**
@@ -38,6 +39,7 @@ export type Control =
   | { readonly control: "erased"; readonly objects: readonly string[] }
   | CursorControl
   | CatalogueControl
+  | QueueControl
   /** From here on the log may contain what cluster version `version` allows. */
   | { readonly control: "version"; readonly version: number };
 
@@ -71,7 +73,11 @@ export function decodeControl(payload: Uint8Array): Control {
   if (control === "version" && isPosition(fields["version"]))
     return { control, version: fields["version"] as number };
   if (control === "key" && isKeyId(fields["keyId"])) return { control, keyId: fields["keyId"] };
-  const other = remoteControlOf(fields) ?? nameControlOf(fields) ?? catalogueControlOf(fields);
+  const other =
+    queueControlOf(fields) ??
+    remoteControlOf(fields) ??
+    nameControlOf(fields) ??
+    catalogueControlOf(fields);
   if (other !== undefined) return other;
   if (control !== "settings") throw unknown(payload);
   const settings = settingsOf(fields);

@@ -17,6 +17,9 @@ import {
 import { type Control, decodeControl } from "./control.ts";
 import { configurationIn, membersFields, membersOfFields } from "./members.ts";
 import { isCursorControl, CursorTable, namesFields, namesOfFields } from "./cursors.ts";
+import { isQueueControl } from "./queue-controls.ts";
+import { queuesFields, queuesOfFields } from "./queue-image.ts";
+import { QueueTable } from "./queues.ts";
 import {
   applyRemote,
   remoteFields,
@@ -74,6 +77,7 @@ export class LogState {
   #encryptionKeys: readonly KeyInForce[] = [];
   #remote: RemoteSegments | undefined;
   #cursors = new CursorTable();
+  #queues = new QueueTable();
   #catalogue = EMPTY_CATALOGUE;
   #origin: LogOrigin;
 
@@ -153,6 +157,10 @@ export class LogState {
     return this.#cursors;
   }
 
+  get queues(): QueueTable {
+    return this.#queues;
+  }
+
   /** The named logs of the cluster. Only the default log has any. */
   get catalogue(): Catalogue {
     return this.#catalogue;
@@ -168,6 +176,7 @@ export class LogState {
       ...(this.#encryptionKeys.length > 0 && { keys: this.#encryptionKeys }),
       ...(this.#remote !== undefined && { remote: this.#remote }),
       ...(this.#cursors.lastEpoch > 0 && { names: this.#cursors.copy() }),
+      ...(this.#queues.lastId > 0 && { queues: this.#queues.copy() }),
       ...(this.#catalogue.created > 0 && { catalogue: this.#catalogue }),
       voters: this.#origin.voters,
       clusterVersion: this.clusterVersion,
@@ -184,6 +193,7 @@ export class LogState {
     this.#encryptionKeys = image.keys ?? [];
     this.#remote = image.remote;
     this.#cursors = image.names?.copy() ?? new CursorTable();
+    this.#queues = image.queues?.copy() ?? new QueueTable();
     this.#catalogue = image.catalogue ?? EMPTY_CATALOGUE;
     this.#origin = { voters: image.voters, clusterVersion: image.clusterVersion };
     this.advance(index, nextOffset);
@@ -197,7 +207,10 @@ export class LogState {
    */
   apply(frame: Frame): void {
     const { baseOffset, index, timestamp, type } = frame.header;
-    if (type === "data") return this.#cursors.appended(frame.header);
+    if (type === "data") {
+      this.#cursors.appended(frame.header);
+      return this.#queues.appended(frame.header);
+    }
     this.#configuration = configurationIn(frame) ?? this.#configuration;
     const control = checkControl(frame);
     if (control === undefined) return;
@@ -217,6 +230,7 @@ export class LogState {
       this.#cursors.startPeriod(timestamp);
     }
     if (isCursorControl(control)) this.#cursors.apply(control, timestamp);
+    if (isQueueControl(control)) this.#queues.apply(control, timestamp);
     if (isCatalogueControl(control)) this.#catalogue = applyCatalogue(this.#catalogue, control);
     if (control.control === "key" && control.keyId !== this.#encryptionKeys.at(-1)?.keyId)
       this.#encryptionKeys = [...this.#encryptionKeys, { from: baseOffset, keyId: control.keyId }];
@@ -292,6 +306,8 @@ export interface StateImage extends LogOrigin {
   readonly remote?: RemoteSegments | undefined;
   /** Undefined if the log has never had a named producer or group. */
   readonly names?: CursorTable | undefined;
+  /** Undefined if the log has never had a queue. */
+  readonly queues?: QueueTable | undefined;
   /** Undefined if the cluster has never had a named log. */
   readonly catalogue?: Catalogue | undefined;
 }
@@ -306,7 +322,7 @@ const decoder = new TextDecoder("utf-8", { fatal: true });
  */
 export function encodeStateImage(image: StateImage): Uint8Array {
   const { clusterVersion, settings, logStartOffset, snapshot, voters, periods = [] } = image;
-  const { catalogue, configuration, keys = [], names, remote } = image;
+  const { catalogue, configuration, keys = [], names, queues, remote } = image;
   const named = voters.map(({ nodeId, diskId }) => ({ diskId, nodeId }));
   const state = {
     ...(catalogue !== undefined && { catalogue: catalogueFields(catalogue) }),
@@ -320,6 +336,7 @@ export function encodeStateImage(image: StateImage): Uint8Array {
     logStartOffset,
     ...(names !== undefined && { names: namesFields(names) }),
     ...(periods.length > 0 && { periods: periods.map(periodFields) }),
+    ...(queues !== undefined && { queues: queuesFields(queues) }),
     ...(remote !== undefined && { remote: remoteFields(remote) }),
     ...(settings !== undefined && { settings: settingsFields(settings) }),
     snapshot: {
@@ -360,6 +377,7 @@ export function decodeStateImage(bytes: Uint8Array): StateImage {
     ...(keys.length > 0 && { keys: keys.map(keyOf) }),
     ...(fields["remote"] !== undefined && { remote: remoteOf(fields["remote"]) }),
     ...(fields["names"] !== undefined && { names: namesOf(fields["names"]) }),
+    ...(fields["queues"] !== undefined && { queues: queuesOf(fields["queues"]) }),
     ...(fields["catalogue"] !== undefined && { catalogue: logsOf(fields["catalogue"]) }),
     voters: voters.map(voterOf),
   };
@@ -403,6 +421,12 @@ function namesOf(value: unknown): CursorTable {
   const names = namesOfFields(value);
   if (names === undefined) throw unreadable();
   return names;
+}
+
+function queuesOf(value: unknown): QueueTable {
+  const queues = queuesOfFields(value);
+  if (queues === undefined) throw unreadable();
+  return queues;
 }
 
 function voterOf(value: unknown): StateVoter {

@@ -25,7 +25,7 @@ const EVENTS: Decisions = {
     log.created log.deleted log.listRepaired segment.rolled segment.sealed segment.deleted
     segment.compressed segment.uploaded segment.rebuilt snapshot.taken period.started
     compaction.started compaction.finished entry.repaired entry.discarded scrub.passed
-    snapshot.sent snapshot.received snapshot.installed snapshot.mended`,
+    snapshot.sent snapshot.received snapshot.installed snapshot.mended queue.stalled`,
   "leader: balsa_raft_has_leader": "election.lost leader.steppedDown",
   "members: balsa_node_waiting": "cluster.waiting",
   "members: balsa_peer_reachable": "node.stopped node.halted node.unreached peer.refused",

@@ -66,14 +66,15 @@ const namedPaths = paths.filter((path) => path.includes(".NamedLog"));
 const EXPECTED: Readonly<Record<string, readonly string[]>> = {
   any: ["Status", "Members", "ResolveLog", "ListLogs"],
   append: ["Append", "AppendStream", "FindAppends", "OpenName"],
-  read: ["JoinGroup", "SeekGroup"],
+  read: ["JoinGroup", "SeekGroup", "Work"],
   inspect: [
     ..."Read Tail Get GetStream Offsets Locate Entry Watch Trace Names".split(" "),
-    ..."GetSettings Segments Snapshots Diagnostics".split(" "),
+    ..."GetSettings Segments Snapshots Diagnostics Queues".split(" "),
   ],
   admin: [
     ..."ChangeSettings Trim TriggerSnapshot Roll Upgrade CreateLog DeleteLog".split(" "),
     ..."ChangeMember TransferLeadership PreferLeaders ReadFile ForgetName".split(" "),
+    ..."RetryJobs DropJobs DeleteQueue".split(" "),
   ],
 };
 

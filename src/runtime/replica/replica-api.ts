@@ -5,6 +5,7 @@ import type { FilePiece, FileWanted } from "../../transport/peer-transport.ts";
 import type { AppendApi, CursorsApi } from "./appends/append-api.ts";
 import type { MaintenanceApi } from "./maintenance/maintenance-api.ts";
 import type { MembersApi, TransferApi } from "./members/members-api.ts";
+import type { QueuesApi } from "./queues/queues-api.ts";
 import type { KeyHistoryApi, KeyIndexApi, ReadApi } from "./reads/read-api.ts";
 
 /** One replicated log as the service sees it. All promises reject with LogError only. */
@@ -12,6 +13,7 @@ export interface ReplicaApi {
   readonly proposals: AppendApi;
   /** The operations on named producers and consumer groups. */
   readonly cursors: CursorsApi;
+  readonly queues: QueuesApi;
   readonly reader: ReadApi;
   readonly keyIndex: KeyIndexApi;
   readonly keyHistory: KeyHistoryApi;

@@ -37,6 +37,7 @@ import { MemberChanges } from "./members/member-changes.ts";
 import { LeadershipTransfer } from "./members/transfer.ts";
 import { recoverLog, remoteLogOf } from "./open-log.ts";
 import { PeerMessages } from "./peer-messages.ts";
+import { Queues } from "./queues/queues.ts";
 import { KeyIndex } from "./reads/key-index.ts";
 import { LogReader } from "./reads/log-reader.ts";
 import type { ReplicaContext } from "./replica-context.ts";
@@ -58,6 +59,7 @@ export class Replica implements ReplicaApi {
   readonly messages: PeerMessages;
   readonly proposals: ProposalQueue;
   readonly cursors: Cursors;
+  readonly queues: Queues;
   readonly transfer: LeadershipTransfer;
   readonly reader: LogReader;
   readonly keyIndex: KeyIndex;
@@ -102,6 +104,7 @@ export class Replica implements ReplicaApi {
     this.proposals = new ProposalQueue(context, this.reader.gate, this);
     this.cursors = new Cursors(context, this.proposals, this.reader.gate);
     this.transfer = new LeadershipTransfer(context, this.proposals);
+    this.queues = new Queues(context, this.proposals, this.reader.gate, this.transfer);
     this.messages = new PeerMessages(context);
     const pins = new TransferPins(
       () => MAX_HELD_BACK_SEGMENTS * this.proposals.settings.segmentBytes,
@@ -368,6 +371,7 @@ export class Replica implements ReplicaApi {
     this.#ended = this.maintenance.stop();
     this.members.stop(error);
     this.transfer.stop(error);
+    this.queues.stop(error);
     this.proposals.close(error);
     this.keyIndex.stop();
     this.keyHistory.stop();
@@ -395,6 +399,7 @@ export class Replica implements ReplicaApi {
     }
     this.proposals.leaderChanged(led);
     this.cursors.leaderChanged(led);
+    this.queues.leaderChanged();
     this.transfer.leaderChanged();
     this.members.leaderChanged();
     if (!led && leads) this.#entryRepair.askAgain();

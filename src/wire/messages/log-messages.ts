@@ -12,6 +12,11 @@ export interface LogService {
   readonly Names: Method<NamesRequest, NamesResponse>;
   readonly SeekGroup: Method<SeekGroupRequest, SeekGroupResponse>;
   readonly ForgetName: Method<ForgetNameRequest, ForgetNameResponse>;
+  readonly Work: Method<WorkRequest, WorkResponse>;
+  readonly Queues: Method<QueuesRequest, QueuesResponse>;
+  readonly RetryJobs: Method<RetryJobsRequest, WireChangedJobs>;
+  readonly DropJobs: Method<DropJobsRequest, WireChangedJobs>;
+  readonly DeleteQueue: Method<DeleteQueueRequest, DeleteQueueResponse>;
   readonly Read: Method<ReadRequest, ReadResponse>;
   readonly Tail: Method<TailRequest, TailResponse>;
   readonly Get: Method<GetRequest, GetResponse>;
@@ -289,6 +294,244 @@ export interface ForgetNameRequest {
 }
 
 export type ForgetNameResponse = object;
+
+/**
+ * The first message joins the queue. Every message renews the worker's lease, and the leader
+ * answers an empty message with an empty one. A worker that closes its side of the stream, or whose
+ * connection ends, loses its jobs.
+ */
+export interface WorkRequest {
+  readonly join: JoinQueue | null;
+  readonly outcomes: readonly JobOutcome[];
+  /**
+   * The worker wants no new jobs. Some may still be on their way. The leader ends the stream when
+   * the worker has reported all its jobs.
+   */
+  readonly stop: boolean;
+}
+
+export interface JoinQueue {
+  /** The queue is created if this name is new. */
+  readonly queue: string;
+  /**
+   * The id, from ResolveLog, of the log whose records are the jobs. If it is unset, that is the log
+   * that stores the queue. It must be the same for all workers, and so must by_key.
+   */
+  readonly sourceId?: string | undefined;
+  /** If true, a job is dealt only when all earlier jobs with its key are closed. */
+  readonly byKey: boolean;
+  /** The most jobs that can be open at once. 0 means that of the existing queue, or else 1024. */
+  readonly window: number;
+  /** Where a new queue begins. If it is unset, the queue begins at the source's oldest record. */
+  readonly firstOffset?: number | undefined;
+  /** How many jobs the worker can run at once. 0 means 1. */
+  readonly places: number;
+  /** The worker loses its jobs after this long without a message. 0 means 10 000 ms. */
+  readonly leaseMs: number;
+  /** How often a job may fail before it is dead. 0 means 5. */
+  readonly maxAttempts: number;
+  /**
+   * The delay after a job's first failure. It doubles with each failure. If unset, it is 1000 ms.
+   */
+  readonly retryDelayMs?: number | undefined;
+  /** A job that runs for this long has failed, and is taken away. 0 means two hours. */
+  readonly jobTimeoutMs: number;
+  /** The id of the log to which this worker appends dead jobs. If it is unset, they are parked. */
+  readonly deadLettersId?: string | undefined;
+  /**
+   * If true, the queue skips and counts jobs that retention has deleted. Otherwise the stream then
+   * ends with OFFSET_TRIMMED.
+   */
+  readonly skipTrimmed: boolean;
+  /** A name by which operators can recognize the worker, such as its host and process id. */
+  readonly workerName: string;
+  /**
+   * A worker that has lost its stream joins again with the ids from QueueJoined, and names the jobs
+   * for which it has seen neither `closed` nor `taken`. Then it repeats the outcomes of those jobs.
+   */
+  readonly queueId: number;
+  readonly workerId: number;
+  readonly held: readonly JobId[];
+}
+
+/** One delivery of a job. A worker copies it unchanged from the Job into its outcome. */
+export interface JobId {
+  /** The offset of the job's record in the source. */
+  readonly offset: number;
+  /** How often the job was dealt to run, including this time. */
+  readonly attempt: number;
+  /**
+   * The job has used up its attempts. The worker must not run it. It appends the record to its
+   * dead letters instead, and reports whether that has worked.
+   */
+  readonly dead: boolean;
+}
+
+export interface JobOutcome {
+  readonly id: JobId | null;
+  /**
+   * If this is set, the job has failed. The queue keeps the first 200 bytes of the first line. If a
+   * dead job fails, it is parked.
+   */
+  readonly error?: string | undefined;
+  /**
+   * The records to append to the queue's log, atomically with closing the job. Only a queue with
+   * a source has results.
+   */
+  readonly results: Uint8Array;
+}
+
+/** A worker handles the fields in the order of their numbers. */
+export interface WorkResponse {
+  /** This is set only in the first message. */
+  readonly joined: QueueJoined | null;
+  /** The outcomes of these jobs are committed, or the jobs were closed already. */
+  readonly closed: readonly JobId[];
+  /**
+   * These jobs were taken from the worker. It should stop them, and their outcomes do not count.
+   */
+  readonly taken: readonly JobId[];
+  readonly jobs: readonly Job[];
+}
+
+export interface QueueJoined {
+  /** A queue that is deleted and created again has another id. */
+  readonly queueId: number;
+  readonly workerId: number;
+}
+
+export interface Job {
+  readonly id: JobId | null;
+  readonly record: LogRecord | null;
+  /** Why the previous attempt failed. It is empty for the first attempt. */
+  readonly lastError: string;
+}
+
+export interface QueuesRequest {
+  /** This has the same meaning as in NamesRequest. */
+  readonly local?: boolean | undefined;
+  /** If this is set, only this queue is listed, and with all its open jobs. */
+  readonly queue?: string | undefined;
+}
+
+export interface QueuesResponse {
+  readonly queues: readonly WireQueue[];
+  /** This has the same meaning as in NamesResponse. */
+  readonly unconfirmed?: boolean | undefined;
+  /** True if the leader has answered. Only the leader knows the workers. */
+  readonly fromLeader: boolean;
+}
+
+export interface WireQueue {
+  /** Unset if the name is encrypted with a key that this node does not have. */
+  readonly name?: string | undefined;
+  readonly id: number;
+  /**
+   * The log whose records are the jobs. It is set also if that is the queue's own log. `stopped`
+   * means that a restore or a rescue has lost records that the queue had passed.
+   */
+  readonly source: WireGroupSource | null;
+  readonly hasSource: boolean;
+  readonly byKey: boolean;
+  readonly window: number;
+  /**
+   * The queue has not looked at the records from this offset on. Earlier jobs are open or closed.
+   */
+  readonly next: number;
+  /**
+   * The open jobs by their state. A waiting job waits for a worker, for its delay or for its key.
+   */
+  readonly running: number;
+  readonly waiting: number;
+  readonly parked: number;
+  /** The offset of the oldest open job, or else `next`. */
+  readonly oldest: number;
+  /**
+   * How many jobs retention has deleted before they were done. Unless a worker skips them, the
+   * queue is stopped until DropJobs accepts the loss.
+   */
+  readonly trimmed: number;
+  readonly totals: WireQueueTotals | null;
+  readonly workers: readonly WireQueueWorker[];
+  /** This is filled only if the request names the queue. */
+  readonly jobs: readonly WireOpenJob[];
+  /** The ids of the logs to which workers have sent dead letters, or were ready to. */
+  readonly deadLettersIds: readonly string[];
+}
+
+/** What has happened since the queue was created. */
+export interface WireQueueTotals {
+  readonly finished: number;
+  /** Attempts that failed, or whose worker disappeared. */
+  readonly failedAttempts: number;
+  readonly deadLetters: number;
+  /** Jobs that an operator has dropped. */
+  readonly dropped: number;
+  /** Jobs whose records retention, a restore or a rescue had deleted. */
+  readonly lost: number;
+  /** Jobs whose records compaction had removed. */
+  readonly compacted: number;
+}
+
+export interface WireQueueWorker {
+  readonly id: number;
+  readonly name: string;
+  readonly places: number;
+  readonly running: number;
+}
+
+export interface WireOpenJob {
+  readonly offset: number;
+  /** The state is "waiting", "running" or "parked". */
+  readonly state: string;
+  /** The number of its latest attempt, or 0 if it was never dealt. */
+  readonly attempt: number;
+  /** This has the same meaning as in JobId. */
+  readonly dead: boolean;
+  readonly lastError: string;
+  /** The time at which the job got its state, in milliseconds since 1970. */
+  readonly sinceTimestamp: number;
+  /** How long a waiting job is delayed, counted from that time. */
+  readonly delayMs: number;
+  /** The worker that runs the job, or 0. */
+  readonly workerId: number;
+  /**
+   * The first 100 bytes of the record's key. Only the leader sets this, for a queue with order by
+   * key, if the caller may read the source.
+   */
+  readonly key?: Uint8Array | undefined;
+}
+
+export interface RetryJobsRequest {
+  readonly queue: string;
+  /** The offsets of parked jobs. If one is not parked, nothing changes. */
+  readonly offsets: readonly number[];
+  /** If true, all parked jobs are meant. */
+  readonly parked: boolean;
+}
+
+export interface DropJobsRequest {
+  readonly queue: string;
+  /** The offsets of open jobs. If one is not open, nothing changes. A running job is taken away. */
+  readonly offsets: readonly number[];
+  /** If true, all parked jobs are meant. */
+  readonly parked: boolean;
+  /**
+   * If true, the queue gives up the jobs whose records retention, a restore or a rescue has
+   * deleted, and continues.
+   */
+  readonly lost: boolean;
+}
+
+export interface WireChangedJobs {
+  readonly count: number;
+}
+
+export interface DeleteQueueRequest {
+  readonly queue: string;
+}
+
+export type DeleteQueueResponse = object;
 
 export interface LogRecord {
   readonly offset: number;

@@ -19,6 +19,7 @@ import {
   isCursorControl,
 } from "../../../statemachine/cursors.ts";
 import { encodeMembers } from "../../../statemachine/members.ts";
+import { isQueueControl, type QueueControl } from "../../../statemachine/queue-controls.ts";
 import { type LogSettings, settingsProblem } from "../../../statemachine/settings.ts";
 import { isTimePeriod, stampBlock } from "../../../storage/index.ts";
 import { keyNamedIn } from "../encryption.ts";
@@ -162,6 +163,25 @@ export class ProposalQueue {
       }
     });
     return changed.promise;
+  }
+
+  /**
+   * Appends the results of jobs and then a control entry of their queue, as one group. The caller
+   * has checked them against the queue. `settle` receives the outcome of the last entry. After an
+   * error, the entries before it may still be committed.
+   */
+  appendForQueue(
+    results: readonly AppendBatch[],
+    control: QueueControl | undefined,
+    settle: Settle,
+  ): void {
+    if (!this.#open) return settle(this.#context.leader.refusal());
+    if (this.#paused) return settle(this.#context.leader.refusal("transferring"));
+    const last = control === undefined ? results.length - 1 : undefined;
+    const group = results.map((batch, at) =>
+      newEntry("data", batch, at === last ? settle : undefined),
+    );
+    this.#propose(control === undefined ? group : [...group, ownEntry(control, settle)]);
   }
 
   /**
@@ -437,10 +457,13 @@ export class ProposalQueue {
 function ownEntry(entry: Control | "noop", settle: Settle | undefined): ProposedEntry {
   const payload = entry === "noop" ? new Uint8Array(0) : encodeControl(entry);
   const batch = { payload, recordCount: 0, producer: undefined };
-  const makesRoom =
-    entry === "noop" ||
-    !(entry.control === "settings" || entry.control === "createLog" || isCursorControl(entry));
-  return newEntry(entry === "noop" ? "noop" : "control", batch, settle, makesRoom);
+  if (entry === "noop") return newEntry("noop", batch, settle, true);
+  return newEntry("control", batch, settle, mayMakeRoom(entry));
+}
+
+function mayMakeRoom(entry: Control): boolean {
+  const isOfUser = entry.control === "settings" || entry.control === "createLog";
+  return !isOfUser && !isCursorControl(entry) && !isQueueControl(entry);
 }
 
 function settleOf(outcome: Deferred<AppendAck>): Settle {

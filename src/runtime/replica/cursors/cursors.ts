@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import type { Offset } from "../../../common/brand.ts";
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
-import { FIRST_NAMED_ID } from "../../../common/frame.ts";
+import { FIRST_NAMED_ID, QUEUE_ID_BASE } from "../../../common/frame.ts";
 import { MAX_RECEIVED_NUMBER } from "../../../common/limits.ts";
 import {
   type Cursor,
@@ -28,8 +28,8 @@ import type {
 import { GroupCoordinator } from "./group-coordinator.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 
-/** An epoch is a u32 in the header of a frame. */
-const MAX_EPOCH = 0xffff_ffff;
+/** An epoch is a u32 in the header of a frame. The id of a name contains its first epoch. */
+const MAX_EPOCH = QUEUE_ID_BASE - FIRST_NAMED_ID;
 
 /**
  * Changes cursors, which are named producers and consumer groups. Every change is an entry of the

@@ -1,26 +1,14 @@
 import { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { Cancel } from "../../../common/ports.ts";
+import { Lease } from "../lease.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { CursorOpened, CursorsApi, GroupMember, GroupPlace } from "../appends/append-api.ts";
 
-/**
- * A member, and the time at which the leader last heard from it, in milliseconds of the monotonic
- * clock.
- */
 interface MemberLease {
   readonly member: GroupMember;
-  heardMs: number;
-  /** The time at which the leader noticed that only the last part of the lease is left. */
-  overdueMs?: number | undefined;
+  readonly time: Lease;
 }
-
-/**
- * The share of a lease that begins only when the leader has noticed that the rest is over. It is
- * needed because a leader that was paused finds its timers expired before it has read the
- * heartbeats that arrived meanwhile.
- */
-const LAST_PART = 0.1;
 
 /**
  * A log of cluster version 5 forgets unused names. This interval is much shorter than that time.
@@ -74,14 +62,17 @@ export class GroupCoordinator {
   }
 
   join(member: GroupMember): GroupPlace {
-    const lease: MemberLease = { member, heardMs: this.#context.clock.nowMs() };
+    const lease: MemberLease = {
+      member,
+      time: new Lease(member.leaseMs, this.#context.clock.nowMs()),
+    };
     this.#leases.push(lease);
     this.#assignPlace();
     return {
       heard: () => {
-        lease.heardMs = this.#context.clock.nowMs();
-        lease.overdueMs = undefined;
-        if (lease === this.#active) this.#renew(lease.heardMs);
+        const nowMs = this.#context.clock.nowMs();
+        lease.time.renew(nowMs);
+        if (lease === this.#active) this.#renew(nowMs);
       },
       leave: () => {
         this.#remove(lease);
@@ -130,7 +121,9 @@ export class GroupCoordinator {
     if (next === undefined) return;
     const nowMs = this.#context.clock.nowMs();
     const untilMs =
-      this.#active === undefined ? this.#freeAtMs(next, epoch) : nextLookMs(this.#active, nowMs);
+      this.#active === undefined
+        ? this.#freeAtMs(next, epoch)
+        : this.#active.time.nextLookMs(nowMs);
     if (untilMs <= nowMs) this.#open(next);
     else this.#cancel = this.#context.scheduler.after(untilMs - nowMs, () => this.#assignPlace());
   }
@@ -162,7 +155,7 @@ export class GroupCoordinator {
     if (this.#leases.includes(next)) {
       this.#active = next;
       // The member may have waited without sending heartbeats.
-      next.heardMs = this.#context.clock.nowMs();
+      next.time.renew(this.#context.clock.nowMs());
       next.member.activated(opened);
     }
     this.#next = undefined;
@@ -175,17 +168,4 @@ export class GroupCoordinator {
       );
     this.#assignPlace();
   }
-}
-
-/**
- * Returns the time at which the current part of the active member's lease ends. It is at most
- * `nowMs` if the whole lease is over.
- */
-function nextLookMs(lease: MemberLease, nowMs: number): number {
-  const { leaseMs } = lease.member;
-  const lastMs = Math.ceil(leaseMs * LAST_PART);
-  const dueMs = lease.heardMs + leaseMs - lastMs;
-  if (nowMs < dueMs) return dueMs;
-  lease.overdueMs ??= nowMs;
-  return lease.overdueMs + lastMs;
 }

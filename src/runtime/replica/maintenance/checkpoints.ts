@@ -246,7 +246,7 @@ interface Changes {
  */
 async function* changesBehind(
   log: WriteAheadLog,
-  { appliedIndex, cursors }: LogState,
+  { appliedIndex, cursors, queues }: LogState,
   leftOut: LogIndex[],
   upTo: LogIndex,
 ): AsyncGenerator<Frame, void, undefined> {
@@ -257,8 +257,10 @@ async function* changesBehind(
     if (frame.header.index > upTo) break;
     found.push(frame);
   }
-  // Data entries change the state only once a cursor is open. A corrupt entry may have opened one.
-  const hasNames = cursors.lastEpoch > 0 || leftOut.length > 0 || found.some(opensName);
+  // Data entries change the state only once the log has a cursor or a queue. A corrupt entry may
+  // have created one.
+  const hadNames = cursors.lastEpoch > 0 || queues.lastId > 0;
+  const hasNames = hadNames || leftOut.length > 0 || found.some(opensName);
   if (!hasNames) return yield* found;
   for await (const frame of log.stateFrames(from, note)) {
     if (frame.header.index > upTo) return;
@@ -267,7 +269,8 @@ async function* changesBehind(
 }
 
 function opensName(frame: Frame): boolean {
-  return checkControl(frame)?.control === "open";
+  const { control } = checkControl(frame) ?? {};
+  return control === "open" || control === "createQueue";
 }
 
 async function allChangesBehind(log: WriteAheadLog, state: LogState): Promise<Changes> {

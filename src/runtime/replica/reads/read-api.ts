@@ -4,6 +4,8 @@ import type { FrameRun, RecordLocation } from "../../../storage/types.ts";
 
 /** Reads committed records. */
 export interface ReadApi {
+  /** The oldest offset that can be read, as far as this node knows. */
+  readonly logStartOffset: Offset;
   offsets(consistency: Consistency, options?: ReadOptions): Promise<LogOffsets>;
   /**
    * Returns the first offset stamped at or after `timestamp`, or the high watermark if there is

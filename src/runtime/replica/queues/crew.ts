@@ -1,0 +1,187 @@
+import { LogError } from "../../../common/errors.ts";
+import { MAX_QUEUE_WORKERS, WORKER_DEFAULTS } from "../../../common/limits.ts";
+import { randomInteger } from "../../../common/ports.ts";
+import type { Deal } from "../../../statemachine/queue-controls.ts";
+import { type OpenJob, type Queue, trimmedCount } from "../../../statemachine/queues.ts";
+import type { JobId } from "../../../wire/messages/log-messages.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import type { JobRecords } from "./job-records.ts";
+import { cutBackQueue, tooManyWorkers, trimmedQueue } from "./queue-errors.ts";
+import { QueueTexts } from "./queue-texts.ts";
+import type { JoiningWorker, Outcome, WorkerPlace } from "./queues-api.ts";
+import { jobsByWorker, skipsTrimmed } from "./round.ts";
+import { type Delivery, idOf, Worker } from "./worker.ts";
+
+/** The options of a worker that has not come back after an election. It gets no new jobs. */
+const ABSENT = {
+  ...WORKER_DEFAULTS,
+  name: "",
+  skipTrimmed: false,
+  jobTimeoutMs: Number.POSITIVE_INFINITY,
+};
+
+/** The workers of one queue on the leader. It tells them what the applied entries say. */
+export class Crew {
+  readonly #context: ReplicaContext;
+  readonly #queue: Queue;
+  readonly #name: string;
+  readonly #texts: QueueTexts;
+  readonly #changed: () => void;
+  /** The workers by id, beginning with the one that has waited longest for a job. */
+  readonly #workers = new Map<number, Worker>();
+  readonly #sinceMs = new WeakMap<OpenJob, number>();
+  #endedBy: LogError | undefined;
+
+  /** @param changed is called when a worker has done something that may lead to a deal */
+  constructor(context: ReplicaContext, queue: Queue, name: string, changed: () => void) {
+    this.#context = context;
+    this.#queue = queue;
+    this.#name = name;
+    this.#texts = new QueueTexts(context, queue.definition.hash);
+    this.#changed = changed;
+    // Each worker of an earlier leader gets one lease to come back.
+    for (const [id, jobs] of jobsByWorker(queue)) {
+      const options = { ...ABSENT, ...jobs[0]?.holder };
+      const held = this.#deliveries(jobs.map(idOf));
+      this.#workers.set(id, new Worker(id, options, held, context.clock.nowMs()));
+    }
+  }
+
+  all(): readonly Worker[] {
+    return [...this.#workers.values()];
+  }
+
+  connected(): readonly Worker[] {
+    return this.all().filter(({ stream }) => stream !== undefined);
+  }
+
+  /** @throws LogError INVALID_ARGUMENT if the queue has too many workers */
+  join(joining: JoiningWorker): WorkerPlace {
+    const { clock, random } = this.#context;
+    const { id = randomInteger(random, 1, 2 ** 48), stream } = joining;
+    if (!this.#workers.has(id) && this.connected().length >= MAX_QUEUE_WORKERS)
+      throw tooManyWorkers(this.#name);
+    let worker: Worker | undefined;
+    return {
+      queueId: this.#queue.id,
+      workerId: id,
+      heard: (outcomes, stops) => {
+        if (this.#endedBy !== undefined) return stream.end(this.#endedBy);
+        const isNews = worker === undefined || worker.isLost || outcomes.length > 0 || stops;
+        worker ??= this.#connect(id, joining);
+        worker.heard(outcomes, clock.nowMs());
+        if (stops) worker.stopping ??= { reason: undefined };
+        if (isNews) this.#changed();
+      },
+      drained: this.#changed,
+      leave: (mayReturn) => {
+        worker?.disconnected(mayReturn, clock.nowMs());
+        this.#changed();
+      },
+    };
+  }
+
+  /** Replaces all that was known about the worker. It repeats the outcomes that are unanswered. */
+  #connect(id: number, { held, options, stream }: JoiningWorker): Worker {
+    this.#workers.get(id)?.stream?.end(REPLACED);
+    const worker = new Worker(id, options, this.#deliveries(held), this.#context.clock.nowMs());
+    worker.stream = stream;
+    this.#workers.set(id, worker);
+    return worker;
+  }
+
+  #deliveries(ids: readonly JobId[]): Delivery[] {
+    return ids.map((id) => {
+      const job = this.#queue.jobs.get(id.offset);
+      return { id, sinceMs: job === undefined ? 0 : this.sinceMs(job) };
+    });
+  }
+
+  /**
+   * Returns the time at which a job got its state, on the monotonic clock. The log's time is used
+   * only once for each state, so a delay survives an election but ignores a later jump of the time.
+   */
+  sinceMs(job: OpenJob): number {
+    const { clock, log, time } = this.#context;
+    const known = this.#sinceMs.get(job);
+    if (known !== undefined) return known;
+    const sinceMs = clock.nowMs() - Math.max(0, time.nowMs(log.tail.timestamp) - job.sinceMs);
+    this.#sinceMs.set(job, sinceMs);
+    return sinceMs;
+  }
+
+  /** Finds the workers whose lease is over, and returns when that must be done again. */
+  checkLeases(nowMs: number): number {
+    return Math.min(...this.all().map((worker) => worker.checkLease(nowMs)));
+  }
+
+  /** @param committed the outcomes that the latest round has recorded */
+  answer(committed: ReadonlySet<Outcome>): void {
+    for (const worker of this.all()) worker.answer(this.#queue, committed);
+  }
+
+  /** Sends each worker the jobs that it holds and has not received, and starts the needed reads. */
+  deliver(records: JobRecords, nowMs: number): void {
+    const unread: number[] = [];
+    for (const job of this.#queue.jobs.values()) {
+      const { delivered, isLost, stream } = (job.holder && this.#workers.get(job.holder.id)) ?? {};
+      if (delivered?.has(job.offset) !== false || isLost || stream?.isCongested !== false) continue;
+      const record = records.take(job.offset);
+      if (record === undefined) {
+        unread.push(job.offset);
+        continue;
+      }
+      const id = idOf(job);
+      delivered.set(job.offset, { id, sinceMs: nowMs });
+      stream.send({ id, record, lastError: this.#texts.open(job.error ?? "") ?? "" });
+    }
+    records.read(unread);
+    const obstacle = this.#obstacle(records.logStartOffset);
+    if (obstacle !== undefined) this.stopAll(obstacle);
+  }
+
+  /** Returns the reason why no job can be dealt until an operator acts, if there is one. */
+  #obstacle(logStartOffset: number): LogError | undefined {
+    if (this.#queue.stopped) return cutBackQueue(this.#name, this.#queue.next);
+    const count = trimmedCount(this.#queue, logStartOffset);
+    if (count === 0 || skipsTrimmed(this.all())) return undefined;
+    return trimmedQueue(this.#name, count, logStartOffset);
+  }
+
+  /** Lets the workers finish the jobs that they have received, and then ends them with `reason`. */
+  stopAll(reason: LogError): void {
+    for (const worker of this.connected()) worker.stopping = { reason };
+  }
+
+  /** Ends the streams of stopping workers that are done, and forgets workers that are gone. */
+  dismiss(): void {
+    const leaving = this.all().filter(({ stopping, stream }) => stopping ?? stream === undefined);
+    if (leaving.length === 0) return;
+    const held = jobsByWorker(this.#queue);
+    for (const { delivered, holder, stopping, stream } of leaving) {
+      // After an error, the records of the jobs that are not sent yet may never be readable.
+      const isDone = stopping?.reason === undefined ? !held.has(holder.id) : delivered.size === 0;
+      if (isDone) stream?.end(stopping?.reason);
+      if (!held.has(holder.id)) this.#workers.delete(holder.id);
+    }
+  }
+
+  /** Moves the workers that get jobs to the end of the line, so that all take turns. */
+  served(give: Deal["give"]): void {
+    for (const { holder } of give) {
+      const worker = this.#workers.get(holder.id);
+      this.#workers.delete(holder.id);
+      if (worker !== undefined) this.#workers.set(holder.id, worker);
+    }
+  }
+
+  end(reason: LogError): void {
+    this.#endedBy = reason;
+    for (const { stream } of this.all()) stream?.end(reason);
+    this.#workers.clear();
+  }
+}
+
+const REPLACED = new LogError("PRODUCER_FENCED", "the worker has joined on another stream", {
+  hint: "give a worker_id only to continue a stream that was lost",
+});

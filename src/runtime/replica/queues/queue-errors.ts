@@ -1,0 +1,71 @@
+import { LogError } from "../../../common/errors.ts";
+import { MAX_OPEN_JOBS, MAX_QUEUE_WORKERS, MAX_QUEUES } from "../../../common/limits.ts";
+import type { QueueDefinition } from "../../../statemachine/queue-controls.ts";
+import type { QueueTable } from "../../../statemachine/queues.ts";
+import type { WantedQueue } from "./queues-api.ts";
+
+export function unknownQueue(name: string): LogError {
+  return new LogError("INVALID_ARGUMENT", `there is no queue "${name}"`, {
+    hint: "`balsa queue list` shows the queues",
+  });
+}
+
+export function deletedQueue(name: string): LogError {
+  return new LogError("INVALID_ARGUMENT", `the queue "${name}" was deleted`, {
+    hint: "a worker that starts again creates a new queue, which does all jobs again",
+  });
+}
+
+/** Returns the error for a worker that describes an existing queue wrongly, if it does. */
+export function otherOptions(wanted: WantedQueue, queue: QueueDefinition): LogError | undefined {
+  const has = difference(wanted, queue);
+  if (has === undefined) return undefined;
+  return new LogError("INVALID_ARGUMENT", `the queue "${wanted.name}" exists, and ${has}`, {
+    hint: "give the options that `balsa queue list` shows, or choose another name for the queue",
+  });
+}
+
+function difference(wanted: WantedQueue, queue: QueueDefinition): string | undefined {
+  if (wanted.source !== queue.source)
+    return queue.source === undefined ? "has no source" : "reads another source";
+  if (wanted.byKey !== queue.byKey) return queue.byKey ? "is ordered by key" : "has no order";
+  const { window = queue.window } = wanted;
+  return window === queue.window ? undefined : `has a window of ${queue.window}, not ${window}`;
+}
+
+export function noRoom(name: string, window: number, table: QueueTable): LogError {
+  const unused = "delete a queue that `balsa queue list` shows, or use another log";
+  if (table.all().length >= MAX_QUEUES)
+    return new LogError("INVALID_ARGUMENT", `the log has ${MAX_QUEUES} queues already`, {
+      hint: unused,
+    });
+  const message =
+    `the queue "${name}" does not fit: its window is ${window}, and the other queues ` +
+    `leave ${table.room} of the log's ${MAX_OPEN_JOBS} open jobs`;
+  return new LogError("INVALID_ARGUMENT", message, { hint: `give a smaller window, ${unused}` });
+}
+
+export function tooManyWorkers(name: string): LogError {
+  const message = `the queue "${name}" has ${MAX_QUEUE_WORKERS} workers already`;
+  return new LogError("INVALID_ARGUMENT", message, {
+    hint: "run fewer workers, each with a higher concurrency",
+  });
+}
+
+export function trimmedQueue(name: string, count: number, logStartOffset: number): LogError {
+  const jobs = count === 1 ? "1 job before it was" : `${count} jobs before they were`;
+  const message = `the queue "${name}" is stopped: retention or a trim deleted ${jobs} done`;
+  return new LogError("OFFSET_TRIMMED", message, {
+    logStartOffset,
+    hint: "to give them up and continue, run `balsa queue drop NAME --lost`",
+  });
+}
+
+export function cutBackQueue(name: string, next: number): LogError {
+  const message =
+    `the queue "${name}" is stopped: a restore or a rescue has lost the records of its source ` +
+    `from offset ${next} on, which the queue had already begun`;
+  return new LogError("OFFSET_BEYOND_END", message, {
+    hint: "to continue with the records that get those offsets, run `balsa queue drop NAME --lost`",
+  });
+}

@@ -1,0 +1,188 @@
+import { createHash } from "node:crypto";
+import { SINCE_VERSION } from "../../../common/cluster-version.ts";
+import { LogError } from "../../../common/errors.ts";
+import { DEFAULT_QUEUE_WINDOW } from "../../../common/limits.ts";
+import { MAX_NAME_BYTES } from "../../../statemachine/cursors.ts";
+import { type Queue, stateOf, trimmedCount } from "../../../statemachine/queues.ts";
+import type { ProposalQueue } from "../appends/proposals.ts";
+import type { LeadershipTransfer } from "../members/transfer.ts";
+import type { ReadGate } from "../reads/read-gate.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import { Dealer } from "./dealer.ts";
+import { deletedQueue, noRoom, otherOptions, unknownQueue } from "./queue-errors.ts";
+import { QueueTexts } from "./queue-texts.ts";
+import type {
+  JoiningWorker,
+  QueueCommand,
+  QueuesApi,
+  QueueStatus,
+  WantedQueue,
+  WorkerPlace,
+} from "./queues-api.ts";
+
+/** Creates the queues of a log, and runs a dealer for each while this node leads. */
+export class Queues implements QueuesApi {
+  readonly #context: ReplicaContext;
+  readonly #proposals: ProposalQueue;
+  readonly #gate: ReadGate;
+  readonly #transfer: LeadershipTransfer;
+  readonly #dealers = new Map<number, Dealer>();
+
+  /** @param gate confirms that this node still leads */
+  constructor(
+    context: ReplicaContext,
+    proposals: ProposalQueue,
+    gate: ReadGate,
+    transfer: LeadershipTransfer,
+  ) {
+    this.#context = context;
+    this.#proposals = proposals;
+    this.#gate = gate;
+    this.#transfer = transfer;
+  }
+
+  async join(wanted: WantedQueue, worker: JoiningWorker): Promise<WorkerPlace> {
+    const { id, name } = wanted;
+    const known = await this.#confirmed(name);
+    if (id !== undefined && known?.id !== id) throw deletedQueue(name);
+    const queue = known ?? (await this.#create(wanted));
+    const mismatch = otherOptions(wanted, queue.definition);
+    if (mismatch !== undefined) throw mismatch;
+    const dealer = this.#dealerOf(queue);
+    dealer.readFrom(wanted.reader);
+    return dealer.crew.join(worker);
+  }
+
+  async command(name: string, command: QueueCommand): Promise<number> {
+    const queue = await this.#confirmed(name);
+    if (queue === undefined) throw unknownQueue(name);
+    return this.#dealerOf(queue).command(command);
+  }
+
+  all(): readonly QueueStatus[] {
+    return this.#context.state.queues.all().map((queue) => this.#statusOf(queue));
+  }
+
+  find(name: string): QueueStatus | undefined {
+    const queue = this.#context.state.queues.find(hashOf(name));
+    return queue && this.#statusOf(queue);
+  }
+
+  /** Called at every change of role, term, leader or readiness. */
+  leaderChanged(): void {
+    if (!this.#leads) {
+      if (this.#dealers.size > 0) this.stop(this.#context.leader.refusal());
+      return;
+    }
+    // The leases of the workers that hold jobs begin now, even if no worker comes.
+    for (const queue of this.#context.state.queues.all()) this.#dealerOf(queue);
+  }
+
+  stop(reason: LogError): void {
+    for (const dealer of this.#dealers.values()) dealer.end(reason);
+    this.#dealers.clear();
+  }
+
+  get #leads(): boolean {
+    return this.#proposals.open && this.#context.leader.stoppedBy === undefined;
+  }
+
+  /**
+   * Looks up a queue once a majority has confirmed this leader. A replaced leader would not know
+   * the newest deals, and would tell a worker that its jobs were taken.
+   */
+  async #confirmed(name: string): Promise<Queue | undefined> {
+    checkName(name);
+    if (!this.#leads) throw this.#context.leader.refusal();
+    await this.#gate.pass();
+    return this.#context.state.queues.find(hashOf(name));
+  }
+
+  async #create(wanted: WantedQueue): Promise<Queue> {
+    const { byKey, name, source, window = DEFAULT_QUEUE_WINDOW } = wanted;
+    const { state } = this.#context;
+    this.#checkVersion();
+    const next = await firstOffset(wanted);
+    const hash = hashOf(name);
+    // The entry has no effect if another worker is faster, or if the log is full by then.
+    if (state.queues.find(hash) === undefined && window <= state.queues.room) {
+      const storedName = new QueueTexts(this.#context, hash).seal(name);
+      const queue = { hash, name: storedName, source, byKey, window };
+      const result = await new Promise((settle) =>
+        this.#proposals.appendForQueue([], { control: "createQueue", queue, next }, settle),
+      );
+      if (result instanceof LogError) throw result;
+    }
+    const created = state.queues.find(hash);
+    if (created === undefined) throw noRoom(name, window, state.queues);
+    return created;
+  }
+
+  #checkVersion(): void {
+    const { defaultLog, state } = this.#context;
+    if (state.clusterVersion >= SINCE_VERSION.queues) return;
+    if ((defaultLog?.clusterVersion() ?? 0) >= SINCE_VERSION.queues)
+      throw new LogError("UNAVAILABLE", "the upgrade has not reached this log yet", {
+        hint: "try again",
+      });
+    throw new LogError("INVALID_ARGUMENT", "this cluster does not know queues yet", {
+      hint: "start the new program on all nodes, and then run: balsa upgrade",
+    });
+  }
+
+  /** @throws LogError if this node does not lead */
+  #dealerOf(queue: Queue): Dealer {
+    if (!this.#leads) throw this.#context.leader.refusal();
+    for (const [id, { hasEnded }] of this.#dealers) if (hasEnded) this.#dealers.delete(id);
+    const ports = { proposals: this.#proposals, handOver: this.#handOver };
+    const dealer = this.#dealers.get(queue.id) ?? new Dealer(this.#context, ports, queue);
+    this.#dealers.set(queue.id, dealer);
+    return dealer;
+  }
+
+  readonly #handOver = ({ message }: LogError): void => {
+    this.#context.tracer.trace("queue.stalled", { reason: message });
+    // If no other node can take over, this one continues, and tries again later.
+    this.#transfer.request(undefined).catch(() => undefined);
+  };
+
+  #statusOf(queue: Queue): QueueStatus {
+    const texts = new QueueTexts(this.#context, queue.definition.hash);
+    const dealer = this.#dealers.get(queue.id);
+    const present = (dealer?.crew.connected() ?? []).filter(({ isLost }) => !isLost);
+    return {
+      queue,
+      name: texts.open(queue.definition.name),
+      workers: present.map(({ delivered, holder, options: { name, places } }) => {
+        return { id: holder.id, name, places, running: delivered.size };
+      }),
+      trimmed: (logStartOffset) => trimmedCount(queue, logStartOffset),
+      stateOf,
+      errorOf: ({ error = "" }) => texts.open(error) ?? "",
+      keyOf: (offset) => dealer?.keyOf(offset),
+    };
+  }
+}
+
+/** @throws LogError OFFSET_TRIMMED | OFFSET_BEYOND_END if the source does not have that offset */
+async function firstOffset({ first, name, reader }: WantedQueue): Promise<number> {
+  const { highWatermark, logStartOffset } = await reader().offsets("linearizable");
+  if (first === undefined) return logStartOffset;
+  if (first >= logStartOffset && first <= highWatermark) return first;
+  const code = first < logStartOffset ? "OFFSET_TRIMMED" : "OFFSET_BEYOND_END";
+  throw new LogError(code, `the queue "${name}" cannot begin at offset ${first}`, {
+    logStartOffset,
+    hint: `give an offset from ${logStartOffset} to ${highWatermark}`,
+  });
+}
+
+function checkName(name: string): void {
+  const bytes = Buffer.byteLength(name);
+  if (bytes > 0 && bytes <= MAX_NAME_BYTES) return;
+  const message = `the name of a queue must have 1 to ${MAX_NAME_BYTES} bytes, not ${bytes}`;
+  throw new LogError("INVALID_ARGUMENT", message);
+}
+
+function hashOf(name: string): string {
+  return createHash("sha256").update(`queue ${name}`).digest("hex").slice(0, 32);
+}

@@ -1,0 +1,121 @@
+import type { LogError } from "../../../common/errors.ts";
+import type { Holder } from "../../../statemachine/queue-controls.ts";
+import type { OpenJob, Queue } from "../../../statemachine/queues.ts";
+import type { JobId } from "../../../wire/messages/log-messages.ts";
+import { Lease } from "../lease.ts";
+import type { Outcome, WorkerOptions, WorkerStream } from "./queues-api.ts";
+
+/**
+ * How long a worker keeps its jobs after its stream has broken. That is enough to connect again, so
+ * a reset connection does not cost the work of an hour.
+ */
+const RECONNECT_MS = 250;
+/** The leader stops reading from a worker whose uncommitted outcomes have this many bytes. */
+const MAX_OUTCOME_BYTES = 1 << 20;
+/** The memory counted for an outcome besides its results. */
+const OUTCOME_OVERHEAD_BYTES = 256;
+
+/** A job that a worker has received, with the time at which it did. */
+export interface Delivery {
+  readonly id: JobId;
+  readonly sinceMs: number;
+}
+
+/** What the leader knows about one worker of a queue. None of it is replicated. */
+export class Worker {
+  readonly holder: Holder;
+  readonly options: WorkerOptions;
+  /** The jobs that the worker has received and that are not answered yet, by offset. */
+  readonly delivered: Map<number, Delivery>;
+  /** The outcomes that are not answered yet, oldest first. */
+  outcomes: Outcome[] = [];
+  /** Undefined while the worker is not connected. */
+  stream: WorkerStream | undefined;
+  /** Set once the worker should get no more jobs. Its stream ends when it has reported the rest. */
+  stopping: { readonly reason: LogError | undefined } | undefined;
+  /** Whether its lease was over at the latest call of `checkLease`. */
+  isLost = false;
+  #lease: Lease;
+  #outcomeBytes = 0;
+
+  constructor(id: number, options: WorkerOptions, held: readonly Delivery[], nowMs: number) {
+    const { deadLetters, leaseMs, maxAttempts } = options;
+    this.holder = { id, leaseMs, maxAttempts, deadLetters };
+    this.options = options;
+    this.delivered = new Map(held.map((delivery) => [delivery.id.offset, delivery]));
+    this.#lease = new Lease(leaseMs, nowMs);
+  }
+
+  /** Whether the worker can be given new jobs. */
+  get isAvailable(): boolean {
+    return this.stream?.isCongested === false && !this.isLost && this.stopping === undefined;
+  }
+
+  heard(outcomes: readonly Outcome[], nowMs: number): void {
+    this.#lease.renew(nowMs);
+    for (const outcome of outcomes) {
+      this.outcomes.push(outcome);
+      this.#outcomeBytes += bytesOf(outcome);
+    }
+    if (this.#outcomeBytes >= MAX_OUTCOME_BYTES) this.stream?.pause();
+  }
+
+  disconnected(mayReturn: boolean, nowMs: number): void {
+    this.stream = undefined;
+    if (mayReturn || this.isLost) return;
+    this.#lease = new Lease(Math.min(RECONNECT_MS, this.options.leaseMs), nowMs);
+  }
+
+  /** Updates `isLost`, and returns the time at which it may change by itself. */
+  checkLease(nowMs: number): number {
+    // The heartbeats of a paused stream are not read, which is not the worker's fault.
+    if (this.stream !== undefined && this.#outcomeBytes >= MAX_OUTCOME_BYTES)
+      this.#lease.renew(nowMs);
+    const lookMs = this.#lease.nextLookMs(nowMs);
+    this.isLost = lookMs <= nowMs;
+    return this.isLost ? Number.POSITIVE_INFINITY : lookMs;
+  }
+
+  /** Returns the job that `id` names, if the log says that this worker holds it. */
+  held(queue: Queue, id: JobId): OpenJob | undefined {
+    const job = queue.jobs.get(id.offset);
+    return job?.holder?.id === this.holder.id && isSame(idOf(job), id) ? job : undefined;
+  }
+
+  /**
+   * Tells the worker about every job that it does not hold any more.
+   * @param committed the outcomes that the latest deal has recorded
+   */
+  answer(queue: Queue, committed: ReadonlySet<Outcome>): void {
+    const closed: JobId[] = [];
+    const taken: JobId[] = [];
+    this.outcomes = this.outcomes.filter((outcome) => {
+      const { id } = outcome;
+      if (this.held(queue, id) !== undefined) return true;
+      (committed.has(outcome) || !queue.jobs.has(id.offset) ? closed : taken).push(id);
+      if (isSame(this.delivered.get(id.offset)?.id, id)) this.delivered.delete(id.offset);
+      this.#outcomeBytes -= bytesOf(outcome);
+      return false;
+    });
+    for (const { id } of this.delivered.values()) {
+      if (this.held(queue, id) !== undefined) continue;
+      this.delivered.delete(id.offset);
+      taken.push(id);
+    }
+    if (closed.length + taken.length === 0) return;
+    this.stream?.answer(closed, taken);
+    if (this.#outcomeBytes < MAX_OUTCOME_BYTES) this.stream?.resume();
+  }
+}
+
+export function idOf({ attempt, offset, step }: OpenJob): JobId {
+  return { offset, attempt, dead: step === "bury" };
+}
+
+function isSame(one: JobId | undefined, other: JobId): boolean {
+  return one?.attempt === other.attempt && one.dead === other.dead;
+}
+
+export function bytesOf({ results }: Outcome): number {
+  return OUTCOME_OVERHEAD_BYTES + (results?.payload.length ?? 0);
+}

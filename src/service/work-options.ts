@@ -1,0 +1,89 @@
+// This file checks what a worker sends, before the queue sees it.
+import { LogError } from "../common/errors.ts";
+import {
+  MAX_JOB_ATTEMPTS,
+  MAX_JOB_ERROR_BYTES,
+  MAX_JOB_TIMEOUT_MS,
+  MAX_LEASE_MS,
+  MAX_OPEN_JOBS,
+  MAX_RETRY_DELAY_MS,
+  MIN_LEASE_MS,
+  WORKER_DEFAULTS,
+} from "../common/limits.ts";
+import { DEFAULT_LOG, isLogId, type LogId } from "../common/log-id.ts";
+import type { Outcome, WorkerOptions } from "../runtime/replica/queues/queues-api.ts";
+import type { JobOutcome, JoinQueue } from "../wire/messages/log-messages.ts";
+import { countRecords } from "../wire/records/record-batch.ts";
+
+/**
+ * @param sourceId the log that has the jobs
+ * @throws LogError INVALID_ARGUMENT
+ */
+export function workerOptionsOf(join: JoinQueue, sourceId: LogId): WorkerOptions {
+  const { places, leaseMs, maxAttempts, retryDelayMs, jobTimeoutMs } = WORKER_DEFAULTS;
+  const deadLetters = checkedLogId("dead_letters_id", join.deadLettersId);
+  if (deadLetters === sourceId)
+    throw new LogError("INVALID_ARGUMENT", "the dead letters would go to the log of the jobs", {
+      hint: "each would be a job again: give another log for them",
+    });
+  inRange("window", join.window, 0, MAX_OPEN_JOBS);
+  inRange("the length of held", join.held.length, 0, MAX_OPEN_JOBS);
+  return {
+    name: firstLine(join.workerName),
+    places: inRange("places", join.places || places, 1, MAX_OPEN_JOBS),
+    leaseMs: inRange("lease_ms", join.leaseMs || leaseMs, MIN_LEASE_MS, MAX_LEASE_MS),
+    maxAttempts: inRange("max_attempts", join.maxAttempts || maxAttempts, 1, MAX_JOB_ATTEMPTS),
+    retryDelayMs: inRange(
+      "retry_delay_ms",
+      join.retryDelayMs ?? retryDelayMs,
+      0,
+      MAX_RETRY_DELAY_MS,
+    ),
+    jobTimeoutMs: inRange(
+      "job_timeout_ms",
+      join.jobTimeoutMs || jobTimeoutMs,
+      1,
+      MAX_JOB_TIMEOUT_MS,
+    ),
+    deadLetters,
+    skipTrimmed: join.skipTrimmed,
+  };
+}
+
+/** @throws LogError INVALID_ARGUMENT | RECORD_TOO_LARGE */
+export function outcomeOf({ error, id, results }: JobOutcome): Outcome {
+  if (id === null)
+    throw new LogError("INVALID_ARGUMENT", "an outcome has no id", {
+      hint: "copy the id from the job",
+    });
+  if (results.length === 0) return { id, error: error && firstLine(error), results: undefined };
+  if (error !== undefined || id.dead)
+    throw new LogError("INVALID_ARGUMENT", `the job ${id.offset} has failed, and has results`, {
+      hint: "send results only for a job that has succeeded",
+    });
+  return { id, error, results: { payload: results, recordCount: countRecords(results) } };
+}
+
+/** @throws LogError INVALID_ARGUMENT */
+export function checkedLogId(field: string, id: string | undefined): LogId | undefined {
+  if (id === undefined || id === DEFAULT_LOG.id || isLogId(id)) return id;
+  throw new LogError("INVALID_ARGUMENT", `${field} is not the id of a log`, {
+    hint: "ResolveLog gives the id for a name",
+  });
+}
+
+function inRange(field: string, value: number, min: number, max: number): number {
+  if (value >= min && value <= max) return value;
+  throw new LogError("INVALID_ARGUMENT", `${field} is ${value}`, {
+    hint: `give a number from ${min} to ${max}`,
+  });
+}
+
+const encoder = new TextEncoder();
+const scratch = new Uint8Array(MAX_JOB_ERROR_BYTES);
+
+/** Returns as many whole characters of the first line that is not empty as a queue keeps. */
+function firstLine(text: string): string {
+  const [line = ""] = text.trimStart().split(/[\r\n]/, 1);
+  return Buffer.from(scratch.subarray(0, encoder.encodeInto(line, scratch).written)).toString();
+}

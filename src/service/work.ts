@@ -1,0 +1,190 @@
+import { LogError } from "../common/errors.ts";
+import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
+import { ALL_RIGHTS, grants } from "../runtime/config/rights.ts";
+import { bytesOf } from "../runtime/replica/queues/job-records.ts";
+import type { Outcome, WorkerPlace, WorkerStream } from "../runtime/replica/queues/queues-api.ts";
+import { accept, type ServerDuplex } from "../wire/call-network.ts";
+import type {
+  Job,
+  JobId,
+  JobOutcome,
+  JoinQueue,
+  WorkRequest,
+  WorkResponse,
+} from "../wire/messages/log-messages.ts";
+import type { Received } from "../wire/method.ts";
+import { DEFAULT_READ_BYTES, MAX_TAIL_PENDING_BYTES, type ServiceContext } from "./context.ts";
+import { denied } from "./logs.ts";
+import { readableSource } from "./queues.ts";
+import { checkedLogId, outcomeOf, workerOptionsOf } from "./work-options.ts";
+
+/** The memory counted for a message, and for each id in it. */
+const ANSWER_BYTES = 64;
+/** The node ends the stream of a worker that keeps sending and has this much to read. */
+const MAX_UNREAD_BYTES = 2 * MAX_MESSAGE_BYTES;
+
+const NOTHING: WorkResponse = { joined: null, closed: [], taken: [], jobs: [] };
+
+type Call = ServerDuplex<WorkRequest, WorkResponse>;
+
+/** Handles `Work`. The caller is a worker of the queue for as long as the stream is open. */
+export function work(context: ServiceContext, call: Call): void {
+  new WorkStream(context, call).start();
+}
+
+class WorkStream implements WorkerStream {
+  readonly #context: ServiceContext;
+  readonly #call: Call;
+  #place: WorkerPlace | undefined;
+  /** The messages that arrive while the worker joins. Undefined before and after that. */
+  #early: WorkRequest[] | undefined;
+  #hasSource = false;
+  /** The next message, which is sent when the queue has said all that it has to say for now. */
+  #next: { closed: JobId[]; taken: JobId[]; jobs: Job[]; bytes: number } | undefined;
+  #unsentBytes = 0;
+  #hasEnded = false;
+
+  constructor(context: ServiceContext, call: Call) {
+    this.#context = context;
+    this.#call = call;
+  }
+
+  start(): void {
+    this.#call.listen({
+      message: (received) => this.#receive(received),
+      end: () => this.end(undefined),
+      drain: () => undefined,
+    });
+    const signal = this.#context.calls.track(this.#call);
+    const stop = (): void => {
+      if (this.#call.cancelled) this.end(undefined);
+      else this.#close(LogError.from(signal.reason), true);
+    };
+    if (signal.aborted) stop();
+    else signal.addEventListener("abort", stop, { once: true });
+  }
+
+  get isCongested(): boolean {
+    return this.#unsentBytes >= MAX_TAIL_PENDING_BYTES;
+  }
+
+  answer(closed: readonly JobId[], taken: readonly JobId[]): void {
+    // A worker reads the answers of a message before its jobs, so no earlier job may be in it.
+    this.#flush();
+    const next = this.#nextMessage(ANSWER_BYTES * (closed.length + taken.length));
+    next.closed = [...closed];
+    next.taken = [...taken];
+  }
+
+  send(job: Job): void {
+    if ((this.#next?.bytes ?? 0) >= DEFAULT_READ_BYTES) this.#flush();
+    const bytes = job.record === null ? 0 : bytesOf(job.record);
+    this.#nextMessage(bytes).jobs.push(job);
+    this.#context.metrics.fetched(1, bytes);
+  }
+
+  pause(): void {
+    this.#call.pause();
+  }
+
+  resume(): void {
+    this.#call.resume();
+  }
+
+  end(reason: LogError | undefined): void {
+    this.#close(reason, false);
+  }
+
+  #receive(received: Received<WorkRequest>): void {
+    if (this.#hasEnded) return;
+    try {
+      const request = accept(received);
+      const isFirst = this.#place === undefined && this.#early === undefined;
+      if (isFirst !== (request.join !== null))
+        throw new LogError("INVALID_ARGUMENT", "the first message joins a queue, and no other");
+      if (this.#place !== undefined) return this.#report(this.#place, request);
+      (this.#early ??= []).push(request);
+      if (request.join !== null)
+        this.#join(request.join).catch((thrown) => this.end(LogError.from(thrown)));
+    } catch (thrown) {
+      this.end(LogError.from(thrown));
+    }
+  }
+
+  async #join(join: JoinQueue): Promise<void> {
+    const { log } = this.#context;
+    const sourceId = checkedLogId("source_id", join.sourceId) ?? log.id;
+    this.#hasSource = sourceId !== log.id;
+    const options = workerOptionsOf(join, sourceId);
+    const queue = {
+      name: join.queue,
+      id: join.queueId || undefined,
+      source: this.#hasSource ? sourceId : undefined,
+      byKey: join.byKey,
+      window: join.window || undefined,
+      first: join.firstOffset,
+      reader: readableSource(this.#context, join.queue, sourceId, this.#call),
+    };
+    const worker = { id: join.workerId || undefined, held: join.held, options, stream: this };
+    this.#call.pause();
+    const place = await log.replica().queues.join(queue, worker);
+    if (this.#hasEnded) return;
+    const early = this.#early ?? [];
+    this.#place = place;
+    this.#early = undefined;
+    this.#call.write({ ...NOTHING, joined: { queueId: place.queueId, workerId: place.workerId } });
+    this.#call.resume();
+    for (const request of early) this.#report(place, request);
+  }
+
+  #report(place: WorkerPlace, { join, outcomes, stop }: WorkRequest): void {
+    if (this.#unsentBytes > MAX_UNREAD_BYTES)
+      throw new LogError("BACKPRESSURE", "the worker does not read its stream");
+    place.heard(
+      outcomes.map((outcome) => this.#checked(outcome)),
+      stop,
+    );
+    const isHeartbeat = join === null && outcomes.length === 0 && !stop;
+    if (isHeartbeat && !this.isCongested) this.#nextMessage(ANSWER_BYTES);
+  }
+
+  #checked(sent: JobOutcome): Outcome {
+    const outcome = outcomeOf(sent);
+    if (outcome.results === undefined) return outcome;
+    if (!this.#hasSource)
+      throw new LogError("INVALID_ARGUMENT", "a queue without a source cannot have results", {
+        hint: "they would be jobs again: keep the queue in another log, and give it a source",
+      });
+    const { name } = this.#context.log;
+    if (!grants(this.#call.rights ?? ALL_RIGHTS, "append", name)) throw denied("append", name);
+    return outcome;
+  }
+
+  /** Returns the message that is being gathered, and counts `bytes` more for it. */
+  #nextMessage(bytes: number): { closed: JobId[]; taken: JobId[]; jobs: Job[] } {
+    if (this.#next === undefined) void Promise.resolve().then(() => this.#flush());
+    this.#next ??= { closed: [], taken: [], jobs: [], bytes: 0 };
+    this.#next.bytes += bytes;
+    this.#unsentBytes += bytes;
+    return this.#next;
+  }
+
+  #flush(): void {
+    if (this.#next === undefined || this.#hasEnded) return;
+    const { bytes, ...message } = this.#next;
+    this.#next = undefined;
+    this.#call.write({ joined: null, ...message }, () => {
+      const wasCongested = this.isCongested;
+      this.#unsentBytes -= bytes;
+      if (wasCongested && !this.isCongested) this.#place?.drained();
+    });
+  }
+
+  #close(reason: LogError | undefined, mayReturn: boolean): void {
+    if (this.#hasEnded) return;
+    this.#flush();
+    this.#hasEnded = true;
+    this.#place?.leave(mayReturn);
+    this.#call.end(reason);
+  }
+}

@@ -1,0 +1,144 @@
+import { isCount, isPlainObject, type JsonFields } from "../common/json-fields.ts";
+import { DEFAULT_LOG, isLogId, type LogId } from "../common/log-id.ts";
+
+/** The properties of a queue that never change. */
+export interface QueueDefinition {
+  /** The hash by which the name is looked up, because the name itself may be encrypted. */
+  readonly hash: string;
+  readonly name: StoredText;
+  /** The log whose records are the jobs. Undefined if that is the log which stores the queue. */
+  readonly source?: LogId | undefined;
+  /** Whether a job waits until all earlier jobs with its key are closed. */
+  readonly byKey: boolean;
+  /** The most jobs that can be open at once. */
+  readonly window: number;
+}
+
+/** A user's text in a control entry. It is encrypted if the records of the log are encrypted. */
+export type StoredText = string | { readonly sealed: string };
+
+/** A worker, with the options that a later leader needs if the worker does not come back. */
+export interface Holder {
+  readonly id: number;
+  readonly leaseMs: number;
+  readonly maxAttempts: number;
+  /** The log to which the worker appends dead jobs. Undefined if they are parked. */
+  readonly deadLetters?: LogId | undefined;
+}
+
+/** What has gone wrong with a job since it was opened, or since an operator retried it. */
+interface Faults {
+  /** How often its handler has failed or run out of time. */
+  readonly failures: number;
+  /** How often its worker has disappeared. That may have been the fault of another job. */
+  readonly crashes: number;
+  /** Why its latest attempt has failed. A release without an error keeps the previous one. */
+  readonly error?: StoredText | undefined;
+}
+
+/**
+ * What happens next to a job that no worker holds.
+ * - `run`: it is dealt to a worker.
+ * - `runAlone`: it is dealt to a worker that has no other job, because it may kill its process.
+ * - `bury`: it is dealt to a worker that appends it to the dead letters.
+ * - `park`: it waits for an operator.
+ */
+export type NextStep = (typeof NEXT_STEPS)[number];
+const NEXT_STEPS = ["run", "runAlone", "bury", "park"] as const;
+
+/** Takes an open job from its worker, if it has one, and says what happens to it next. */
+export interface Release extends Faults {
+  readonly offset: number;
+  readonly step: NextStep;
+  /** How long after this entry the next step is due. */
+  readonly delayMs: number;
+}
+
+/** The ways in which a job is closed. A job is `lost` if retention or a restore deleted it. */
+export const CLOSINGS = ["finished", "deadLetters", "dropped", "lost", "compacted"] as const;
+export type Closing = (typeof CLOSINGS)[number];
+
+/** All changes to the jobs of one queue since its previous deal. They apply in this order. */
+export interface Deal {
+  readonly control: "deal";
+  readonly id: number;
+  /** The offsets of the open jobs that are closed, by the way in which they are closed. */
+  readonly close: Readonly<Partial<Record<Closing, readonly number[]>>>;
+  readonly release: readonly Release[];
+  /** The jobs from the queue's `next` up to this offset are lost. */
+  readonly lostTo?: number | undefined;
+  /** The ascending offsets of the jobs that are opened. Compaction removed those in between. */
+  readonly open: readonly number[];
+  /** The new `next` of the queue. */
+  readonly next: number;
+  readonly give: readonly { readonly holder: Holder; readonly offsets: readonly number[] }[];
+  /** Set if an operator lets a stopped queue continue. */
+  readonly resume?: true | undefined;
+}
+
+/** The control entries that change the table of queues. */
+export type QueueControl =
+  /** Creates a queue that begins at offset `next`, unless its name is taken or the log is full. */
+  | { readonly control: "createQueue"; readonly queue: QueueDefinition; readonly next: number }
+  | Deal
+  /** A restore or a rescue has cut the source back to the offset `end`, and stops the queue. */
+  | { readonly control: "stopQueue"; readonly id: number; readonly end: number }
+  | { readonly control: "deleteQueue"; readonly id: number };
+
+export function isQueueControl(control: { readonly control: string }): control is QueueControl {
+  return ["deal", "createQueue", "stopQueue", "deleteQueue"].includes(control.control);
+}
+
+/** Reads a {@link QueueControl} from JSON fields. Returns undefined if they are not one. */
+export function queueControlOf(fields: JsonFields): QueueControl | undefined {
+  const { control, end, id, next, queue } = fields;
+  if (control === "deal") return isDeal(fields) ? fields : undefined;
+  if (control === "createQueue" && isDefinition(queue) && isCount(next))
+    return { control, queue, next };
+  if (control === "stopQueue" && isCount(id) && isCount(end)) return { control, id, end };
+  return control === "deleteQueue" && isCount(id) ? { control, id } : undefined;
+}
+
+function isDeal(fields: JsonFields): fields is JsonFields & Deal {
+  const { close, give, id, lostTo = 0, next, open, release, resume = true } = fields;
+  const isGift = (gift: unknown): boolean =>
+    isPlainObject(gift) && isHolder(gift["holder"]) && areCounts(gift["offsets"]);
+  const isClosing = ([closing, offsets]: [string, unknown]): boolean =>
+    CLOSINGS.some((known) => known === closing) && areCounts(offsets);
+  if (!areCounts([id, lostTo, next]) || !areCounts(open) || resume !== true) return false;
+  if (!isPlainObject(close) || !Object.entries(close).every(isClosing)) return false;
+  if (!Array.isArray(release) || !release.every(isRelease)) return false;
+  return Array.isArray(give) && give.every(isGift);
+}
+
+export function isDefinition(value: unknown): value is QueueDefinition {
+  if (!isPlainObject(value)) return false;
+  const { byKey, hash, name, source, window } = value;
+  if (typeof hash !== "string" || !isStoredText(name) || !isOptionalLog(source)) return false;
+  return typeof byKey === "boolean" && isCount(window);
+}
+
+export function isRelease(value: unknown): value is Release {
+  if (!isPlainObject(value)) return false;
+  const { crashes, delayMs, error = "", failures, offset, step } = value;
+  const isStep = NEXT_STEPS.some((known) => known === step);
+  return isStep && areCounts([crashes, delayMs, failures, offset]) && isStoredText(error);
+}
+
+export function isHolder(value: unknown): value is Holder {
+  if (!isPlainObject(value)) return false;
+  const { deadLetters, id, leaseMs, maxAttempts } = value;
+  return areCounts([id, leaseMs, maxAttempts]) && isOptionalLog(deadLetters);
+}
+
+export function isOptionalLog(value: unknown): boolean {
+  return value === undefined || value === DEFAULT_LOG.id || isLogId(value);
+}
+
+export function areCounts(value: unknown): value is readonly number[] {
+  return Array.isArray(value) && value.every(isCount);
+}
+
+function isStoredText(value: unknown): value is StoredText {
+  return typeof value === "string" || (isPlainObject(value) && typeof value["sealed"] === "string");
+}

@@ -48,8 +48,8 @@ export class KeyHistory implements KeyHistoryApi {
   /** Set while the previous index ends, or its files are deleted. */
   #ending: Promise<void> | undefined;
   #mayHaveFiles = false;
-  /** The reason why the previous index ended, until the next one has caught up. */
-  #rebuilding: Failure | undefined;
+  /** The reason why the previous index ended, until the next one has reached the same `end`. */
+  #rebuilding: (Failure & { readonly end: Offset }) | undefined;
   #isStopped = false;
 
   constructor(context: ReplicaContext, reader: IndexContext["reader"]) {
@@ -225,7 +225,7 @@ export class KeyHistory implements KeyHistoryApi {
   #advanced(): void {
     if (this.#index !== undefined && !this.#isValid(this.#index)) return this.#end();
     this.#waiters.advance(this.position);
-    if (this.position >= this.#context.state.highWatermark) this.#rebuilding = undefined;
+    if (this.position >= (this.#rebuilding?.end ?? 0)) this.#rebuilding = undefined;
   }
 
   async #readBlocks(file: KeyFile, first: number, count?: number): Promise<DataView> {
@@ -237,7 +237,8 @@ export class KeyHistory implements KeyHistoryApi {
       // A merge or retention may have deleted the file during the read.
       if (isFault(thrown) && !this.#isStopped && this.#index?.keys.files.includes(file) === true) {
         tracer.trace("keys.rebuilding", { reason: thrown.message });
-        this.#rebuilding = { error: thrown, sinceMs: this.#rebuilding?.sinceMs ?? clock.nowMs() };
+        const { sinceMs = clock.nowMs() } = this.#rebuilding ?? {};
+        this.#rebuilding = { error: thrown, sinceMs, end: this.position };
         this.#end(() => this.#folder.remove(file));
       }
       throw thrown;

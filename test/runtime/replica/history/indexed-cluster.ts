@@ -77,6 +77,17 @@ export class IndexedCluster extends SmallCluster {
     );
   }
 
+  /** Starts all nodes again, so that they have no block of a key file in memory. */
+  async restartAll(between?: () => void): Promise<void> {
+    const { hosts } = this.simulation;
+    for (const host of hosts) this.simulation.kill(host);
+    between?.();
+    for (const host of hosts) this.simulation.start(host);
+    const isUp = () => this.nodes.length === 3 && this.openLogs.every((log) => log.healthy);
+    await this.until("all take part", isUp);
+    await this.indexed();
+  }
+
   reader(node: LogNode, key: string): HistoryReader {
     const reads = new KeyReads(this.host(node.nodeId).process.scheduler);
     return new HistoryReader(node.defaultLog.replica(), reads, Buffer.from(key), {});

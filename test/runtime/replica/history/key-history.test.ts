@@ -6,21 +6,6 @@ import { IndexedCluster, outcomeOf, put } from "./indexed-cluster.ts";
 
 const REMOTE = { remoteStorageEnable: true, localRetentionBytes: 4096 };
 
-/** Starts all nodes again, so that they have no block of a key file in memory. */
-async function restartAll(
-  cluster: IndexedCluster,
-  between = () => undefined as void,
-): Promise<void> {
-  for (const host of cluster.simulation.hosts) cluster.simulation.kill(host);
-  between();
-  for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
-  await cluster.until(
-    "all take part",
-    () => cluster.nodes.length === 3 && cluster.openLogs.every((log) => log.healthy),
-  );
-  await cluster.indexed();
-}
-
 describe("a log with key.index", () => {
   it("finds the records of each key, in batches too, and keeps its files few", async () => {
     const cluster = await IndexedCluster.with(1);
@@ -99,7 +84,7 @@ describe("a log with key.index", () => {
   it("decides conditions from the disk in the order of the appends", async () => {
     const cluster = await IndexedCluster.with(5);
     await cluster.fill(60, 60);
-    await restartAll(cluster);
+    await cluster.restartAll();
     const leader = await cluster.leader();
     const results = await cluster.result(
       Promise.all([
@@ -130,7 +115,7 @@ describe("a log with key.index", () => {
     const host = cluster.host("n2");
     const before = cluster.keyFiles(host);
     const operations = host.disk.operationCount;
-    await restartAll(cluster);
+    await cluster.restartAll();
     await cluster.expectRight();
     expect(cluster.keyFiles(host)).toEqual(before);
     expect(JSON.stringify(host.disk.operations.slice(operations))).not.toContain(".keys.tmp");
@@ -140,7 +125,7 @@ describe("a log with key.index", () => {
     const [cluster, other] = [await IndexedCluster.with(7), await IndexedCluster.with(8)];
     await cluster.fill(100);
     await other.fill(100, 5);
-    await restartAll(cluster, () => {
+    await cluster.restartAll(() => {
       for (const host of cluster.simulation.hosts) {
         const path = cluster.keyFiles(host)[0] as string;
         const { disk } = other.host(host.nodeId);
@@ -162,7 +147,7 @@ describe("a log with key.index", () => {
     const cluster = await IndexedCluster.with(9, {}, [testKey(1)]);
     await cluster.fill(45);
     cluster.shared.keys = [testKey(1), testKey(2)];
-    await restartAll(cluster);
+    await cluster.restartAll();
     await cluster.until("the key has changed", () =>
       cluster.simulation.trace.some(
         ({ event, facts }) => event === "key.changed" && facts["from"] === 45,
@@ -173,7 +158,7 @@ describe("a log with key.index", () => {
     await cluster.result((await cluster.leadingLog()).replica().maintenance.trim(Offset(60)));
     await cluster.simulation.runFor(5000);
     cluster.shared.keys = [testKey(2)];
-    await restartAll(cluster);
+    await cluster.restartAll();
     await cluster.expectRight();
   });
 

@@ -30,7 +30,7 @@ export function writePair(
 ): void {
   for (let word = 0; word < 3; word++) view.setUint32(at + 4 * word, digest[word] as number, true);
   const high = Math.floor(offset / TWO_32);
-  view.setUint32(at + OFFSET_AT, offset % TWO_32, true);
+  view.setUint32(at + OFFSET_AT, offset >>> 0, true);
   view.setUint32(at + OFFSET_AT + 4, isTombstone ? high + TOMBSTONE_BIT : high, true);
 }
 

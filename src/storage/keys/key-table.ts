@@ -1,4 +1,3 @@
-import { assert } from "../../common/assert.ts";
 import type { Offset } from "../../common/brand.ts";
 import {
   compareDigest,
@@ -14,8 +13,8 @@ import {
 } from "./key-pairs.ts";
 
 const FIRST_CAPACITY = 64;
-/** With so many pairs, a pair's number and the first word of its hash fit into one double. */
-const MAX_PAIRS = 2 ** 21;
+const RADIX_BITS = 11;
+const RADIX = 1 << RADIX_BITS;
 
 /** Holds the pairs of the newest records in memory, until they are written to a key file. */
 export class KeyTable {
@@ -57,15 +56,12 @@ export class KeyTable {
   /** Returns a copy of the pairs, sorted by hash and then by offset. */
   sorted(): DataView {
     const pairs = this.#pairs;
-    // Sorting plain numbers is several times faster than sorting with a function.
-    const order = new Float64Array(this.#size);
-    for (let number = 0; number < order.length; number++)
-      order[number] = pairs.getUint32(number * PAIR_BYTES, true) * MAX_PAIRS + number;
-    order.sort();
-    const wordOf = (rank: number) => Math.floor((order[rank] as number) / MAX_PAIRS);
-    const positionOf = (item: number) => (item % MAX_PAIRS) * PAIR_BYTES;
+    const words = new Uint32Array(this.#size);
+    for (let at = 0; at < words.length; at++) words[at] = pairs.getUint32(at * PAIR_BYTES, true);
+    const order = orderOf(words);
+    const wordOf = (rank: number) => words[order[rank] as number];
     const compare = (a: number, b: number) =>
-      comparePairs(pairs, positionOf(a), pairs, positionOf(b)) || a - b;
+      comparePairs(pairs, a * PAIR_BYTES, pairs, b * PAIR_BYTES) || a - b;
     // A few different keys have the same first word.
     for (let rank = 1, first = 0; rank < order.length; rank++) {
       if (wordOf(rank) !== wordOf(first)) first = rank;
@@ -76,7 +72,7 @@ export class KeyTable {
     }
     const sorted = pairArray(order.length);
     for (let rank = 0; rank < order.length; rank++)
-      copyPair(pairs, positionOf(order[rank] as number), sorted, rank * PAIR_BYTES);
+      copyPair(pairs, (order[rank] as number) * PAIR_BYTES, sorted, rank * PAIR_BYTES);
     return sorted;
   }
 
@@ -95,7 +91,6 @@ export class KeyTable {
 
   #grow(): void {
     const capacity = 2 * this.#size;
-    assert(capacity <= MAX_PAIRS, "a key table is written to a file long before it is full");
     const pairs = pairArray(capacity);
     new Uint8Array(pairs.buffer).set(new Uint8Array(this.#pairs.buffer));
     this.#pairs = pairs;
@@ -103,4 +98,27 @@ export class KeyTable {
     this.#previous = new Int32Array(capacity);
     for (let number = 0; number < this.#size; number++) this.#link(number);
   }
+}
+
+/**
+ * Returns the positions of `words` in the order of their values. Equal words keep their order. It
+ * is a radix sort, because the built-in sort would block the event loop several times as long.
+ */
+function orderOf(words: Uint32Array): Uint32Array {
+  let order = new Uint32Array(words.length);
+  let next = new Uint32Array(words.length);
+  for (let at = 0; at < order.length; at++) order[at] = at;
+  for (let shift = 0; shift < 32; shift += RADIX_BITS) {
+    const starts = new Uint32Array(RADIX + 1);
+    for (let at = 0; at < words.length; at++)
+      (starts[(((words[at] as number) >>> shift) & (RADIX - 1)) + 1] as number)++;
+    for (let digit = 1; digit < RADIX; digit++)
+      (starts[digit] as number) += starts[digit - 1] as number;
+    for (let rank = 0; rank < order.length; rank++) {
+      const at = order[rank] as number;
+      next[(starts[((words[at] as number) >>> shift) & (RADIX - 1)] as number)++] = at;
+    }
+    [order, next] = [next, order];
+  }
+  return order;
 }

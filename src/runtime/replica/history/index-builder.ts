@@ -22,7 +22,7 @@ import { type IndexContext, needRoom } from "./index-context.ts";
 import type { RemoteKeys } from "./remote-keys.ts";
 
 /** The bytes that are read at once. Indexing their keys takes a few milliseconds at most. */
-const READ_BYTES = 256 << 10;
+const READ_BYTES = 512 << 10;
 /**
  * The table is written to a file when it has this many pairs, or covers this many bytes of the log.
  * So that is all that a node reads again after a crash.

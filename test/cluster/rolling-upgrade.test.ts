@@ -7,6 +7,8 @@ import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";
 import { type Library, PreviousRelease, RELEASES } from "../support/previous-release.ts";
 
+const INDEXED = { keyIndex: true };
+
 /** The first cluster version that has named logs. */
 const NAMED_LOGS_VERSION = 7;
 /** The number of new acknowledgements to wait for before the next node is restarted. */
@@ -75,6 +77,8 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     await progress(...clients);
     const seen = await seenBy(library, cluster);
     expect(await seenBy(present, cluster)).toEqual(seen);
+    await using client = await present.connect({ endpoints: [...cluster.endpoints] });
+    await expect(client.admin.changeSettings(INDEXED)).rejects.toThrow("too old for key.index");
 
     const restart = async (nodeId: string, program?: string): Promise<void> => {
       await cluster.stopNode(nodeId);
@@ -85,7 +89,6 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     for (const nodeId of cluster.nodeIds) await restart(nodeId);
     // The old release can still read everything, so one node is downgraded and upgraded again.
     await restart("n2", previous.program);
-    await using client = await present.connect({ endpoints: [...cluster.endpoints] });
     if (hasNamedLogs) {
       // Nodes of both releases take part in a deletion and a creation.
       await client.logs.delete("unused");
@@ -100,6 +103,9 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
       await expect(client.logs.create("orders")).rejects.toMatchObject({
         hint: expect.stringContaining("balsa upgrade"),
       });
+    await expect(client.admin.changeSettings(INDEXED)).rejects.toThrow("run `balsa upgrade`");
+    if (hasNamedLogs)
+      await expect(client.logs.create("keyed", INDEXED)).rejects.toThrow("run `balsa upgrade`");
     expect(await client.admin.upgrade()).toEqual({ clusterVersion: CLUSTER_VERSION });
     await eventually("every log on every node has reached the newest version", async () =>
       (await versions()).every((version) => version === CLUSTER_VERSION),

@@ -18,7 +18,7 @@ import {
 } from "./key-pairs.ts";
 
 /** Memory for the blocks of key files, of all logs together. */
-export const MAX_CACHED_KEY_BYTES = 32 << 20;
+const MAX_CACHED_KEY_BYTES = 32 << 20;
 /** No key file has so many blocks, so a file's number and a block's number fit into one. */
 const MAX_BLOCKS = 2 ** 24;
 

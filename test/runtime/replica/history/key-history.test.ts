@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
+import type { LogNode } from "../../../../src/runtime/node.ts";
 import { versionProblem } from "../../../../src/statemachine/settings.ts";
 import { testKey } from "../../../support/encryption.ts";
 import { IndexedCluster, outcomeOf, put } from "./indexed-cluster.ts";
@@ -60,7 +61,7 @@ describe("a log with key.index", () => {
     await cluster.restarted(absent);
     await cluster.expectRight();
     expect(cluster.traced("snapshot.installed")).toBe(1);
-    const node = absent.node as NonNullable<typeof absent.node>;
+    const node = absent.node as LogNode;
     expect(await cluster.result(cluster.reader(node, "k9").newest(Offset(1)))).toBeUndefined();
   });
 
@@ -119,6 +120,16 @@ describe("a log with key.index", () => {
     await cluster.expectRight();
     expect(cluster.keyFiles(host)).toEqual(before);
     expect(JSON.stringify(host.disk.operations.slice(operations))).not.toContain(".keys.tmp");
+  });
+
+  it("saves its newest keys when the node stops, so that a start reads no records", async () => {
+    const cluster = await IndexedCluster.with(11);
+    await cluster.fill(3);
+    await cluster.indexed();
+    const host = await cluster.follower();
+    expect(cluster.keyFiles(host)).toEqual([]);
+    await cluster.result((host.node as LogNode).close());
+    expect(cluster.keyFiles(host)).toEqual([expect.stringMatching(/0-3\.keys$/)]);
   });
 
   it.each(["flipped", "cut", "missing", "foreign"])("rebuilds a file that is %s", async (fault) => {

@@ -35,6 +35,7 @@ import {
 } from "./calls.ts";
 import { sourceContext, storedSource } from "./group-source.ts";
 import type { Names as NamesOf, Signatures } from "./mistakes.ts";
+import { createQueueAdmin, QUEUE_SIGNATURES, type QueueAdmin } from "./queue-admin.ts";
 import { checkFrom, type From, FROM_NAMES, startOffset } from "./read-options.ts";
 
 /** A segment of one member, why it is still there, and when it will be deleted. */
@@ -149,7 +150,7 @@ export interface Names {
 }
 
 /** Administers one log. `upgrade` and the membership changes affect the whole cluster. */
-export interface Admin {
+export interface Admin extends QueueAdmin {
   /** Returns the status of all members. A member that does not answer has the role `down`. */
   status(options?: CallOptions): Promise<ClusterStatus>;
   /**
@@ -268,6 +269,7 @@ const SIGNATURES: Signatures<Admin> = {
   forgetName: [true, true, CALL_OPTIONS],
   segments: [MEMBER_OPTIONS],
   snapshots: [MEMBER_OPTIONS],
+  ...QUEUE_SIGNATURES,
 };
 
 export function createAdmin(context: ClientContext): Admin {
@@ -341,6 +343,7 @@ function uncheckedAdmin(context: ClientContext): Admin {
         allSegments((page) => channel.unary("Segments", page, signal)),
       ),
     snapshots: (options = {}) => callMember(context, "Snapshots", {}, options),
+    ...createQueueAdmin(context, (options, ask) => atMember(context, options, ask)),
   };
 }
 

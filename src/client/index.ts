@@ -30,6 +30,14 @@ export type { GroupAppendOptions, GroupConsumer, GroupOptions } from "./group.ts
 export type { AppendOptions, Producer } from "./producer.ts";
 export { type Appendable, type AppendInput, type Codec, codecs, type LogRecord } from "./record.ts";
 export type { CallOptions, RetryOptions } from "./calls.ts";
+export type {
+  OpenJob,
+  QueueDetails,
+  QueueInfo,
+  QueueStop,
+  QueueTotals,
+  QueueWorker,
+} from "../wire/answers/queue-info.ts";
 export type { TlsFiles } from "../wire/tls/tls.ts";
 export type { BatchesOptions, From, ReadOptions, TailOptions } from "./read-options.ts";
 export type { Tail } from "./tail.ts";

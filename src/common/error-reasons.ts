@@ -9,7 +9,7 @@ export type ErrorReason =
   | "closedInHandshake"
   /** The caller gave the id of a deleted log, whose name the node has forgotten. */
   | "deletedLogId"
-  /** The node runs a release that has only the default log. */
+  /** The node runs a release that lacks the call: it has only the default log, or no queues. */
   | "nodeTooOld"
   /** The TLS handshake failed for another reason than a closed connection. */
   | "noTls";

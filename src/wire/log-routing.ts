@@ -45,11 +45,15 @@ export function logIdIn(metadata: unknown): LogId | LogError {
   });
 }
 
-/** Returns the error for a node that does not know a call, if that call needs named logs. */
-export function knowsOneLog(unknownMethod: string): LogError | undefined {
-  if (!/\.NamedLog(Admin)?\/|\/(Resolve|Create|Delete)Log\b|\/ListLogs\b/.test(unknownMethod))
-    return undefined;
-  const message = "the node is of an earlier version, which has only the default log";
+const QUEUE_CALLS = /\/(Work|Queues|RetryJobs|DropJobs|DeleteQueue)\b/;
+const CALLS_OF_NAMED_LOGS = /\.NamedLog(Admin)?\/|\/(Resolve|Create|Delete)Log\b|\/ListLogs\b/;
+
+/** Returns the error for a node that does not know a call, if a later release has added it. */
+export function nodeTooOld(unknownMethod: string): LogError | undefined {
+  const isOfQueue = QUEUE_CALLS.test(unknownMethod);
+  if (!isOfQueue && !CALLS_OF_NAMED_LOGS.test(unknownMethod)) return undefined;
+  const has = isOfQueue ? "no queues" : "only the default log";
+  const message = `the node is of an earlier version, which has ${has}`;
   const hint = "upgrade every node, then run `balsa upgrade`";
   return withReason("nodeTooOld", new LogError("INVALID_ARGUMENT", message, { hint }));
 }

@@ -12,7 +12,7 @@ import { DELETED_LOG_ID } from "../common/log-errors.ts";
 import { isOwnError, noOffset, visibleError } from "./call-network.ts";
 import { DETAILS_KEY, encodeErrorInfo } from "./codecs/error-info.ts";
 import { STATUS_WORDING } from "./grpc/grpc-internals.ts";
-import { knowsOneLog } from "./log-routing.ts";
+import { nodeTooOld } from "./log-routing.ts";
 
 /** The status with which grpc-js ends a failed call. */
 interface CallStatus {
@@ -160,7 +160,7 @@ export function fromStatus(failed: FailedCall, mayHaveEffect: boolean): LogError
   const details = typeof failed.details === "string" ? failed.details : "";
   const sent = readError(failed, details);
   if (sent !== undefined) return sent;
-  const tooOld = failed.code === grpcStatus.UNIMPLEMENTED ? knowsOneLog(details) : undefined;
+  const tooOld = failed.code === grpcStatus.UNIMPLEMENTED ? nodeTooOld(details) : undefined;
   if (tooOld !== undefined) return tooOld;
   const bare = bareStatus(failed.code, details);
   const outcome: Outcome = mayHaveEffect && bare.reached ? "unknown" : "failed";

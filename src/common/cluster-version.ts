@@ -15,6 +15,7 @@
  * - 7: `control: open` with `source`, and `stop`: groups that read another log.
  * - 8: `control: version` in named logs.
  * - 8: `control: createQueue`, `deal`, `stopQueue` and `deleteQueue`: queues.
+ * - 8: the setting `key.index`.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
@@ -35,4 +36,5 @@ export const SINCE_VERSION = {
   lastingNames: 6,
   logs: 7,
   queues: 8,
+  keyIndex: 8,
 } as const;

@@ -3,6 +3,7 @@ import { HistoryReader } from "../runtime/replica/history/read-history.ts";
 import { startsWith } from "../runtime/replica/reads/ordered-keys.ts";
 import type { KeyIndexApi, ReadAnswer } from "../runtime/replica/reads/read-api.ts";
 import { readNewest } from "../runtime/replica/reads/read-newest.ts";
+import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import { frameRecords, selectRecords } from "../wire/records/frame-records.ts";
 import type { GetRequest, GetResponse, TailRequest } from "../wire/messages/log-messages.ts";
 import type { ServiceContext } from "./context.ts";
@@ -16,16 +17,13 @@ export async function getKey(
 ): Promise<GetResponse> {
   const minHighWatermark = bound as Offset | undefined;
   const options = { signal, minHighWatermark };
-  const replica = log.replica();
-  const level = readConsistency(consistency);
-  const readIndexed = async () => {
-    const { highWatermark } = await replica.reader.offsets(level, options);
-    const history = new HistoryReader(replica, keyReads, key, options);
-    return { frame: await history.newest(highWatermark), highWatermark };
-  };
-  const found = await (replica.keyHistory.isOn
-    ? readIndexed()
-    : readNewest(replica, keyReads, key, level, options));
+  const found = await readNewest(
+    log.replica(),
+    keyReads,
+    key,
+    readConsistency(consistency),
+    options,
+  );
   const { frame, highWatermark } = found;
   const [record = null] = frame === undefined ? [] : frameRecords(frame);
   metrics.fetched(1, record?.value?.length ?? 0);
@@ -46,6 +44,7 @@ function leaderOf(log: ServiceContext["log"]): string | undefined {
  */
 export class KeySelection {
   readonly #keyIndex: KeyIndexApi;
+  readonly #key: Uint8Array | undefined;
   readonly #prefix: Uint8Array;
   readonly #newestOnly: boolean;
   /**
@@ -65,13 +64,15 @@ export class KeySelection {
     request: TailRequest,
     highWatermark: Offset,
   ): KeySelection | undefined {
-    if (request.keyPrefix === undefined && request.newestOnly !== true) return undefined;
+    const { key, keyPrefix, newestOnly } = request;
+    if (key === undefined && keyPrefix === undefined && newestOnly !== true) return undefined;
     return new KeySelection(keyIndex, request, highWatermark);
   }
 
   private constructor(keyIndex: KeyIndexApi, request: TailRequest, highWatermark: Offset) {
     const { keyPrefix = new Uint8Array(0), newestOnly = false } = request;
     this.#keyIndex = keyIndex;
+    this.#key = request.key;
     this.#prefix = keyPrefix;
     this.#newestOnly = newestOnly;
     this.#listsAt = newestOnly ? highWatermark : Number.POSITIVE_INFINITY;
@@ -110,6 +111,7 @@ export class KeySelection {
     if (lastListed !== undefined) supersededBelow(lastListed + 1);
     const selected = selectRecords(bytes, ({ key }, offset) => {
       if (key === undefined || !startsWith(key, this.#prefix)) return false;
+      if (this.#key !== undefined && Buffer.compare(key, this.#key) !== 0) return false;
       if (!newestOnly) return true;
       const newest = keyIndex.newest(key);
       if (newest === undefined || newest.isTombstone) return false;
@@ -119,5 +121,44 @@ export class KeySelection {
     const chunk = Buffer.concat(selected.map((frame) => frame.bytes));
     const run = { ...answer.run, chunks: [chunk], byteLength: chunk.length };
     return { ...answer, run, nextOffset, compactedTo: nextOffset, supersededTo };
+  }
+}
+
+/** Reads for a tail of one key through the index of `key.index`. */
+export class KeyHistoryTail {
+  readonly #reader: ReplicaApi["reader"];
+  readonly #history: HistoryReader;
+  readonly #signal: AbortSignal;
+
+  /** Returns undefined if the request is not for all records of one key. */
+  static of(
+    { keyReads }: ServiceContext,
+    replica: ReplicaApi,
+    { key, keyPrefix = new Uint8Array(0), newestOnly }: TailRequest,
+    signal: AbortSignal,
+  ): KeyHistoryTail | undefined {
+    if (key === undefined || newestOnly === true || !startsWith(key, keyPrefix)) return undefined;
+    const history = new HistoryReader(replica, keyReads, key, { signal });
+    return new KeyHistoryTail(replica.reader, history, signal);
+  }
+
+  private constructor(reader: ReplicaApi["reader"], history: HistoryReader, signal: AbortSignal) {
+    this.#reader = reader;
+    this.#history = history;
+    this.#signal = signal;
+  }
+
+  /** Returns the next records from `from` on, or undefined if the tail must search the log. */
+  async read(from: Offset, maxBytes: number): Promise<SelectedAnswer | undefined> {
+    const page = await this.#history.page(from, maxBytes);
+    if (page === undefined) return undefined;
+    const readAt = (at: Offset) => this.#reader.read(at, 1, "local", { signal: this.#signal });
+    // A read at the log's end costs nothing. Only a read at `from` tells whether a trim has
+    // overtaken the tail, and whether a compaction has dropped tombstones there.
+    let ends = await readAt((await this.#reader.offsets("local")).highWatermark);
+    if (from < Math.max(ends.logStartOffset, ends.compactedTo ?? 0)) ends = await readAt(from);
+    const chunk = Buffer.concat(page.frames.map((frame) => frame.bytes));
+    const run = { ...ends.run, chunks: [chunk], byteLength: chunk.length };
+    return { ...ends, run, nextOffset: page.end, compactedTo: page.end };
   }
 }

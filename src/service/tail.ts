@@ -6,7 +6,7 @@ import { accept, type ServerStream } from "../wire/call-network.ts";
 import type { TailRequest, TailResponse } from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
 import { MAX_TAIL_PENDING_BYTES, type ServiceContext } from "./context.ts";
-import { KeySelection } from "./keys.ts";
+import { KeyHistoryTail, KeySelection } from "./keys.ts";
 import {
   endsOf,
   frameBytes,
@@ -76,19 +76,31 @@ export async function* tailMessages(
       logStartOffset,
       hint: `the log now starts at ${logStartOffset}: tail from there`,
     });
-  yield withoutRecords({ highWatermark, logStartOffset, compactedTo: 0, nextOffset: position });
+  const keyIndexed = request.key === undefined ? undefined : replica.keyHistory.isOn;
+  yield withoutRecords({
+    highWatermark,
+    logStartOffset,
+    compactedTo: 0,
+    nextOffset: position,
+    keyIndexed,
+  });
 
   const selection = KeySelection.of(replica.keyIndex, request, highWatermark);
+  const history = KeyHistoryTail.of(context, replica, request, signal);
   const askedBytes = readBytes(request.maxBytes);
   const maxBytes = selection === undefined ? askedBytes : Math.min(askedBytes, MAX_SELECTED_BYTES);
   const reader = context.calls.reader(signal, position);
+  const search = async (at: Offset): Promise<ReadAnswer> => {
+    const from = selection?.skip(at) ?? at;
+    const found = await replica.reader.read(from, maxBytes, "local", { signal });
+    return selection === undefined ? found : selection.select(found, signal);
+  };
   for (;;) {
     reader.nextOffset = position;
     // The tail waits while its position is at or past the end that this node knows.
     await replica.reader.waitBeyond(position, { signal });
-    const from = selection?.skip(position) ?? position;
-    const found = await replica.reader.read(from, maxBytes, "local", { signal });
-    const answer = selection === undefined ? found : await selection.select(found, signal);
+    const answer =
+      (history && (await history.read(position, maxBytes))) ?? (await search(position));
     const before = position;
     for (const next of messagesOf(answer, position, request.rawFrames, maxBytes)) {
       yield next;

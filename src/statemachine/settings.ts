@@ -1,3 +1,4 @@
+import { SINCE_VERSION } from "../common/cluster-version.ts";
 import {
   COMPACTION_STRATEGIES,
   type CompactionStrategy,
@@ -157,14 +158,12 @@ export function settingsProblem(settings: LogSettings): string | undefined {
   return badCombination(settings)?.message;
 }
 
-const KEY_INDEX_VERSION = 8;
-
 /** Returns one line if a log of this version cannot have a setting: older nodes would drop it. */
 export function versionProblem(
   { keyIndex }: Partial<LogSettings>,
   clusterVersion: number,
 ): string | undefined {
-  if (keyIndex !== true || clusterVersion >= KEY_INDEX_VERSION) return undefined;
+  if (keyIndex !== true || clusterVersion >= SINCE_VERSION.keyIndex) return undefined;
   return "key.index needs a newer cluster version: run `balsa upgrade` first";
 }
 

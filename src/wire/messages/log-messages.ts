@@ -593,6 +593,11 @@ export interface TailRequest {
    * and no tombstones.
    */
   readonly newestOnly?: boolean | undefined;
+  /**
+   * If this is set, the node sends only records with exactly this key, tombstones included. An
+   * older node ignores it: see TailResponse.key_indexed.
+   */
+  readonly key?: Uint8Array | undefined;
 }
 
 export interface TailResponse {
@@ -615,6 +620,11 @@ export interface TailResponse {
    * message lacks no tombstone.
    */
   readonly deletionsDroppedTo?: number | undefined;
+  /**
+   * This is set in the first message if the request has a key, and the node knows that field. It
+   * is true if the log has the setting key.index. Otherwise the node searches the whole log.
+   */
+  readonly keyIndexed?: boolean | undefined;
 }
 
 export interface GetRequest {

@@ -4,7 +4,6 @@ import { type Frame, payloadOf } from "../../../common/frame.ts";
 import { selectOffset, selectRecords } from "../../../wire/records/frame-records.ts";
 import { recordOfBatch } from "../../../wire/records/record-batch.ts";
 import type { CallOptions, KeyHistoryApi, KeyOffsets, ReadApi } from "../reads/read-api.ts";
-import type { KeyReads } from "../reads/read-newest.ts";
 import { bytesOfRun } from "../reads/record-source.ts";
 
 /** The records of a key that are looked up at once. */
@@ -19,6 +18,11 @@ const NEAR_BYTES = 32 << 10;
 interface Source {
   readonly keyHistory: KeyHistoryApi;
   readonly reader: Pick<ReadApi, "read">;
+}
+
+/** Limits the reads by key that run on a node at the same time. */
+interface KeyReads {
+  run<T>(read: () => Promise<T>, signal: AbortSignal | undefined): Promise<T>;
 }
 
 /** The records of a key up to, but not including, the offset `end`. */

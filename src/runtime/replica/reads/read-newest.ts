@@ -4,7 +4,15 @@ import type { Frame } from "../../../common/frame.ts";
 import type { Scheduler } from "../../../common/ports.ts";
 import { Semaphore } from "../../../common/semaphore.ts";
 import { selectOffset } from "../../../wire/records/frame-records.ts";
-import type { CallOptions, Consistency, KeyIndexApi, ReadApi, ReadOptions } from "./read-api.ts";
+import { HistoryReader } from "../history/read-history.ts";
+import type {
+  CallOptions,
+  Consistency,
+  KeyHistoryApi,
+  KeyIndexApi,
+  ReadApi,
+  ReadOptions,
+} from "./read-api.ts";
 import { bytesOfRun } from "./record-source.ts";
 
 /** The maximum number of records that are read at once. Each is read with its whole batch. */
@@ -36,22 +44,31 @@ export class KeyReads {
   }
 }
 
+/** The parts of a replica that read by key. */
+interface KeySource {
+  readonly keyHistory: KeyHistoryApi;
+  readonly keyIndex: KeyIndexApi;
+  readonly reader: Pick<ReadApi, "offsets" | "read">;
+}
+
 /**
  * Returns the newest record of `key` as a frame of its own, or undefined if there is none. For a
  * deleted key it returns the tombstone, as long as the log has it.
  * @throws LogError
  */
 export async function readNewest(
-  {
-    keyIndex,
-    reader,
-  }: { readonly keyIndex: KeyIndexApi; readonly reader: Pick<ReadApi, "offsets" | "read"> },
+  { keyHistory, keyIndex, reader }: KeySource,
   reads: KeyReads,
   key: Uint8Array,
   consistency: Consistency,
   options: ReadOptions,
 ): Promise<{ readonly frame: Frame | undefined; readonly highWatermark: Offset }> {
   const { highWatermark } = await reader.offsets(consistency, options);
+  // The setting is checked only now, because this node may have applied it during the wait.
+  if (keyHistory.isOn) {
+    const history = new HistoryReader({ keyHistory, reader }, reads, key, options);
+    return { frame: await history.newest(highWatermark), highWatermark };
+  }
   let end = highWatermark;
   for (let before: Offset | undefined; ; ) {
     await keyIndex.reached(end, options);

@@ -85,7 +85,8 @@ export class IndexedCluster extends SmallCluster {
     for (const host of hosts) this.simulation.start(host);
     const isUp = () => this.nodes.length === 3 && this.openLogs.every((log) => log.healthy);
     await this.until("all take part", isUp);
-    await this.indexed();
+    await this.agreed();
+    if (this.openLogs.some((log) => log.replica().keyHistory.isOn)) await this.indexed();
   }
 
   reader(node: LogNode, key: string): HistoryReader {

@@ -93,7 +93,7 @@ export class Crew {
   #deliveries(ids: readonly JobId[]): Delivery[] {
     return ids.map((id) => {
       const job = this.#queue.jobs.get(id.offset);
-      return { id, sinceMs: job === undefined ? 0 : this.sinceMs(job) };
+      return { id, sinceMs: job === undefined ? 0 : this.sinceMs(job), isEarlier: true };
     });
   }
 

@@ -19,6 +19,8 @@ const OUTCOME_OVERHEAD_BYTES = 256;
 export interface Delivery {
   readonly id: JobId;
   readonly sinceMs: number;
+  /** Whether it came on an earlier stream, on which the worker may have reported the job. */
+  readonly isEarlier?: boolean;
 }
 
 /** What the leader knows about one worker of a queue. None of it is replicated. */
@@ -97,10 +99,10 @@ export class Worker {
       this.#outcomeBytes -= bytesOf(outcome);
       return false;
     });
-    for (const { id } of this.delivered.values()) {
+    for (const { id, isEarlier } of this.delivered.values()) {
       if (this.held(queue, id) !== undefined) continue;
       this.delivered.delete(id.offset);
-      taken.push(id);
+      (isEarlier === true && !queue.jobs.has(id.offset) ? closed : taken).push(id);
     }
     if (closed.length + taken.length === 0) return;
     this.stream?.answer(closed, taken);

@@ -27,6 +27,8 @@ export interface ClientPorts {
   readonly startSpan?: (recordCount: number, log: string) => AppendSpan | undefined;
   /** Warns about options and fields that are ignored. Undefined if only Balsa uses the client. */
   readonly mistakes?: Mistakes | undefined;
+  /** The host and the id of the process, by which operators recognize its workers. */
+  readonly processName?: string | undefined;
 }
 
 /** The state that is shared by all parts of a client that work on one log. */

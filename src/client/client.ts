@@ -1,3 +1,4 @@
+import { hostname } from "node:os";
 import { LogError } from "../common/errors.ts";
 import {
   backgroundScheduler,
@@ -58,6 +59,7 @@ export async function connect(
     network: new ClientConnections(await accessOf({ tls, token: checkedToken(token) })),
     startSpan: startAppend,
     mistakes: processMistakes,
+    processName: `${hostname()}:${process.pid}`,
   };
   return openClient(ports, endpoints, given, call);
 }

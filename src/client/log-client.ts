@@ -63,7 +63,10 @@ export interface Client extends Log, AsyncDisposable {
   /** Creates, lists and deletes logs. */
   readonly logs: Logs;
   on(event: "leader", listener: (leader: LeaderInfo) => void): Client;
-  /** Flushes and closes all producers, leaves all groups, ends all tails and connections. */
+  /**
+   * Lets all workers finish their jobs. Then it flushes and closes all producers, leaves all
+   * groups, and ends all tails and connections.
+   */
   close(): Promise<void>;
 }
 

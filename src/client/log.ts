@@ -15,6 +15,8 @@ import { GROUP_OPTIONS, type GroupConsumer, type GroupOptions, LogGroup } from "
 import { refuseMisspeltSource, refuseOtherLog } from "./log-option.ts";
 import type { AnyNames } from "./mistakes.ts";
 import { LogProducer, type Producer } from "./producer.ts";
+import { LogQueue, OpenWorkers, type Queue } from "./queue.ts";
+import type { QueueOptions } from "./queue-options.ts";
 import { TAIL_OPTIONS, type TailOptions } from "./read-options.ts";
 import type { Codec } from "./record.ts";
 import { type Tail, TailIterator } from "./tail.ts";
@@ -44,6 +46,8 @@ export interface Log {
   view<V = Uint8Array>(options?: ViewOptions<V>): View<V>;
   /** Returns a member of a consumer group, whose position the log stores. */
   group<V = Uint8Array>(name: string, options?: GroupOptions<V>): GroupConsumer<V>;
+  /** Returns a work queue. The log stores the state of the queue, and its results. */
+  queue<V = Uint8Array>(name: string, options?: QueueOptions<V>): Queue<V>;
   /** Returns the start and the end of the log, as confirmed by a majority. */
   offsets(options?: CallOptions): Promise<LogOffsets>;
   readonly admin: Admin;
@@ -54,12 +58,16 @@ export interface Log {
   on(event: "leader", listener: (leader: LeaderInfo) => void): Log;
 }
 
-/** The open producers and groups of a client, in all its logs. */
+/** The open producers, groups and workers of a client, in all its logs. */
 export class OpenWriters {
   readonly all = new Set<{ close(): Promise<void> }>();
+  readonly workers = new OpenWorkers("client");
   isClosed = false;
 
   async close(): Promise<void> {
+    // Workers finish first, because their handlers may still need the client.
+    const finished = this.workers.close();
+    if (!this.workers.isEmpty) await finished;
     this.isClosed = true;
     await Promise.all([...this.all].map((one) => one.close()));
   }
@@ -96,6 +104,11 @@ export class LogHandle implements Log {
     const group = new LogGroup<V>(this.#context, name, options, () => all.delete(group));
     all.add(group);
     return group;
+  }
+
+  queue<V = Uint8Array>(name: string, options: QueueOptions<V> = {}): Queue<V> {
+    this.#checkOpen();
+    return new LogQueue<V>(this.#context, name, options, this.#writers.workers);
   }
 
   tail<V = Uint8Array>(options: TailOptions<V> = {}): Tail<V> {
@@ -143,8 +156,12 @@ export class LogHandle implements Log {
     return producer;
   }
 
-  #check(call: string, options: object, names: AnyNames): void {
+  #checkOpen(): void {
     if (this.#writers.isClosed) throw new LogError("CLOSED", "the client is closed");
+  }
+
+  #check(call: string, options: object, names: AnyNames): void {
+    this.#checkOpen();
     refuseOtherLog(options, this.name);
     this.#context.mistakes?.checkOptions(call, options, names);
   }

@@ -1,5 +1,5 @@
 import { nearest } from "../common/nearest.ts";
-import { classOf, kindOf } from "./append-arguments.ts";
+import { classOf, invalid, kindOf } from "./append-arguments.ts";
 
 /**
  * The valid names in options of the type `T`, each with the rule for checking its value. The
@@ -196,6 +196,34 @@ export class Mistakes {
   }
 }
 
+/**
+ * Refuses unknown names and unknown choices in `given`. Calls that have done so since their first
+ * release use this instead of warnings, because no working program can have such a mistake.
+ * @throws LogError INVALID_ARGUMENT
+ */
+export function refuseMistakes(call: string, given: unknown, names: AnyNames, path = ""): void {
+  if (given === undefined || given === null || !isOptions(given))
+    throw invalid(`the options of ${call} are ${kindOf(given)}`, `write { ${listOf(names)} }`);
+  for (const [name, value] of Object.entries(given)) {
+    if (value === undefined) continue;
+    const rule = Object.hasOwn(names, name) ? names[name] : undefined;
+    if (rule === undefined)
+      throw invalid(
+        `${call} has no option ${quoted([path + name])}`,
+        adviceFor(name, names) ?? `The names are ${listOf(names)}.`,
+      );
+    if (typeof rule !== "object") continue;
+    const choices = rule["oneOf"] as AnyNames | undefined;
+    if (choices === undefined) {
+      if (typeof value === "object") refuseMistakes(call, value, rule, `${name}.`);
+    } else if (typeof value !== "string" || !Object.hasOwn(choices, value))
+      throw invalid(
+        `${name} is ${typeof value === "string" ? quoted([value]) : kindOf(value)}`,
+        `give ${quoted(Object.keys(choices), " or ")}, or leave it out`,
+      );
+  }
+}
+
 /** Accepts an object literal or an instance of the program's own class, but no signal or array. */
 function isOptions(value: NonNullable<unknown>): value is Record<string, unknown> {
   return typeof value === "object" && (value.constructor === Object || classOf(value) === "Object");
@@ -216,6 +244,13 @@ const SYNONYMS: readonly (readonly [words: RegExp, name: string, written?: strin
   [/^(deadline|max_?wait)/i, "timeoutMs"],
   [/^(limit|count|size|batch_?size)$/i, "maxRecords"],
   [/^(retries|max_?retries)$/i, "retry"],
+  [/^(retry|retries|max_?retries|attempts|max_?deliver(y|ies)?)$/i, "maxAttempts"],
+  [/^(dlq|dead_?letter.*)$/i, "deadLetters"],
+  [/^(places|prefetch|parallel(ism)?|workers)$/i, "concurrency"],
+  [/^(timeout(_?ms)?|ack_?wait)$/i, "jobTimeoutMs"],
+  [/^(backoff|delay)(_?ms)?$/i, "retryDelayMs"],
+  [/^on_?(error|fail(ed)?)$/i, "onFailure"],
+  [/^(ordered|by_?key|fifo)$/i, "order", "order: 'key'"],
   [/^(ssl|ca|cert)$/i, "tls", "tls: { ca, cert, key }"],
 ];
 
@@ -223,7 +258,7 @@ const SYNONYMS: readonly (readonly [words: RegExp, name: string, written?: strin
 const ELSEWHERE: readonly (readonly [words: RegExp, advice: string])[] = [
   [/^(tls|token|clusterId|retry)$/, "It belongs in the first argument of connect()."],
   [/^(timeoutMs|signal)$/, "It is an option of single calls, as in connect(to, { timeoutMs })."],
-  [/^codec$/, "It is an option of producer(), tail(), view() and group()."],
+  [/^codec$/, "It is an option of producer(), tail(), view(), group() and queue()."],
   [/^log$/, "client.log(name) chooses the log."],
   [/^dryRun$/i, "Only the changes of members have a dry run."],
 ];

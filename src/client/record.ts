@@ -51,10 +51,10 @@ export type Appendable<V = string | Uint8Array> = AppendInput<V> | (V & (string 
 const INPUT_FIELDS: Names<AppendInput> = { key: true, value: true, headers: "opaque" };
 
 /**
- * The fields of a record that was read. Appending such a record causes no warning: the copy gets
+ * The fields of a record that was read, or of a job. Appending one causes no warning: the copy gets
  * its own position in the log, so nothing is lost with the extra fields.
  */
-const READ_FIELDS: Names<LogRecord> = {
+const READ_FIELDS: Names<LogRecord & { readonly attempt: number }> = {
   ...INPUT_FIELDS,
   headers: "opaque",
   offset: true,
@@ -62,6 +62,7 @@ const READ_FIELDS: Names<LogRecord> = {
   index: true,
   timestamp: true,
   producer: "opaque",
+  attempt: true,
 };
 
 const NO_HEADERS: ReadonlyMap<string, string> = new Map();
@@ -269,7 +270,7 @@ export function addRecords<V>(
       timestamp: header.timestamp,
       key: key === undefined ? null : readKey(key),
       value: value === undefined ? null : decode(value, codec, header.baseOffset + i),
-      headers: headers.length === 0 ? NO_HEADERS : readHeaders(headers),
+      headers: readHeaders(headers),
       producer: producer === undefined ? undefined : advance(producer, i),
     });
   }
@@ -286,7 +287,8 @@ export function readKey(key: Uint8Array): string | Uint8Array {
   return text.includes("\uFFFD") && Buffer.compare(Buffer.from(text), key) !== 0 ? key : text;
 }
 
-function readHeaders(headers: readonly RecordHeader[]): ReadonlyMap<string, string> {
+export function readHeaders(headers: readonly RecordHeader[]): ReadonlyMap<string, string> {
+  if (headers.length === 0) return NO_HEADERS;
   return new Map(headers.map(({ name, value }) => [name, utf8(value)]));
 }
 
@@ -318,6 +320,15 @@ const bytes: Codec<Uint8Array> = { encode: plainBytes, decode: (value) => value 
 
 /** The codec of producers that were not given one. */
 export const plainValues: Codec<string | Uint8Array> = bytes;
+
+/** Returns a codec that stores strings and bytes as they are, and uses `codec` for other values. */
+export function plainOr(codec: Codec<unknown> = plainValues): Codec<unknown> {
+  const isPlain = (value: unknown) => typeof value === "string" || value instanceof Uint8Array;
+  return {
+    encode: (value) => (isPlain(value) ? plainValues.encode(value) : codec.encode(value)),
+    decode: (encoded) => codec.decode(encoded),
+  };
+}
 
 /** The classes whose content survives JSON encoding. */
 const JSON_CLASSES = new Set(["Object", "Array", "String", "Number", "Boolean"]);

@@ -5,7 +5,7 @@ import { MAX_MESSAGE_BYTES } from "../../common/limits.ts";
 import { afterCongestion } from "../../common/ports.ts";
 import { backgroundScheduler } from "../../common/system-ports.ts";
 import type { CallNetwork, Channel } from "../call-network.ts";
-import { callUnary, grpcChannel } from "./grpc-channel.ts";
+import { callUnary, grpcChannel, type LeasedCall } from "./grpc-channel.ts";
 import { credentialsOf, onPing, sessionOf } from "./grpc-internals.ts";
 import type { Access } from "../tls/identity.ts";
 import { Congestion, keepAlive, type KeepaliveTimes } from "../ports/keepalive.ts";
@@ -33,10 +33,14 @@ const KEEPALIVE: KeepaliveTimes = { everyMs: 1000, timeoutMs: 2500, withoutCalls
 export class NodeConnections implements CallNetwork {
   readonly #clients = new Map<string, Client>();
   /**
-   * Consumer groups have connections of their own. If a member's heartbeats waited behind records
-   * on a slow link, the member would lose its lease.
+   * Groups and workers have connections of their own. If their heartbeats waited behind records on
+   * a slow link, they would lose their leases. They do not share one, because the streams of
+   * workers also carry jobs and results.
    */
-  readonly #groupClients = new Map<string, Client>();
+  readonly #leaseClients: Record<LeasedCall, Map<string, Client>> = {
+    JoinGroup: new Map(),
+    Work: new Map(),
+  };
   readonly #congestion = new Map<string, Congestion>();
   readonly #access: Access;
   #onMembersChanged: ((address: string) => void) | undefined;
@@ -50,8 +54,8 @@ export class NodeConnections implements CallNetwork {
     clusterId = this.#access.clusterId,
     logId = this.#access.logId,
   ): Channel {
-    const forGroups = () => this.#clientIn(this.#groupClients, address);
-    return grpcChannel(this.get(address), forGroups, clusterId, logId);
+    const forLeases = (name: LeasedCall) => this.#clientIn(this.#leaseClients[name], address);
+    return grpcChannel(this.get(address), forLeases, clusterId, logId);
   }
 
   sinceCongested(address?: string): number {
@@ -69,7 +73,7 @@ export class NodeConnections implements CallNetwork {
   }
 
   close(): void {
-    for (const clients of [this.#clients, this.#groupClients]) {
+    for (const clients of [this.#clients, ...Object.values(this.#leaseClients)]) {
       for (const client of clients.values()) client.close();
       clients.clear();
     }

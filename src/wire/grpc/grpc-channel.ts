@@ -109,10 +109,13 @@ function methodOf<Name extends CallName>(name: Name): MethodOf<Name> {
   return (service as unknown as Record<Name, MethodOf<Name>>)[name];
 }
 
-/** @param forGroups the connection that carries the heartbeats of group members */
+/** The streams whose messages renew a lease. */
+export type LeasedCall = "JoinGroup" | "Work";
+
+/** @param forLeases returns the connection that carries only the streams of one such call */
 export function grpcChannel(
   client: Client,
-  forGroups: () => Client,
+  forLeases: (name: LeasedCall) => Client,
   clusterId: string | undefined,
   logId?: LogId,
 ): Channel {
@@ -125,7 +128,7 @@ export function grpcChannel(
       const method = methodOf(name);
       const { requestSerialize, responseDeserialize } = method;
       const { path, metadata } = route(method, clusterId, logId);
-      return (name === "JoinGroup" ? forGroups() : client)
+      return (name === "JoinGroup" || name === "Work" ? forLeases(name) : client)
         .makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata)
         .on("data", (message) => listener.message(message))
         .on("drain", () => listener.drain?.())

@@ -1,0 +1,71 @@
+import { LogError } from "../common/errors.ts";
+import { sleep } from "../common/scope.ts";
+import { isFinal } from "./append-stream.ts";
+import { Backoff, type ClientContext } from "./calls.ts";
+import type { HeldJob } from "./job.ts";
+import { LogProducer } from "./producer.ts";
+import type { AppendInput } from "./record.ts";
+
+/** The log and the queue from which dead jobs come. */
+interface Origin {
+  readonly log: string;
+  readonly queue: string;
+}
+
+/** Appends the dead jobs of one worker to a log. */
+export class DeadLetters {
+  readonly #context: ClientContext;
+  readonly #origin: Origin;
+  #producer: LogProducer<string | Uint8Array> | undefined;
+
+  constructor(context: ClientContext, origin: Origin) {
+    this.#context = context;
+    this.#origin = origin;
+  }
+
+  /**
+   * Repeats the append until it succeeds or the job is taken away, so that an outage of the log
+   * parks no job. A repeat can write a letter twice.
+   * @throws LogError if no repeat can succeed
+   */
+  async append(job: HeldJob): Promise<void> {
+    const { policy, random, scheduler } = this.#context;
+    const { signal } = job;
+    const backoff = new Backoff(policy, random);
+    this.#producer ??= new LogProducer(this.#context, {}, "work()", () => undefined);
+    for (;;) {
+      try {
+        await this.#producer.append(letterOf(job, this.#origin), { signal });
+        return;
+      } catch (cause) {
+        const error = LogError.from(cause);
+        const { code, hint, message, retryAfterMs = 0 } = error;
+        if (isFinal(error))
+          throw new LogError(code, `the dead letter cannot be written: ${message}`, {
+            hint,
+            cause,
+          });
+        await sleep(scheduler, Math.max(backoff.next(), retryAfterMs), signal);
+      }
+    }
+  }
+
+  [Symbol.dispose](): void {
+    void this.#producer?.close();
+  }
+}
+
+/** The new headers come last, so that they win if the job was a dead letter itself. */
+function letterOf({ id, lastError, record }: HeldJob, { log, queue }: Origin): AppendInput {
+  const headers = [
+    ...record.headers.map(({ name, value }) => [name, value]),
+    ["balsa-log", log],
+    ["balsa-queue", queue],
+    ["balsa-offset", String(id.offset)],
+    ["balsa-attempts", String(id.attempt)],
+    ["balsa-error", lastError],
+  ];
+  // A producer takes any list of pairs. Unlike a Map, it keeps repeated names and raw bytes.
+  const pairs = headers as unknown as AppendInput["headers"];
+  return { key: record.key, value: record.value ?? null, headers: pairs };
+}

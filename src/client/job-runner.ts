@@ -1,0 +1,120 @@
+import { LogError } from "../common/errors.ts";
+import { MAX_JOB_ERROR_BYTES } from "../common/limits.ts";
+import { messageAbout } from "../common/log-hints.ts";
+import type { JobOutcome } from "../wire/messages/log-messages.ts";
+import { invalid, kindOf } from "./append-arguments.ts";
+import type { ClientContext } from "./calls.ts";
+import type { DeadLetters } from "./dead-letters.ts";
+import { DecodedJob, type HeldJob, type Job } from "./job.ts";
+import type { WorkOptions } from "./queue-options.ts";
+import { type Codec, codecs, encodeInputs, plainOr } from "./record.ts";
+
+interface RunnerSettings<V> extends Pick<WorkOptions, "onFailure"> {
+  readonly queue: string;
+  readonly handler: (job: Job<V>) => unknown;
+  readonly codec: Codec<V> | undefined;
+  /** False if the queue has no source. What the handler returns is then ignored. */
+  readonly hasResults: boolean;
+  readonly deadLetters: DeadLetters | undefined;
+}
+
+const NO_RESULTS = new Uint8Array(0);
+
+/** Runs the program's code for the jobs of one worker, and turns what it does into outcomes. */
+export class JobRunner<V> {
+  readonly #context: ClientContext;
+  readonly #settings: RunnerSettings<V>;
+  readonly #codec: Codec<V>;
+  readonly #resultCodec: Codec<unknown>;
+
+  constructor(context: ClientContext, settings: RunnerSettings<V>) {
+    this.#context = context;
+    this.#settings = settings;
+    this.#codec = settings.codec ?? (codecs.bytes as Codec<V>);
+    this.#resultCodec = plainOr(settings.codec);
+  }
+
+  /** Runs the handler, or writes the dead letter of a dead job. Never rejects. */
+  async run(job: HeldJob): Promise<JobOutcome> {
+    const { id } = job;
+    const { deadLetters, handler } = this.#settings;
+    try {
+      if (!id.dead)
+        return { id, results: this.#encode(await handler(new DecodedJob(job, this.#codec))) };
+      if (deadLetters === undefined)
+        throw new LogError("INVALID_ARGUMENT", "the worker has no log for dead letters");
+      await deadLetters.append(job);
+      return { id, results: NO_RESULTS };
+    } catch (thrown) {
+      if (!job.isTaken) this.reportFailure(job, thrown);
+      const error = id.dead ? `${job.lastError}; ${firstLine(thrown)}` : firstLine(thrown);
+      return { id, error, results: NO_RESULTS };
+    }
+  }
+
+  /** Passes a failure to `onFailure`, or else warns once for each distinct error. */
+  reportFailure({ id: { attempt, offset }, key }: HeldJob, error: unknown): void {
+    const { onFailure, queue } = this.#settings;
+    if (onFailure === undefined) {
+      const line = firstLine(error);
+      const job = `job ${offset} of the queue ${queue} in attempt ${attempt}`;
+      return this.#warn(line, `failed at ${job}: ${line}. onFailure receives every failure.`);
+    }
+    new Promise((resolve) => resolve(onFailure({ offset, key, attempt, error }))).catch(
+      (thrown: unknown) => {
+        const line = firstLine(thrown);
+        this.#warn(line, `has an onFailure that failed: ${line}. Catch errors in onFailure.`);
+      },
+    );
+  }
+
+  /** @throws LogError INVALID_ARGUMENT | RECORD_TOO_LARGE */
+  #encode(returned: unknown): Uint8Array {
+    if (returned === undefined || returned === null) return NO_RESULTS;
+    if (!this.#settings.hasResults) {
+      if (looksLikeResults(returned))
+        this.#warn("results", "ignores the returned records. Only a queue with a source has them.");
+      return NO_RESULTS;
+    }
+    if (!Array.isArray(returned))
+      throw invalid(
+        `the handler returned ${kindOf(returned)}, not an array of records`,
+        "return [{ key, value }] to append results, or return nothing",
+      );
+    if (returned.length === 0) return NO_RESULTS;
+    try {
+      return encodeInputs(returned, this.#resultCodec, this.#context.mistakes);
+    } catch (cause) {
+      const { code, hint, message } = LogError.from(cause);
+      throw new LogError(code, `the results cannot be stored: ${message}`, { hint, cause });
+    }
+  }
+
+  #warn(mistake: string, text: string): void {
+    const { binding, mistakes } = this.#context;
+    mistakes?.report(messageAbout(binding.name, "work()"), mistake, () => text);
+  }
+}
+
+/** The entries of `Promise.allSettled` also have a `value`, but they are not records. */
+function looksLikeResults(returned: unknown): boolean {
+  const first: object = Object(Array.isArray(returned) ? returned[0] : undefined);
+  return "value" in first && !("status" in first);
+}
+
+/** Describes anything that a handler can throw, in one line that is never empty. */
+function firstLine(thrown: unknown): string {
+  let text = "";
+  try {
+    const { message } = Object(thrown) as { readonly message?: unknown };
+    text = typeof message === "string" && message.trim() !== "" ? message : String(thrown);
+  } catch {
+    // An object without a prototype cannot be converted to a string.
+  }
+  const [line = ""] = text
+    .trimStart()
+    .slice(0, MAX_JOB_ERROR_BYTES)
+    .split(/[\r\n]/);
+  // The conversion replaces half of a surrogate pair, which a protobuf string must not have.
+  return line === "" ? `the handler threw ${kindOf(thrown)}` : Buffer.from(line).toString();
+}

@@ -1,0 +1,213 @@
+import { LogError } from "../common/errors.ts";
+import { errorAbout } from "../common/log-hints.ts";
+import { type Deferred, deferred } from "../common/promises.ts";
+import { Scope, sleep } from "../common/scope.ts";
+import type { JobId, JoinQueue, WorkResponse } from "../wire/messages/log-messages.ts";
+import { isFinal, LeaderLivenessCheck } from "./append-stream.ts";
+import { changed } from "./binding.ts";
+import { Backoff, type ClientContext, gaveUp } from "./calls.ts";
+import { HeldJob } from "./job.ts";
+import type { JobRunner } from "./job-runner.ts";
+import { TimeSlice } from "./time-slice.ts";
+import { WorkStream } from "./work-stream.ts";
+
+/** The part of a worker's first message that is the same on all its streams. */
+export type WorkerSettings = Omit<JoinQueue, "queueId" | "workerId" | "held">;
+
+/** After a stream that lasted this long, the pauses between attempts begin at their shortest. */
+const SETTLED_MS = 1000;
+
+/**
+ * One call of `work`. The worker keeps its jobs when a stream ends: it opens another one, names the
+ * jobs, and repeats their outcomes. So an election or a lost connection runs no job twice.
+ */
+export class Worker<V> {
+  readonly #context: ClientContext;
+  readonly #settings: WorkerSettings;
+  readonly #runner: JobRunner<V>;
+  /** The jobs that the leader has neither closed nor taken, by {@link keyOf}. */
+  readonly #held = new Map<string, HeldJob>();
+  /** The jobs that have arrived and not started. */
+  readonly #arrived: HeldJob[] = [];
+  #arrival: Deferred<void> | undefined;
+  /** The number of held jobs that have no outcome yet. */
+  #unfinished = 0;
+  /** Ends when the worker ends, with the reason. */
+  readonly #life = new Scope();
+  /** Limits how long a stopped worker waits for the leader, once all its jobs have run. */
+  #lastWait: Scope | undefined;
+  #isStopping = false;
+  #stream: WorkStream | undefined;
+  #joined = { queueId: 0, workerId: 0 };
+  /** Why the last stream ended, unless the worker has joined again since. */
+  #lastFailure: LogError | undefined;
+
+  constructor(context: ClientContext, settings: WorkerSettings, runner: JobRunner<V>) {
+    this.#context = context;
+    this.#settings = settings;
+    this.#runner = runner;
+  }
+
+  /** Works until `stop` aborts and all outcomes are committed. @throws LogError */
+  async run(stop: AbortSignal): Promise<void> {
+    if (stop.aborted) return;
+    using life = this.#life.follow(this.#context.closing);
+    life.signal.addEventListener("abort", () => this.#stream?.cancel(life.error as LogError));
+    stop.addEventListener("abort", () => this.#stop());
+    void this.#startJobs();
+    const reason = await this.#stayJoined();
+    life.end(reason);
+    this.#lastWait?.[Symbol.dispose]();
+    this.#arrival?.resolve();
+    // A stopped worker without jobs has lost nothing, however its stream has ended.
+    if (this.#isDone) return;
+    const jobs = [...this.#held.values()];
+    const error = errorAbout(this.#context.binding.name, reason);
+    for (const job of jobs) job.take(error);
+    const isUnsure = jobs.some(({ outcome }) => outcome !== undefined);
+    throw isUnsure ? changed(error, error.message, { outcome: "unknown" }) : error;
+  }
+
+  get #isDone(): boolean {
+    return this.#isStopping && this.#held.size === 0;
+  }
+
+  #stop(): void {
+    this.#isStopping = true;
+    this.#stream?.stop();
+    if (this.#isDone && this.#stream === undefined)
+      this.#life.end(new LogError("CLOSED", "the worker is stopped"));
+    this.#limitLastWait();
+  }
+
+  /** A leader can be alive and still commit nothing, for example if its disk is full. */
+  #limitLastWait(): void {
+    if (!this.#isStopping || this.#life.signal.aborted) return;
+    this.#lastWait?.[Symbol.dispose]();
+    if (this.#unfinished > 0) return;
+    const { binding, policy, scheduler } = this.#context;
+    this.#lastWait = new Scope().limit(scheduler, policy.maxElapsedMs, binding.congestion());
+    this.#lastWait.signal.addEventListener("abort", () => {
+      const message = `the last outcomes were not confirmed in ${policy.maxElapsedMs} ms`;
+      const hint = "these jobs may run again; `balsa check` says what is wrong with the cluster";
+      this.#life.end(gaveUp(new LogError("TIMEOUT", message, { hint }), this.#lastFailure));
+    });
+  }
+
+  /** Opens one stream after the other, and returns the reason why no further one is opened. */
+  async #stayJoined(): Promise<LogError> {
+    const { binding, clock, endpoints, policy, random, scheduler } = this.#context;
+    const backoff = new Backoff(policy, random);
+    let address = endpoints.leaderOrNext();
+    let lostMs = clock.nowMs();
+    let hinted = false;
+    while (this.#life.error === undefined) {
+      const startedMs = clock.nowMs();
+      const ended = await this.#serve(address).catch((thrown) => LogError.from(thrown));
+      const wasJoined = this.#stream?.isJoined === true;
+      this.#stream = undefined;
+      if (this.#life.signal.aborted) break;
+      if (this.#isDone) return ended;
+      const reason = (this.#lastFailure = binding.failed(address, ended));
+      const nowMs = clock.nowMs();
+      if (wasJoined) lostMs = nowMs;
+      if (wasJoined && nowMs - startedMs > SETTLED_MS) backoff.reset();
+      if (isFinal(reason) || !policy.enabled) return reason;
+      if (nowMs - lostMs >= policy.maxElapsedMs)
+        return gaveUp(new LogError("TIMEOUT", "no leader answers"), reason, nowMs - lostMs);
+      // The leader keeps the jobs of a broken stream only briefly, so the worker tries it first.
+      if (wasJoined && reason.code === "UNAVAILABLE" && reason.leader === undefined) hinted = false;
+      else {
+        // Skip the pause if the error names the leader, but not twice in a row: two nodes may name
+        // each other.
+        hinted = endpoints.leaderFailed(address, reason) && !hinted;
+        address = endpoints.leaderOrNext();
+      }
+      const pauseMs = hinted ? 0 : backoff.next(this.#settings.leaseMs / 4);
+      if (pauseMs > 0) await sleep(scheduler, pauseMs, this.#life.signal).catch(() => undefined);
+    }
+    return this.#life.error as LogError;
+  }
+
+  /** Works on one stream, and resolves with the reason when that stream ends. */
+  async #serve(address: string): Promise<LogError> {
+    const channel = await this.#context.binding.channel(address, this.#life.signal);
+    this.#life.signal.throwIfAborted();
+    const held = [...this.#held.values()].map(({ id }) => id);
+    const first = { join: { ...this.#settings, ...this.#joined, held }, stop: this.#isStopping };
+    const stream = new WorkStream(this.#context, address, channel, first, (response) =>
+      this.#receive(stream, response),
+    );
+    this.#stream = stream;
+    // A worker knows no term, so it leaves a silent node for any other that leads.
+    using _ = new LeaderLivenessCheck(this.#context, stream, 0);
+    return await stream.ended;
+  }
+
+  #receive(stream: WorkStream, { joined, closed, taken, jobs }: WorkResponse): void {
+    for (const id of closed) this.#release(id);
+    for (const id of taken) this.#release(id, true);
+    if (joined !== null) {
+      this.#joined = { queueId: joined.queueId, workerId: joined.workerId };
+      this.#lastFailure = undefined;
+      for (const { outcome } of this.#held.values()) if (outcome) stream.report(outcome);
+    }
+    for (const { id, lastError, record } of jobs) {
+      if (id === null || record === null || this.#held.has(keyOf(id))) continue;
+      const job = new HeldJob(id, record, lastError);
+      this.#held.set(keyOf(id), job);
+      this.#unfinished++;
+      this.#arrived.push(job);
+    }
+    if (jobs.length > 0) this.#arrival?.resolve();
+    if (closed.length + taken.length + jobs.length > 0) this.#limitLastWait();
+  }
+
+  /** Forgets a job. One that is closed before it has run counts as taken. */
+  #release(id: JobId, isTaken = false): void {
+    const job = this.#held.get(keyOf(id));
+    if (job === undefined) return;
+    this.#held.delete(keyOf(id));
+    const { outcome } = job;
+    if (outcome === undefined) this.#unfinished--;
+    else if (!isTaken || outcome.error !== undefined) return;
+    const message = `the job at offset ${id.offset} was taken from this worker`;
+    const hint =
+      "it ran for longer than jobTimeoutMs, the leader heard nothing from the worker for " +
+      "leaseMs, or an operator dropped it";
+    const error = errorAbout(
+      this.#context.binding.name,
+      new LogError("ABORTED", message, { hint }),
+    );
+    job.take(error);
+    this.#runner.reportFailure(job, error);
+  }
+
+  /**
+   * Starts the jobs as they arrive. A loop does this, and not the stream's listener, so that
+   * handlers run in the asynchronous context of the caller of `work`.
+   */
+  async #startJobs(): Promise<void> {
+    while (!this.#life.signal.aborted) {
+      if (this.#arrived.length === 0) await (this.#arrival = deferred()).promise;
+      const slice = new TimeSlice(this.#context);
+      for (const job of this.#arrived.splice(0)) {
+        if (slice.isOver) await slice.next();
+        if (!job.isTaken) void this.#runJob(job);
+      }
+    }
+  }
+
+  async #runJob(job: HeldJob): Promise<void> {
+    const outcome = await this.#runner.run(job);
+    if (job.isTaken) return;
+    job.outcome = outcome;
+    this.#unfinished--;
+    if (this.#stream?.isJoined === true) this.#stream.report(outcome);
+    this.#limitLastWait();
+  }
+}
+
+function keyOf({ offset, attempt, dead }: JobId): string {
+  return `${offset} ${attempt} ${dead}`;
+}

@@ -11,10 +11,7 @@ import type {
 import type { ClientContext } from "./calls.ts";
 
 const HEARTBEAT_MS = 1000;
-/**
- * Outcomes share a message up to this size, and a larger one is sent alone. Messages are small,
- * because only a whole message renews the lease, and a link may be slow.
- */
+/** Outcomes share a message up to this size, and a larger one is sent alone. */
 const MESSAGE_BYTES = 64 << 10;
 /** The bytes of an outcome besides its error and its results. */
 const OUTCOME_ENVELOPE_BYTES = 32;

@@ -135,12 +135,12 @@ export class Worker<V> {
     this.#life.signal.throwIfAborted();
     const held = [...this.#held.values()].map(({ id }) => id);
     const first = { join: { ...this.#settings, ...this.#joined, held }, stop: this.#isStopping };
-    const stream = new WorkStream(this.#context, address, channel, first, (response) =>
-      this.#receive(stream, response),
-    );
+    const stream = new WorkStream(this.#context, address, channel, first, (response) => {
+      if (response.joined !== null) liveness.term = response.joined.term;
+      this.#receive(stream, response);
+    });
     this.#stream = stream;
-    // A worker knows no term, so it leaves a silent node for any other that leads.
-    using _ = new LeaderLivenessCheck(this.#context, stream, 0);
+    using liveness = new LeaderLivenessCheck(this.#context, stream, 0);
     return await stream.ended;
   }
 

@@ -20,7 +20,7 @@ import { CLUSTER_ID_KEY } from "../wire/grpc/grpc-channel.ts";
 import { adminService, logService } from "../wire/protos.ts";
 import { LOG_ID_KEY, logIdIn, namedPath } from "../wire/log-routing.ts";
 import type { Method, Received } from "../wire/method.ts";
-import { readOneAhead } from "../wire/grpc/grpc-internals.ts";
+import { onRequestPiece, readOneAhead } from "../wire/grpc/grpc-internals.ts";
 import { endStream, respond } from "../wire/status.ts";
 import type { NodeService } from "./handlers.ts";
 import { RIGHTS_KEY } from "./logs.ts";
@@ -154,6 +154,7 @@ class GrpcDuplex
     // Each message is checked, because the node may have learned its cluster id since the call
     // began.
     call.on("data", (request: object) => listener.message(this.headers.admit(request)));
+    if (listener.progress !== undefined) onRequestPiece(call, listener.progress);
     call.on("end", () => listener.end());
     call.on("drain", () => listener.drain());
   }

@@ -52,6 +52,8 @@ class WorkStream implements WorkerStream {
   start(): void {
     this.#call.listen({
       message: (received) => this.#receive(received),
+      // On a slow link, the heartbeats of a worker wait behind its results.
+      progress: () => this.#place?.heard([], false),
       end: () => this.end(undefined),
       drain: () => undefined,
     });
@@ -132,7 +134,8 @@ class WorkStream implements WorkerStream {
     const early = this.#early ?? [];
     this.#place = place;
     this.#early = undefined;
-    this.#call.write({ ...NOTHING, joined: { queueId: place.queueId, workerId: place.workerId } });
+    const { queueId, term, workerId } = place;
+    this.#call.write({ ...NOTHING, joined: { queueId, workerId, term } });
     this.#call.resume();
     for (const request of early) this.#report(place, request);
   }

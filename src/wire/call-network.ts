@@ -114,6 +114,8 @@ export interface ServerDuplex<Request, Response> extends ServerStream<Response> 
 
 export interface ServerListener<Request> {
   message(request: Received<Request>): void;
+  /** Called when a part of a message has arrived, if the network carries messages in parts. */
+  readonly progress?: () => void;
   /** Called when the connection can take more data, after `write` has returned false. */
   drain(): void;
   /** Called when the caller has sent its last request. */

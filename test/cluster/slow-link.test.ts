@@ -94,6 +94,24 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
     expect(link.bytes).toBeLessThan(1.2 * 2 * BYTES);
   });
 
+  it("a worker keeps its job while it uploads the results", async ({ expect }) => {
+    await using near = await connect({ endpoints: real.endpoints }, PATIENT_CONNECT);
+    for (const name of ["jobs", "results"]) await near.logs.create(name);
+    await near.log("jobs").producer().append({ value: "job" });
+    await using link = await slowLink(real.endpoints[0]);
+    await using far = await connect({ endpoints: link.address, retry }, PATIENT_CONNECT);
+    const stop = new AbortController();
+    const handler = () => {
+      stop.abort();
+      return [{ value }];
+    };
+    const queue = far.log("results").queue("q", { source: "jobs" });
+    await queue.work(handler, { leaseMs: 3000, signal: stop.signal });
+    expect(await near.log("results").offsets()).toMatchObject({ highWatermark: 1 });
+    expect(link.bytes).toBeLessThan(1.2 * BYTES);
+    expect(link.bytes).toBeGreaterThan(BYTES);
+  });
+
   it("the client gives up on a node that stops in the middle of an upload", async ({ expect }) => {
     await using cluster = await startFakeCluster(1);
     await using link = await slowLink(cluster.addressOf("n1"));

@@ -156,6 +156,15 @@ export function tapRequest(stream: ServerHttp2Stream, tap: RequestTap): boolean 
 }
 
 /**
+ * Calls `listener` for each piece of the requests of a server's call. The library reports a message
+ * only when it is complete, which can take very long on a slow link.
+ */
+export function onRequestPiece(call: Readable, listener: () => void): void {
+  const { stream } = (call as unknown as { call: { stream: ServerHttp2Stream } }).call;
+  stream.on("data", listener);
+}
+
+/**
  * Makes grpc-js read 1 message ahead of a paused call instead of 16, each of up to 5 MiB. Only a
  * constructor may set this mark, and the library passes no option to it.
  */

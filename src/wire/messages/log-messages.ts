@@ -398,6 +398,8 @@ export interface QueueJoined {
   /** A queue that is deleted and created again has another id. */
   readonly queueId: number;
   readonly workerId: number;
+  /** If this node falls silent, a leader of a later term has replaced it. */
+  readonly term: number;
 }
 
 export interface Job {

@@ -65,6 +65,7 @@ export class Crew {
     return {
       queueId: this.#queue.id,
       workerId: id,
+      term: this.#context.leader.term,
       heard: (outcomes, stops) => {
         if (this.#endedBy !== undefined) return stream.end(this.#endedBy);
         const isNews = worker === undefined || worker.isLost || outcomes.length > 0 || stops;

@@ -77,6 +77,7 @@ export interface WorkerStream {
 export interface WorkerPlace {
   readonly queueId: number;
   readonly workerId: number;
+  readonly term: number;
   /**
    * Renews the lease and takes the outcomes. The worker gets nothing before the first call.
    * @param stops whether the worker wants no more jobs

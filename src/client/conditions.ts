@@ -1,8 +1,10 @@
 import type { LogError } from "../common/errors.ts";
 import type { AppendRequest } from "../wire/messages/log-messages.ts";
+import { hasOtherKeys } from "../wire/records/key-condition.ts";
 import { invalid, kindOf } from "./append-arguments.ts";
 import { changed } from "./binding.ts";
 import type { Mistakes, Names } from "./mistakes.ts";
+import type { AppendInput } from "./record.ts";
 
 /** What must be true of the log for an append to be written. */
 export interface AppendExpectation {
@@ -12,8 +14,8 @@ export interface AppendExpectation {
   readonly nextOffset?: number | undefined;
   /**
    * The newest record of the key must have this offset, which proves that nobody else has changed
-   * its value meanwhile. In a batch, the key of the first record counts. `null` requires that the
-   * key does not exist or is deleted. The log must be compacted by key.
+   * the key meanwhile. In a batch, only the key of the first record is checked. `null` requires
+   * that the key does not exist or is deleted. The log needs `key.index`, or compaction.
    */
   readonly lastKeyOffset?: number | null | undefined;
 }
@@ -39,10 +41,26 @@ const EXAMPLE = "expect: { nextOffset } or expect: { lastKeyOffset }";
 /**
  * Returns the condition in the options, if there is one. The result is a copy, because the caller
  * may change its object before the append is sent.
- * @param first the first record of the append
+ * @param inputs the records of the append, which must be valid if there are several
  * @throws LogError INVALID_ARGUMENT
  */
 export function conditionIn(
+  call: string,
+  options: ConditionOptions,
+  inputs: readonly unknown[],
+  mistakes: Mistakes | undefined,
+): AppendExpectation | undefined {
+  const condition = givenCondition(call, options, inputs[0], mistakes);
+  if (condition?.lastKeyOffset === null && hasOtherKeys(inputs as readonly AppendInput[]))
+    mistakes?.report(call, "several keys", () => ONLY_FIRST_KEY);
+  return condition;
+}
+
+const ONLY_FIRST_KEY =
+  "checks only that the key of the first record does not exist, but the batch has other keys " +
+  "too. To check each key, append its records on their own.";
+
+function givenCondition(
   call: string,
   options: ConditionOptions,
   first: unknown,
@@ -101,8 +119,8 @@ export function withConditionHint(
   if (!isAboutKey || error.hint !== undefined) return error;
   return changed(error, error.message, {
     hint:
-      "ifOffset and expect.lastKeyOffset need a record with a key, in a log that is compacted " +
-      "by key; expect: { nextOffset } works in every log",
+      "ifOffset and expect.lastKeyOffset need a record with a key, in a log with key.index=true " +
+      "or compaction; expect: { nextOffset } works in every log",
   });
 }
 

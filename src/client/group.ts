@@ -317,7 +317,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const { mistakes } = this.#context;
     mistakes?.checkOptions("group.append()", given, GROUP_APPEND_OPTIONS);
     const batch = encodeResults(inputs, codec ?? plainOr(this.#options.codec), records, mistakes);
-    const expect = conditionIn("group.append()", options, inputs[0], mistakes);
+    const expect = conditionIn("group.append()", options, inputs, mistakes);
     const turn = this.#turn;
     if (turn === undefined) throw replaced();
     const span = spanOf(records, turn);

@@ -22,6 +22,8 @@ export interface ImportOptions {
   readonly sequence?: number | undefined;
   /** Nothing is written unless the input's first record gets this offset. */
   readonly expectNextOffset?: number | undefined;
+  /** Nothing is written unless this is the offset of the newest record of the first key. */
+  readonly expectLastKeyOffset?: number | null | undefined;
   readonly recordsPerSecond?: number | undefined;
   /** The import stops reading while this many bytes are unacknowledged. Default 16 MiB. */
   readonly maxBufferedBytes?: number | undefined;
@@ -169,6 +171,8 @@ class Import {
         const known = Math.min(read.length, this.#stillKnown);
         this.#skipped += known;
         if (known === read.length) continue;
+        if (this.#skipped > 0 && this.#options.expectLastKeyOffset !== undefined)
+          throw partlyKnown();
         await this.#nextTurn();
         if (signal.aborted) throw signal.reason;
         this.#send(known === 0 ? read : read.slice(known));
@@ -209,12 +213,14 @@ class Import {
   }
 
   #send(batch: Batch): void {
-    const { expectNextOffset: nextOffset, silenceMs } = this.#options;
+    const { expectNextOffset: nextOffset, expectLastKeyOffset: lastKeyOffset } = this.#options;
+    const { silenceMs } = this.#options;
+    const hasCondition = nextOffset !== undefined || lastKeyOffset !== undefined;
     // If the first record was skipped, the condition already held when that record was appended.
     const isFirst = this.#skipped + this.#sent === 0;
     const outcome = this.#producer
       .appendBatch(batch, {
-        expect: isFirst && nextOffset !== undefined ? { nextOffset } : undefined,
+        expect: isFirst && hasCondition ? { nextOffset, lastKeyOffset } : undefined,
         sequence: this.#nextSequence,
         signal: this.#waiting.signal,
         timeoutMs: silenceMs === undefined ? undefined : Number.POSITIVE_INFINITY,
@@ -266,6 +272,13 @@ class Import {
     );
     await all.finally(cancel);
   }
+}
+
+/** The rest of such an input would be written without its condition. */
+function partlyKnown(): LogError {
+  return new LogError("INVALID_ARGUMENT", "the producer has appended a part of the input before", {
+    hint: "an input with a condition on a key is one batch: give it sequence numbers of its own",
+  });
 }
 
 async function* each(batches: AsyncIterable<Batch> | Iterable<Batch>): AsyncGenerator<Batch, void> {

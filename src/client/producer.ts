@@ -229,7 +229,7 @@ export class LogProducer<V> implements Producer<V> {
     const recordCount = inputs.length;
     checkCallOptions(options);
     const { sequence } = options;
-    const expect = conditionIn(this.#call, options, inputs[0], mistakes);
+    const expect = conditionIn(this.#call, options, inputs, mistakes);
     const bytes = payload.length + APPEND_OVERHEAD_BYTES;
     this.#checkRoom(bytes);
     this.#isNumbered = sequence !== undefined;

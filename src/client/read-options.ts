@@ -21,7 +21,11 @@ export type From =
 export interface ReadOptions<V = Uint8Array> {
   /** Decodes the values. By default, values are bytes. */
   readonly codec?: Codec<V> | undefined;
-  /** Selects the records with this key. Other records are not decoded. */
+  /**
+   * Selects the records with this key. Other records are not decoded. In a log with `key.index`,
+   * the node does not read them either, and a tail from the start fails with `OFFSET_TRIMMED` if
+   * the key's history may have lost its beginning.
+   */
   readonly key?: string | Uint8Array | undefined;
   /** Selects the records whose key begins with this prefix. Other records are not decoded. */
   readonly keyPrefix?: string | undefined;
@@ -139,6 +143,8 @@ export function checkReadOptions(options: Omit<ReadOptions, "codec">): void {
 export interface KeyFilter {
   /** The nodes may omit records whose key does not begin with this prefix. */
   readonly prefix: Uint8Array;
+  /** The only key that is wanted, if there is one. It is the prefix, too, for older nodes. */
+  readonly key?: Uint8Array;
   readonly has: (record: LogRecord) => boolean;
 }
 
@@ -157,7 +163,11 @@ export function keyFilter({
   const wanted = readKey(bytes);
   const isWanted = (found: LogRecord["key"]) =>
     found instanceof Uint8Array ? Buffer.compare(found, bytes) === 0 : found === wanted;
-  return { prefix: bytes, has: (record) => isWanted(record.key) && hasItsPrefix(record) };
+  return {
+    prefix: bytes,
+    key: bytes,
+    has: (record) => isWanted(record.key) && hasItsPrefix(record),
+  };
 }
 
 function hasPrefix({ key }: LogRecord, prefix: string): boolean {

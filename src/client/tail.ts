@@ -8,6 +8,7 @@ import type {
   TailResponse,
   WireConsistency,
 } from "../wire/messages/log-messages.ts";
+import { lostBeginning } from "../wire/read-from.ts";
 import { arrivals } from "./arrivals.ts";
 import {
   Backoff,
@@ -86,6 +87,8 @@ interface Unpacked {
 const DEFAULT_MAX_BYTES = 512 * 1024;
 /** The client gives up on a node whose first message takes longer than this: it may be paused. */
 const BEGIN_TIMEOUT_MS = 5000;
+
+const SKIP_TO_START = 'onTrimmed: "skip-to-start", or the flag --on-trimmed skip-to-start,';
 
 export class TailIterator<V> implements Tail<V> {
   readonly #context: ClientContext;
@@ -279,7 +282,7 @@ export class TailIterator<V> implements Tail<V> {
    */
   #naming(error: LogError): LogError {
     const { code, logStartOffset, hint } = error;
-    if (code !== "OFFSET_TRIMMED" || logStartOffset === undefined) return error;
+    if (code !== "OFFSET_TRIMMED" || (logStartOffset ?? 0) <= (this.#position ?? 0)) return error;
     const message = `offset ${this.#position} is gone; the log starts at ${logStartOffset}`;
     return new LogError(code, message, { logStartOffset, hint, cause: error });
   }
@@ -302,6 +305,22 @@ export class TailIterator<V> implements Tail<V> {
     return true;
   }
 
+  /** Whether the tail reads all records of one key. */
+  get #isHistory(): boolean {
+    return this.#keys?.key !== undefined && (this.#options.from ?? "start") === "start";
+  }
+
+  /** Handles the first message that the tail receives, which has no records. */
+  async #begin({ highWatermark, keyIndexed }: TailResponse): Promise<void> {
+    const { onSkipped, onTrimmed, to } = this.#options;
+    if (to === "end") this.#end ??= highWatermark;
+    const start = this.#position ?? 0;
+    if (keyIndexed !== true || !this.#isHistory || start === 0) return;
+    if (onTrimmed !== "skip-to-start") throw lostBeginning(start, SKIP_TO_START);
+    this.#skipped = start;
+    await onSkipped?.(start);
+  }
+
   /** Reads from one node. Calls `served` when the node advances the tail or has no more records. */
   async *#stream(
     address: string,
@@ -315,6 +334,7 @@ export class TailIterator<V> implements Tail<V> {
       rawFrames: true,
       maxBytes,
       minHighWatermark: this.#bound,
+      key: this.#keys?.key,
       keyPrefix: this.#keys?.prefix,
       newestOnly,
     };
@@ -333,8 +353,9 @@ export class TailIterator<V> implements Tail<V> {
         const isServed = ({ highWatermark, nextOffset }: TailResponse): boolean =>
           nextOffset > request.fromOffset || nextOffset >= highWatermark;
         if (messages.some(isServed)) served();
+        if (!this.#begun) await this.#begin(messages[0] as TailResponse);
         const { fault, next, records } = this.#unpack(messages);
-        // Filter here too: a node filters only by prefix, and an older node does not filter at all.
+        // Filter here too, because an older node filters only by prefix, or not at all.
         yield this.#keys === undefined ? records : records.filter(this.#keys.has);
         if (fault !== undefined) throw fault;
         if (next <= (this.#position ?? 0)) continue;
@@ -382,11 +403,16 @@ export class TailIterator<V> implements Tail<V> {
     }
   }
 
-  /** Resolves the options `from` and `to` to offsets, unless that was already done. */
+  /**
+   * Resolves the options `from` and `to` to offsets, unless that was already done. A tail of one key
+   * is short, so it saves these round trips: it tries offset 0, and its first message has the end.
+   */
   async #lookUp(options: CallOptions): Promise<void> {
     const { from = "start", to } = this.#options;
+    if (this.#isHistory) this.#position ??= 0;
     this.#position ??= await offsetOf(from, (atTimestamp) => this.#offsets(options, atTimestamp));
     if (to === undefined || this.#end !== undefined) return;
+    if (to === "end" && this.#keys?.key !== undefined) return;
     this.#end = to === "end" ? (await this.#offsets(options)).highWatermark : to;
   }
 

@@ -160,7 +160,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
   async append(input: AppendInput, options: StateAppendOptions = {}): Promise<Result> {
     refuseOtherLog(options);
     processMistakes.checkOptions("node.append()", options, APPEND_OPTIONS);
-    const expect = conditionIn("node.append()", { ...options }, input, processMistakes);
+    const expect = conditionIn("node.append()", { ...options }, [input], processMistakes);
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     const { clock, producer } = this.#options;
     const { signal } = this.#stopping;

@@ -1,5 +1,6 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { type ErrorCode, LogError } from "../common/errors.ts";
+import { CONDITIONS_HINT } from "./http-query.ts";
 
 /* What the method and the headers of a request for records ask for, as RFC 9110 defines them. */
 
@@ -43,9 +44,7 @@ export function checkMethod({ method = "" }: IncomingMessage): void {
 export function meetsConditions({ headers, method }: IncomingMessage): boolean {
   const failed = (message: string) =>
     new LogError("EXPECTATION_FAILED", message, {
-      hint:
-        "?producer=NAME writes each line once; " +
-        "to append only at a certain offset, use `balsa append --expect-next-offset`",
+      hint: `?producer=NAME writes each line once; ${CONDITIONS_HINT}`,
     });
   if ((headers["if-match"] ?? "*") !== "*")
     throw failed("If-Match cannot hold, because records have no entity tags");
@@ -60,7 +59,7 @@ export function meetsConditions({ headers, method }: IncomingMessage): boolean {
 const IGNORED_HEADERS: Readonly<Record<string, string>> = {
   "Idempotency-Key": "?producer=NAME writes each line once",
   "Content-Range": "to continue an upload, send all of it again with ?producer=NAME",
-  "If-Unmodified-Since": "the append had no condition",
+  "If-Unmodified-Since": CONDITIONS_HINT,
   "Content-MD5": "the body was not checked",
   "Content-Digest": "the body was not checked",
 };

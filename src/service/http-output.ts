@@ -33,6 +33,8 @@ export class RecordOutput {
    * the same name.
    */
   readonly #ofLog: string;
+  /** The offset of a record of another key that the reader has passed since its last event. */
+  #passed: number | undefined;
 
   constructor(
     response: ServerResponse,
@@ -56,8 +58,12 @@ export class RecordOutput {
     this.#beat(this.#scheduler);
   }
 
-  /** Writes the records, and resolves when the response has room for more. */
-  async write(records: readonly LogRecord[]): Promise<void> {
+  /**
+   * Writes the records, and resolves when the response has room for more.
+   * @param next the offset at which the read continues
+   */
+  async write(records: readonly LogRecord[], next?: number): Promise<void> {
+    this.#passed = next === undefined || records.at(-1)?.offset === next - 1 ? undefined : next - 1;
     if (records.length === 0) return;
     const lines = records.map((record) => {
       const json = JSON.stringify(recordJson(printed(record)));
@@ -69,6 +75,13 @@ export class RecordOutput {
     await once(this.#response, "drain", { signal: this.#signal });
   }
 
+  /** An id moves the reader of a quiet key on, so that retention does not overtake its position. */
+  #heartbeat(): string {
+    const passed = this.#passed;
+    this.#passed = undefined;
+    return passed === undefined ? ":\n\n" : `id: ${passed}${this.#ofLog}\n\n`;
+  }
+
   #beat(scheduler: Scheduler): void {
     if (this.#signal.aborted) return;
     let cancel: Cancel;
@@ -76,7 +89,7 @@ export class RecordOutput {
       cancel = scheduler.after(HEARTBEAT_MS, () => {
         // A response that has ended stays open until a slow reader has received all of it.
         const { writableEnded, writableNeedDrain } = this.#response;
-        if (!writableEnded && !writableNeedDrain) this.#response.write(":\n\n");
+        if (!writableEnded && !writableNeedDrain) this.#response.write(this.#heartbeat());
         beatLater();
       });
     };

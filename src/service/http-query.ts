@@ -2,11 +2,14 @@ import { isUtf8 } from "node:buffer";
 import type { IncomingMessage } from "node:http";
 import { LogError } from "../common/errors.ts";
 import type { Consistency } from "../runtime/replica/reads/read-api.ts";
+import type { AppendRequest } from "../wire/messages/log-messages.ts";
 import { type ReadFrom, readFromIn } from "../wire/read-from.ts";
 
 /** The parameters of a read over HTTP. */
 interface Query {
-  readonly from: ReadFrom;
+  /** `newest` is the newest record of `key`. */
+  readonly from: ReadFrom | "newest";
+  readonly key: Buffer | undefined;
   readonly limit: number;
   readonly consistency: Consistency;
   /** The id of the named log from which the reader received its last event. */
@@ -16,21 +19,81 @@ interface Query {
 /** @throws LogError INVALID_ARGUMENT */
 export function queryOf(request: IncomingMessage): Query {
   const { headers } = request;
-  const query = parametersOf(request, ["from", "limit", "consistency"]);
+  const query = parametersOf(request, ["from", "key", "limit", "consistency"]);
   const [last, logId] = headers["last-event-id"]?.toString().split("@") ?? [];
-  const wanted = query.get("from") ?? "start";
-  const from = last === undefined ? readFromIn(wanted) : afterEvent(last);
-  if (from === undefined) {
-    const hint = "start, end, an offset, -N for the last N, or @time: @2026-01-31T12:00:00Z";
-    throw invalid(`"${last ?? wanted}" is not a position`, hint);
-  }
+  const key = keyIn(query);
+  const from = positionIn(query.get("from") ?? "start", last, key !== undefined);
   const limit = Number(query.get("limit") ?? Number.POSITIVE_INFINITY);
   if (!(limit > 0) || (query.has("limit") && !Number.isSafeInteger(limit)))
     throw invalid(`limit: "${query.get("limit")}" is not a number of records`, "limit=100");
   const consistency = query.get("consistency") ?? "linearizable";
   if (consistency !== "linearizable" && consistency !== "local")
     throw invalid(`consistency: "${consistency}" is not known`, "linearizable, or local");
-  return { from, limit, consistency, logId };
+  return { from, key, limit, consistency, logId };
+}
+
+const NEWEST_HINT = "?key=KEY&from=newest reads the newest record of a key";
+
+function positionIn(wanted: string, lastEvent: string | undefined, hasKey: boolean): Query["from"] {
+  if (wanted === "newest" && !hasKey) throw invalid("from=newest needs a key", NEWEST_HINT);
+  if (wanted === "newest" && lastEvent === undefined) return wanted;
+  const from = lastEvent === undefined ? readFromIn(wanted) : afterEvent(lastEvent);
+  if (from === undefined) {
+    const hint = "start, end, an offset, -N for the last N, or @time: @2026-01-31T12:00:00Z";
+    throw invalid(`"${lastEvent ?? wanted}" is not a position`, hint);
+  }
+  if (hasKey && typeof from === "object" && "last" in from)
+    throw invalid(`from=${wanted} would count the records of all keys`, NEWEST_HINT);
+  return from;
+}
+
+/** The condition of an append, as fields of its request. */
+export type Condition = Pick<
+  AppendRequest,
+  "expectNextOffset" | "expectLastKeyOffset" | "expectNoKey"
+>;
+
+/** The parameters of an append over HTTP. */
+export interface AppendQuery {
+  readonly producer: string | undefined;
+  /** The key of every line of text. */
+  readonly key: Buffer | undefined;
+  readonly condition: Condition | undefined;
+}
+
+const NEXT_OFFSET = "expect-next-offset";
+const LAST_KEY_OFFSET = "expect-last-key-offset";
+export const CONDITIONS_HINT = `?${NEXT_OFFSET}=N or ?${LAST_KEY_OFFSET}=N in the URL is a condition`;
+/** Matches a condition that was sent as a header. */
+const CONDITION_HEADER = /^(x-)?(balsa-)?expect(ed)?[-_](next|last|no)[-_]/;
+
+/** @throws LogError INVALID_ARGUMENT */
+export function appendQueryOf(request: IncomingMessage): AppendQuery {
+  const query = parametersOf(request, ["producer", "key", NEXT_OFFSET, LAST_KEY_OFFSET]);
+  const header = Object.keys(request.headers).find((name) => CONDITION_HEADER.test(name));
+  if (header !== undefined)
+    throw invalid(`the header ${header} is not a condition`, CONDITIONS_HINT);
+  const producer = query.get("producer") ?? undefined;
+  return { producer, key: keyIn(query), condition: conditionIn(query) };
+}
+
+function keyIn(query: URLSearchParams): Buffer | undefined {
+  const key = query.get("key");
+  return key === null ? undefined : Buffer.from(key);
+}
+
+function conditionIn(query: URLSearchParams): Condition | undefined {
+  if (!query.has(NEXT_OFFSET) && !query.has(LAST_KEY_OFFSET)) return undefined;
+  const offsetIn = (name: string, hint: string): number | undefined => {
+    const text = query.get(name);
+    if (text === null) return undefined;
+    if (/^\d{1,15}$/.test(text)) return Number(text);
+    throw invalid(`${name}: "${text}" is not an offset`, hint);
+  };
+  const expectNextOffset = offsetIn(NEXT_OFFSET, "give the offset that the first record must get");
+  if (query.get(LAST_KEY_OFFSET) === "none") return { expectNextOffset, expectNoKey: true };
+  const hint = "give the offset of the key's newest record, or none for a key without records";
+  return { expectNextOffset, expectLastKeyOffset: offsetIn(LAST_KEY_OFFSET, hint) };
 }
 
 /**

@@ -12,14 +12,15 @@ import {
   isLogName,
 } from "../common/log-id.ts";
 import type { Scheduler } from "../common/ports.ts";
-import type { LogOffsets } from "../runtime/replica/reads/read-api.ts";
+import type { Consistency } from "../runtime/replica/reads/read-api.ts";
 import { clusterMismatch, type ServerCall, visibleError } from "../wire/call-network.ts";
 import { CLUSTER_ID_KEY } from "../wire/grpc/grpc-channel.ts";
 import type { GuardedCall } from "../wire/grpc/grpc-port.ts";
 import type { Connection } from "../wire/ports/connections.ts";
 import { LOG_ID_KEY } from "../wire/log-routing.ts";
+import type { LogRecord } from "../wire/messages/log-messages.ts";
 import { logService } from "../wire/protos.ts";
-import type { ReadFrom } from "../wire/read-from.ts";
+import { lostBeginning, type ReadFrom } from "../wire/read-from.ts";
 import type { AccessControl } from "./access.ts";
 import type { ServiceContext } from "./context.ts";
 import { bodyDecoder } from "./http-body.ts";
@@ -41,8 +42,9 @@ import {
   RecordOutput,
   SAFE_HEADERS,
 } from "./http-output.ts";
-import { parametersOf, queryOf } from "./http-query.ts";
+import { appendQueryOf, queryOf } from "./http-query.ts";
 import { type AppendHandlers, Upload } from "./http-upload.ts";
+import { getKey } from "./keys.ts";
 import { idOfLog } from "./logs.ts";
 import type { ServedLogs } from "./served-logs.ts";
 import { tailMessages } from "./tail.ts";
@@ -172,7 +174,8 @@ export class HttpRecords {
         return void response.writeHead(204, { ...SAFE_HEADERS, ...ALLOW }).end();
       const call = this.#admit(exchange, connection);
       const context = await this.#contextOf(exchange, call);
-      const upload = method === "POST" ? new Upload({ context, pending }, headers) : undefined;
+      const query = method === "POST" ? appendQueryOf(request) : undefined;
+      const upload = query && new Upload({ context, pending }, headers, query);
       exchange = { ...exchange, context, upload };
       if (upload === undefined) await this.#read(exchange, context);
       else await this.#append(exchange, context, upload);
@@ -274,11 +277,10 @@ export class HttpRecords {
     // A follower refuses early, before the client sends megabytes to the wrong node.
     if (leaderId !== undefined && leaderId !== context.log.nodeId)
       throw new LogError("NOT_LEADER", `the leader is ${leaderId}`);
-    const name = parametersOf(request, ["producer"]).get("producer");
     const decode = bodyDecoder(request.headers["content-encoding"]);
     // For an append, this throws if the conditions are not met.
     meetsConditions(request);
-    if (name !== null) await upload.open(name);
+    await upload.open();
     if (awaitsContinue(request)) response.writeContinue();
     await upload.append(decode(this.#chunksOf(exchange)));
     this.#answer(request, response, 200, upload.written);
@@ -308,15 +310,17 @@ export class HttpRecords {
 
   async #read({ request, response }: Exchange, context: ServiceContext): Promise<void> {
     const { scheduler } = this.#options;
-    const { from: wanted, limit, consistency } = queryOf(request);
+    const { from: wanted, key, limit, consistency } = queryOf(request);
     const follows = acceptsEvents(request.headers);
     const warning = ignoredBody(request.headers);
     if (warning !== undefined) response.setHeader("balsa-warning", warning);
     const signal = context.calls.track(cancellable(response), follows ? "tail" : undefined);
     if (follows && consistency === "linearizable") context.calls.needLeader(signal);
-    const ends = await context.log.replica().reader.offsets(consistency, { signal });
-    const from = await this.#offsetOf(context, wanted, ends);
-    const end = follows ? Number.POSITIVE_INFINITY : ends.highWatermark;
+    const { first, from, highWatermark } =
+      wanted === "newest"
+        ? await startAtNewest(context, key as Buffer, consistency, signal)
+        : await startAt(context, wanted, consistency, signal);
+    const end = follows ? Number.POSITIVE_INFINITY : highWatermark;
     if (from > end)
       throw new LogError("OFFSET_BEYOND_END", `offset ${from} is past the end ${end}`, {
         hint: "an event stream waits for it: -H 'Accept: text/event-stream'",
@@ -328,36 +332,27 @@ export class HttpRecords {
       context.log.id,
     );
     // The tail can be local, because the read of the offsets already had the requested consistency.
-    const tail = { ...LOCAL_TAIL, fromOffset: from };
+    const tail = { ...LOCAL_TAIL, fromOffset: from, key };
     let left = limit;
     for await (const { message } of tailMessages(context, tail, signal)) {
+      if (wanted === "start" && from > 0 && message.keyIndexed === true)
+        throw lostBeginning(from, `from=${from}`);
       // The headers wait for the first record, so that an error can still set the status.
       const hasNone = message.records.length === 0;
-      if (hasNone && left > 0 && message.nextOffset < ends.highWatermark) continue;
+      if (hasNone && left > 0 && message.nextOffset < highWatermark) continue;
       if (!response.headersSent) {
         const isWanted = meetsConditions(request);
         if (!isWanted) response.writeHead(304, SAFE_HEADERS);
-        else output.begin(from);
+        else output.begin(first[0]?.offset ?? from);
         if (!isWanted || request.method === "HEAD") break;
       }
-      const records = message.records.filter(({ offset }) => offset < end).slice(0, left);
+      const arrived = message.records.filter(({ offset }) => offset < end);
+      const records = [...first.splice(0), ...arrived].slice(0, left);
       left -= records.length;
-      await output.write(records);
+      await output.write(records, key && message.nextOffset);
       if (left === 0 || message.nextOffset >= end) break;
     }
     response.end();
-  }
-
-  async #offsetOf(
-    { log }: ServiceContext,
-    from: ReadFrom,
-    { logStartOffset, highWatermark }: LogOffsets,
-  ): Promise<number> {
-    if (from === "start") return logStartOffset;
-    if (from === "end") return highWatermark;
-    if ("offset" in from) return from.offset;
-    if ("last" in from) return Math.max(logStartOffset, highWatermark - from.last);
-    return log.replica().reader.offsetAtTime(from.timestamp);
   }
 
   /**
@@ -372,7 +367,8 @@ export class HttpRecords {
     const named = log !== DEFAULT_LOG_NAME && isLogName(log) ? log : undefined;
     const { code, message, outcome, retryable, hint = HINTS[code] } = errorAbout(named, error);
     const written = upload?.written ?? (request.method === "POST" ? { records: 0 } : {});
-    const answer = { code, message, hint: hint && namingLog(hint, named), outcome, ...written };
+    const facts = { outcome, actualOffset: error.actualOffset, ...written };
+    const answer = { code, message, hint: hint && namingLog(hint, named), ...facts };
     if (upload !== undefined && !upload.mayRepeat(outcome)) {
       const next = outcome === "unknown" ? "the next may be: read the log first" : "send the rest";
       const done = `${upload.written.records} records are appended; ${next}`;
@@ -421,6 +417,43 @@ export class HttpRecords {
     const cancel = this.#options.scheduler.after(REFUSED_GRACE_MS, () => response.destroy());
     response.once("close", cancel);
   }
+}
+
+/** Where a read begins. It sends the records in `first`, and then those from `from` on. */
+interface ReadStart {
+  readonly first: LogRecord[];
+  readonly from: number;
+  readonly highWatermark: number;
+}
+
+async function startAt(
+  { log }: ServiceContext,
+  wanted: ReadFrom,
+  consistency: Consistency,
+  signal: AbortSignal,
+): Promise<ReadStart> {
+  const { reader } = log.replica();
+  const { logStartOffset, highWatermark } = await reader.offsets(consistency, { signal });
+  const at = (from: number): ReadStart => ({ first: [], from, highWatermark });
+  if (wanted === "start") return at(logStartOffset);
+  if (wanted === "end") return at(highWatermark);
+  if ("offset" in wanted) return at(wanted.offset);
+  if ("last" in wanted) return at(Math.max(logStartOffset, highWatermark - wanted.last));
+  return at(await reader.offsetAtTime(wanted.timestamp));
+}
+
+/** The record is not read again with the tail, because compaction may remove it meanwhile. */
+async function startAtNewest(
+  context: ServiceContext,
+  key: Uint8Array,
+  wanted: Consistency,
+  signal: AbortSignal,
+): Promise<ReadStart> {
+  const consistency = wanted === "local" ? "CONSISTENCY_LOCAL" : "CONSISTENCY_LINEARIZABLE";
+  const { record, highWatermark } = await getKey(context, { key, consistency }, signal);
+  // The record may be newer than the high watermark that was confirmed before the lookup.
+  const from = Math.max(highWatermark, (record?.offset ?? -1) + 1);
+  return { first: record === null ? [] : [record], from, highWatermark: from };
 }
 
 /** Wraps a response as a call that {@link OpenCalls} can track. */

@@ -5,12 +5,14 @@ import { MAX_RECORD_BYTES } from "../common/limits.ts";
 import type { CursorOpened } from "../runtime/replica/appends/append-api.ts";
 import { JsonRecords } from "../wire/records/json-records.ts";
 import { asUtf8, TextMarks } from "../wire/records/input-encoding.ts";
+import { checkKeyCondition } from "../wire/records/key-condition.ts";
 import { type BatchRecord, encodeRecordBatch, recordSize } from "../wire/records/record-batch.ts";
 import { batchRecordOf } from "../wire/records/record-lines.ts";
 import { LineSplitter } from "../wire/records/line-splitter.ts";
 import { append, type PendingAppends } from "./append.ts";
 import type { ServiceContext } from "./context.ts";
 import { HttpError, ignoredHeaders, mediaTypeIn } from "./http-headers.ts";
+import { type AppendQuery, type Condition, invalid } from "./http-query.ts";
 
 /** A request within these limits is one batch, so it is written completely or not at all. */
 const BATCH_RECORDS = 10_000;
@@ -45,13 +47,18 @@ interface Written {
   readonly lastOffset?: number;
 }
 
-/** Appends the lines of a request, one batch after the other. */
+/**
+ * Appends the lines of a request, one batch after the other. A request with a condition must be one
+ * batch, because the condition would not hold back other writers between two batches.
+ */
 export class Upload {
   readonly #handlers: AppendHandlers;
   /** The parser for JSON lines. Undefined if the lines are plain text. */
   readonly #json: JsonRecords | undefined;
   readonly #splitter: LineSplitter;
   readonly #isForm: boolean;
+  readonly #key: Buffer | undefined;
+  readonly #condition: Condition | undefined;
   /** The character set that the request names, unless it is UTF-8. */
   readonly #otherCharset: string | undefined;
   readonly #marks = new TextMarks();
@@ -61,12 +68,12 @@ export class Upload {
   #records = 0;
   #batch: BatchRecord[] = [];
   #batchBytes = 0;
-  #isNamed = false;
+  readonly #name: string | undefined;
   #producer: CursorOpened | undefined;
   #written: Written = { records: 0 };
 
-  /** @throws HttpError 415 if the body is multipart */
-  constructor(handlers: AppendHandlers, headers: IncomingHttpHeaders) {
+  /** @throws LogError INVALID_ARGUMENT, with the status 415 if the body is multipart */
+  constructor(handlers: AppendHandlers, headers: IncomingHttpHeaders, query: AppendQuery) {
     const { "content-type": contentType = "" } = headers;
     const { type, parameters } = mediaTypeIn(contentType);
     // `curl -F` adds its boundary to any type that the user gives.
@@ -82,6 +89,14 @@ export class Upload {
     this.#otherCharset = /^utf-?8$/.test(charset) ? undefined : charset;
     this.#warnings = new Set(ignoredHeaders(headers));
     this.#json = /json/i.test(contentType) ? new JsonRecords() : undefined;
+    if (this.#json !== undefined && query.key !== undefined)
+      throw invalid(
+        "the parameter key is for lines of text, and the body is JSON",
+        'write {"key":…,"value":…} in each line, or send the values with Content-Type: text/plain',
+      );
+    this.#name = query.producer;
+    this.#key = query.key;
+    this.#condition = query.condition;
     const maxBytes = this.#json === undefined ? MAX_RECORD_BYTES : MAX_JSON_LINE_BYTES;
     this.#splitter = new LineSplitter(maxBytes, (lineNumber) => {
       const message = `line ${lineNumber} has more than ${maxBytes} bytes`;
@@ -103,15 +118,16 @@ export class Upload {
     };
   }
 
-  /** Opens a named producer, so that the upload skips the lines that earlier requests appended. */
-  async open(name: string): Promise<void> {
-    this.#isNamed = true;
+  /** Opens the named producer, if there is one, to skip the lines that it has appended before. */
+  async open(): Promise<void> {
+    const name = this.#name;
+    if (name === undefined) return;
     this.#producer = await this.#handlers.context.log.replica().cursors.open("producer", name);
   }
 
   /** Returns whether the client can repeat the request without writing any record twice. */
   mayRepeat(outcome: Outcome): boolean {
-    return this.#isNamed || (outcome === "failed" && this.#written.records === 0);
+    return this.#name !== undefined || (outcome === "failed" && this.#written.records === 0);
   }
 
   /** Appends the whole body. */
@@ -152,7 +168,7 @@ export class Upload {
     }
   }
 
-  /** Adds a line to the batch, and returns whether the batch is full. */
+  /** Adds a line to the batch, and returns whether the batch must be sent. */
   #take(line: Buffer): boolean {
     const record = this.#recordIn(line, `line ${++this.#lines}`);
     if (record === undefined) return false;
@@ -165,9 +181,29 @@ export class Upload {
       throw tooLarge(
         `line ${this.#lines} makes a record of ${size} bytes; the limit is ${MAX_RECORD_BYTES}`,
       );
+    if (this.#condition !== undefined) this.#checkOneBatch();
     this.#batch.push(record);
     this.#batchBytes += size;
+    return this.#isFull && this.#condition === undefined;
+  }
+
+  get #isFull(): boolean {
     return this.#batch.length >= BATCH_RECORDS || this.#batchBytes >= BATCH_BYTES;
+  }
+
+  /** @throws LogError unless the next record is written together with all earlier ones */
+  #checkOneBatch(): void {
+    if (this.#written.records > 0)
+      throw invalid(
+        "the producer has appended a part of the lines before, so they cannot be one batch",
+        "give each request with a condition its own producer name, or none",
+      );
+    if (this.#isFull)
+      throw new LogError(
+        "RECORD_TOO_LARGE",
+        `a request with a condition is one batch of at most ${BATCH_RECORDS} lines and 1 MiB`,
+        { hint: "send smaller requests, each with its own condition" },
+      );
   }
 
   #recordIn(line: Buffer, place: string): BatchRecord | undefined {
@@ -183,16 +219,20 @@ export class Upload {
         `the body is stored byte for byte in ${charset}, and readers expect UTF-8: ` +
           `convert it first with iconv -f ${charset} -t UTF-8`,
       );
-    return { key: undefined, value: line, headers: [] };
+    return { key: this.#key, value: line, headers: [] };
   }
 
   async #send(): Promise<void> {
     const { context, pending } = this.#handlers;
     const recordCount = this.#batch.length;
+    const { expectLastKeyOffset, expectNoKey } = this.#condition ?? {};
+    if ((expectLastKeyOffset ?? expectNoKey) !== undefined)
+      checkKeyCondition(this.#batch, expectLastKeyOffset ?? null);
     const batch = encodeRecordBatch(this.#batch);
     this.#batch = [];
     this.#batchBytes = 0;
     const { offset } = await append(context, pending, {
+      ...this.#condition,
       batch,
       recordCount,
       producerId: this.#producer?.id ?? 0,

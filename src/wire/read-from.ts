@@ -1,3 +1,5 @@
+import { LogError } from "../common/errors.ts";
+
 /** Where to begin to read. */
 export type ReadFrom =
   | "start"
@@ -5,6 +7,20 @@ export type ReadFrom =
   | { readonly offset: number }
   | { readonly last: number }
   | { readonly timestamp: number };
+
+/**
+ * Returns the error for reading a key from the start of a log with `key.index` that has deleted
+ * records. Nothing shows whether the key had one of them, and state that is built from a part of a
+ * history is wrong.
+ * @param wayOut how the caller can read the records that are left
+ */
+export function lostBeginning(logStartOffset: number, wayOut: string): LogError {
+  return new LogError(
+    "OFFSET_TRIMMED",
+    `the history of the key may have lost its beginning: the log starts at offset ${logStartOffset}`,
+    { logStartOffset, hint: `${wayOut} reads the records that are left` },
+  );
+}
 
 /** A Unix time below this is read as seconds. As milliseconds it would be in early 1970. */
 const LEAST_MS = 1e10;

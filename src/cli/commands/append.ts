@@ -2,7 +2,12 @@ import type { Batch, BatchSize, ImportResult } from "../../client/import.ts";
 import type { AppendAck, Log } from "../../client/index.ts";
 import { systemClock, systemScheduler } from "../../common/system-ports.ts";
 import { JsonRecords } from "../../wire/records/json-records.ts";
-import { batchesOfLines, batchesOfValues, InputNotes } from "../records/append-input.ts";
+import {
+  batchesOfLines,
+  batchesOfValues,
+  conditionalBatch,
+  InputNotes,
+} from "../records/append-input.ts";
 import { importFailure, importWarning } from "../records/append-report.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import { logFlags, logIdOf, withLog } from "../connection/cluster-logs.ts";
@@ -10,6 +15,7 @@ import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "
 import { EXIT, Failure, invalidValue } from "../failure.ts";
 import { megabytes } from "../../common/event-text.ts";
 import { counted, grouped } from "../output/numbers.ts";
+import { parseKeyOffset } from "../records/read-position.ts";
 import { parseByte } from "../records/record-text.ts";
 import { say } from "../output/terminal.ts";
 
@@ -56,6 +62,12 @@ const flags = {
     read: integer(),
     describe: "Append only if the first record gets this offset",
   },
+  "expect-last-key-offset": {
+    read: parseKeyOffset,
+    describe:
+      "Append all records at once, and only if the newest record of the first one's key has " +
+      "this offset; none: only if the key has no record",
+  },
   rate: { read: integer(1), describe: "At most this many records per second" },
   "print-acks": {
     type: "boolean",
@@ -90,6 +102,7 @@ export const append = defineCommand({
     ["append -K : 'o-1:{\"total\":42}'", "key o-1"],
     ["append -k o-1 -H source=shop 42", "key o-1, and a header"],
     ["append -Z -k o-1 ''", "a tombstone: deletes key o-1"],
+    ["append -k o-1 --expect-last-key-offset 7 paid", "only if 7 is the newest record of o-1"],
     ["append ''", "an empty value"],
     ["append --print-acks a b c", "three records and their offsets"],
     ["append -- -1", "a value that begins with a dash"],
@@ -147,12 +160,17 @@ class AppendRun {
     const { importRecords } = await import("../../client/import.ts");
     this.#progress = new AppendProgress();
     const stopProgress = this.#showProgress();
-    const result = await importRecords(log, this.#batches(), {
+    const { expectLastKeyOffset } = args;
+    const input = this.#batches();
+    const batches =
+      expectLastKeyOffset === undefined ? input : conditionalBatch(input, expectLastKeyOffset);
+    const result = await importRecords(log, batches, {
       clock: systemClock,
       scheduler: systemScheduler,
       name: args.producer,
       sequence: args.sequence,
       expectNextOffset: args.expectNextOffset,
+      expectLastKeyOffset,
       recordsPerSecond: args.rate,
       silenceMs: args.timeout,
       signal,

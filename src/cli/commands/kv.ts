@@ -2,10 +2,10 @@ import type { ChangeOptions, Log, View } from "../../client/index.ts";
 import { MAX_RECORD_BYTES } from "../../common/limits.ts";
 import { type LogCommandArguments, logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
-import { parseInteger } from "../../runtime/config/quantity.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
 import { GatheredOutput } from "../output/gathered-output.ts";
 import { type OutputFormat, printObject, write } from "../output/output.ts";
+import { parseKeyOffset } from "../records/read-position.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";
 import { printable } from "../../common/printable.ts";
 import { TextMarks } from "../../wire/records/input-encoding.ts";
@@ -15,7 +15,7 @@ const key = { required: true, describe: "The key" } as const;
 const changeFlags = {
   "if-offset": {
     alias: "i",
-    read: (text: string) => (text === "none" ? null : parseInteger(text)),
+    read: parseKeyOffset,
     describe: "Only if the value of the key is that of this offset; none: only if there is none",
   },
   ...logFlags,

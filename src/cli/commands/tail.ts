@@ -103,7 +103,8 @@ export const tail = defineCommand({
         await withLog({ ...args, endpoints }, async (log) => {
           if (args.group !== undefined)
             return printAsMember(log, args.group, from, { output, print }, args);
-          for await (const batch of recordsFrom(log, from, until, args)) {
+          const end = args.key === undefined ? until : await asOffset(log, until);
+          for await (const batch of recordsFrom(log, from, end, args)) {
             for (const record of batch) print(record);
             await output.flush();
           }
@@ -170,6 +171,16 @@ async function printAsMember(
   }
   if (isWriting) process.exit();
   process.stdout.on("error", leaveForOutput);
+}
+
+/** Converts an end time that has passed to an offset, so that the nodes can select by key. */
+async function asOffset(log: Log, until: ReadUntil | undefined): Promise<ReadUntil | undefined> {
+  const { timestamp = Number.POSITIVE_INFINITY } = until ?? {};
+  if (timestamp > Date.now()) return until;
+  // This tail has no records. It only looks up where it would begin.
+  const empty = log.tail({ from: { timestamp }, to: 0 });
+  await empty[Symbol.asyncIterator]().next();
+  return { offset: empty.position ?? 0 };
 }
 
 /** Yields the wanted records as they arrive. */

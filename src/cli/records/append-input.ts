@@ -1,9 +1,10 @@
 import type { Readable } from "node:stream";
 import type { Batch } from "../../client/import.ts";
 import type { AppendInput } from "../../client/index.ts";
-import { MAX_RECORD_BYTES } from "../../common/limits.ts";
+import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS, MAX_RECORD_BYTES } from "../../common/limits.ts";
 import type { JsonRecords } from "../../wire/records/json-records.ts";
 import { asUtf8, TextMarks } from "../../wire/records/input-encoding.ts";
+import { checkKeyCondition } from "../../wire/records/key-condition.ts";
 import { recordSize } from "../../wire/records/record-batch.ts";
 import { batchRecordOf, type RecordInput as Input } from "../../wire/records/record-lines.ts";
 import { LineSplitter } from "../../wire/records/line-splitter.ts";
@@ -100,6 +101,34 @@ export async function* batchesOfLines(
     throw error;
   }
   yield* gather.rest();
+}
+
+/**
+ * Joins the whole input into one batch. A condition on a key would not hold back other writers
+ * between two batches.
+ */
+export async function* conditionalBatch(
+  batches: AsyncIterable<Batch> | Iterable<Batch>,
+  lastKeyOffset: number | null,
+): AsyncGenerator<Batch> {
+  const all: AppendInput[] = [];
+  let bytes = 0;
+  for await (const batch of batches) {
+    all.push(...batch);
+    for (const { key, value, headers } of batch as readonly Input[])
+      bytes += recordSize(batchRecordOf({ key, value: value ?? undefined, headers }));
+    if (all.length > MAX_BATCH_RECORDS || bytes > MAX_BATCH_BYTES)
+      throw new Failure(
+        EXIT.invalidValue,
+        "RECORD_TOO_LARGE",
+        "an input with a condition on a key is one batch, " +
+          `of at most ${MAX_BATCH_RECORDS} records and ${MAX_BATCH_BYTES} bytes`,
+        "append it in parts, each with its own condition",
+      );
+  }
+  if (all.length === 0) return;
+  checkKeyCondition(all, lastKeyOffset);
+  yield all;
 }
 
 class Gatherer {

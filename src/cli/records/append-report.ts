@@ -1,4 +1,5 @@
 import type { ImportResult } from "../../client/import.ts";
+import { LogError } from "../../common/errors.ts";
 import { EXIT, type FailureCode, ReportedFailure, reportOf } from "../failure.ts";
 import { counted, grouped } from "../output/numbers.ts";
 
@@ -34,7 +35,10 @@ export function importFailure(
       outcome: unknown > 0 ? "unknown" : report.outcome,
       retryable: report.retryable && unknown === 0 && isRepeatable,
       hint: own === undefined ? next : `${own}\n${next}`,
-      details: { resume: { written, unknown, lastOffset, sequence: firstSequence } },
+      details: {
+        actualOffset: thrown instanceof LogError ? thrown.actualOffset : undefined,
+        resume: { written, unknown, lastOffset, sequence: firstSequence },
+      },
     },
     thrown,
   );

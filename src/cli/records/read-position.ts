@@ -1,3 +1,4 @@
+import { InvalidValue, parseInteger } from "../../runtime/config/quantity.ts";
 import { invalidValue } from "../failure.ts";
 import { type ReadFrom, readFromIn } from "../../wire/read-from.ts";
 
@@ -5,6 +6,13 @@ import { type ReadFrom, readFromIn } from "../../wire/read-from.ts";
 export interface ReadUntil {
   readonly offset?: number;
   readonly timestamp?: number;
+}
+
+/** Reads the offset in a condition on a key, or `none`. @throws InvalidValue */
+export function parseKeyOffset(text: string): number | null {
+  if (text === "none") return null;
+  if (/^\s*\d+\s*$/.test(text)) return parseInteger(text);
+  throw new InvalidValue(`"${text}" is not a whole number; for a key without records, write none`);
 }
 
 /** Reads an offset or `@time`. @throws Failure */

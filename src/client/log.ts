@@ -42,7 +42,7 @@ export interface Log {
   readonly id: string | undefined;
   producer<V = string | Uint8Array>(options?: ProducerOptions<V>): Producer<V>;
   tail<V = Uint8Array>(options?: TailOptions<V>): Tail<V>;
-  /** Returns the log as a key-value map. The log must be compacted by key. */
+  /** Returns the log as a key-value map. The log needs compaction, or `key.index`. */
   view<V = Uint8Array>(options?: ViewOptions<V>): View<V>;
   /** Returns a member of a consumer group, whose position the log stores. */
   group<V = Uint8Array>(name: string, options?: GroupOptions<V>): GroupConsumer<V>;

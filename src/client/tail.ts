@@ -404,8 +404,8 @@ export class TailIterator<V> implements Tail<V> {
   }
 
   /**
-   * Resolves the options `from` and `to` to offsets, unless that was already done. A tail of one key
-   * is short, so it saves these round trips: it tries offset 0, and its first message has the end.
+   * Resolves the options `from` and `to` to offsets, unless that was already done. A tail of one
+   * key saves these round trips: it tries offset 0, and its first message has the end.
    */
   async #lookUp(options: CallOptions): Promise<void> {
     const { from = "start", to } = this.#options;

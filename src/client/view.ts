@@ -91,9 +91,9 @@ export type KeyChange<V = Uint8Array> =
   | { readonly type: "del"; readonly key: string; readonly value: null; readonly offset: number };
 
 /**
- * Presents a log that is compacted by key as a map from keys to values. The nodes know where the
- * newest record of each key is, so a view does not keep the keys in memory. A view shows only keys
- * that are valid UTF-8.
+ * Presents a log with compaction or `key.index` as a map from keys to values. The nodes know where
+ * the newest record of each key is, so a view does not keep the keys in memory. A view shows only
+ * keys that are valid UTF-8.
  */
 export interface View<V = Uint8Array> extends AsyncDisposable {
   get(key: string, options?: GetOptions): Promise<V | undefined>;
@@ -103,7 +103,7 @@ export interface View<V = Uint8Array> extends AsyncDisposable {
   del(key: string, options?: ChangeOptions): Promise<AppendAck>;
   /**
    * Yields all existing keys, in the order in which their values were written. A key that changes
-   * meanwhile may appear again with its newer value.
+   * meanwhile may appear again with its newer value. The log must be compacted.
    */
   entries(options?: ScanOptions): AsyncIterable<[key: string, value: V, offset: number]>;
   /**

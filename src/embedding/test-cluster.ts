@@ -49,7 +49,10 @@ export interface TestClusterOptions<Machine extends StateMachine = StateMachine>
   readonly stateMachine?: ((nodeId: string) => Machine) | undefined;
   /** The state is saved in the log after this many bytes of records. Default 16 KiB. */
   readonly snapshotEveryBytes?: number | undefined;
-  /** The log's settings, as for `admin.changeSettings`. A view needs `cleanupPolicy: "compact"`. */
+  /**
+   * The log's settings, as for `admin.changeSettings`. Views and conditions on keys need
+   * `keyIndex: true` or `cleanupPolicy: "compact"`.
+   */
   readonly settings?: Partial<LogSettings> | undefined;
   /**
    * The test fails after this much simulated time, because it probably waits for something that

@@ -63,7 +63,7 @@ export interface AppendQuery {
 
 const NEXT_OFFSET = "expect-next-offset";
 const LAST_KEY_OFFSET = "expect-last-key-offset";
-export const CONDITIONS_HINT = `?${NEXT_OFFSET}=N or ?${LAST_KEY_OFFSET}=N in the URL is a condition`;
+export const CONDITIONS_HINT = `a condition is ?${NEXT_OFFSET}=N or ?${LAST_KEY_OFFSET}=N`;
 /** Matches a condition that was sent as a header. */
 const CONDITION_HEADER = /^(x-)?(balsa-)?expect(ed)?[-_](next|last|no)[-_]/;
 

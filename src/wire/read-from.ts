@@ -17,7 +17,7 @@ export type ReadFrom =
 export function lostBeginning(logStartOffset: number, wayOut: string): LogError {
   return new LogError(
     "OFFSET_TRIMMED",
-    `the history of the key may have lost its beginning: the log starts at offset ${logStartOffset}`,
+    `the key's history may have lost its beginning: the log starts at offset ${logStartOffset}`,
     { logStartOffset, hint: `${wayOut} reads the records that are left` },
   );
 }

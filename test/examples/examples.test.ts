@@ -1,5 +1,5 @@
 import { execFile } from "node:child_process";
-import { mkdir, rm, writeFile } from "node:fs/promises";
+import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -82,6 +82,20 @@ describe("The examples", () => {
     const written = client.tail({ from: { last: 2 }, to: "end", codec: codecs.text });
     for await (const { value } of written) bills.push(value);
     expect(bills).toEqual(["bill of tea", "bill of milk"]);
+  });
+
+  it("keep a bank whose accounts are never overdrawn", async () => {
+    expect(await example("../../docs/examples/12-bank.mjs")).toBe(
+      "3 of 5 transfers were made\nalice 10\nbob 90\ncarol 0\n",
+    );
+  });
+
+  it("include the event store's program, which prints what its guide says", async () => {
+    const guide = await readFile(`${ROOT}docs/guide/event-store.md`, "utf8");
+    const [, program = "", printed] = /```js\n(.*?)```\s*```text\n(.*?)```/s.exec(guide) ?? [];
+    const here = program.replace("127.0.0.1:7101", cluster.endpoints[0] as string);
+    await writeFile(`${ROOT}dist/examples/account.mjs`, here);
+    expect(await example("account.mjs")).toBe(printed);
   });
 
   it("use the log as a map, once it is compacted by key", async () => {

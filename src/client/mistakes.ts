@@ -202,8 +202,10 @@ export class Mistakes {
  * @throws LogError INVALID_ARGUMENT
  */
 export function refuseMistakes(call: string, given: unknown, names: AnyNames, path = ""): void {
-  if (given === undefined || given === null || !isOptions(given))
-    throw invalid(`the options of ${call} are ${kindOf(given)}`, `write { ${listOf(names)} }`);
+  if (given === undefined || given === null || !isOptions(given)) {
+    const place = path === "" ? `the options of ${call} are` : `${path.slice(0, -1)} is`;
+    throw invalid(`${place} ${kindOf(given)}`, `write { ${listOf(names)} }`);
+  }
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined) continue;
     const rule = Object.hasOwn(names, name) ? names[name] : undefined;

@@ -89,7 +89,7 @@ export function checkQueueArguments<V>(name: unknown, options: QueueOptions<V>):
   const { codec, from, source, window } = options;
   checkType("source", source, "string", "give the name of a log");
   checkRange("window", window, 1, MAX_OPEN_JOBS);
-  checkFrom(from ?? undefined);
+  checkFrom(from);
   if (codec !== undefined && typeof codec?.decode !== "function")
     throw invalid(
       `the codec is ${kindOf(codec)} without a decode function`,

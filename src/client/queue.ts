@@ -151,8 +151,7 @@ export class LogQueue<V> implements Queue<V> {
     deadLog: ClientContext | undefined,
     signal: AbortSignal,
   ): Promise<WorkerSettings> {
-    const { order, window = 0 } = this.#options;
-    const from = this.#options.from ?? "start";
+    const { from = "start", order, window = 0 } = this.#options;
     const source = this.#source;
     return {
       queue: this.name,

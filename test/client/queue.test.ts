@@ -81,6 +81,39 @@ describe("A queue", () => {
     expect(failures).toEqual([1, 2, 3].map((attempt) => ({ offset: 0, key: "k", attempt, error })));
   });
 
+  it("aborts a job that an operator drops, and refuses its results", async () => {
+    const { bills, cluster, order, runs, start, values } = await startRig({ nodes: 1 });
+    await order(numbered(2));
+    start((job) => cluster.sleep(1000).then(() => bill(job)));
+    await cluster.until(() => runs.length === 1);
+    await bills.admin.dropJobs("billing", [0]);
+    await cluster.sleep(3000);
+    expect(runs.map(({ job }) => job.signal.aborted)).toEqual([true, false]);
+    expect(await values("bills")).toEqual(["bill 1"]);
+  });
+
+  it("does not let a key wait for others, or a record without a key", async () => {
+    const { cluster, order, runs, start } = await startRig({ nodes: 1 });
+    await order([
+      { key: "a", value: "0" },
+      { key: "a", value: "1" },
+      "2",
+      "3",
+      { key: "b", value: "4" },
+    ]);
+    start(never, { concurrency: 5 }, { order: "key" });
+    await cluster.sleep(1000);
+    expect(runs.map(({ job }) => job.offset)).toEqual([0, 2, 3, 4]);
+  });
+
+  it("starts no new job while parked ones fill its window", async () => {
+    const { cluster, order, runs, start } = await startRig({ nodes: 1 });
+    await order(numbered(9));
+    start(() => Promise.reject("no"), { concurrency: 9, maxAttempts: 1 }, { window: 3 });
+    await cluster.sleep(3000);
+    expect(runs).toHaveLength(3);
+  });
+
   it("warns once about each error if there is no onFailure, or if it throws", async () => {
     using emit = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
     const { cluster, order, runs, start } = await startRig({ nodes: 1 });
@@ -205,6 +238,29 @@ describe("A dead job", () => {
     expect(await values("bills")).toEqual(["bill 2"]);
   });
 
+  it("that is parked continues in the order of its key after a retry", async () => {
+    const { attemptsOf, bills, cluster, order, start, written } = await startRig({ nodes: 1 });
+    await order(numbered(2).map((value) => ({ key: "k", value })));
+    const handler = (job: Job<string>) =>
+      job.offset === 0 && job.attempt === 1 ? Promise.reject("no") : bill(job);
+    start(handler, { maxAttempts: 1 }, { order: "key" });
+    await cluster.sleep(2000);
+    await bills.admin.retryJobs("billing", "parked");
+    expect([await written(2), attemptsOf(0)]).toEqual([billsOf(2), [1, 2]]);
+  });
+
+  it("is parked if the log of dead letters has been deleted", async () => {
+    const { bills, client, cluster, order, start } = await startRig({ nodes: 1 });
+    start(() => Promise.reject(new Error("no")), { maxAttempts: 1, deadLetters: "dead" });
+    await cluster.sleep(500);
+    await client.logs.delete("dead");
+    await order(numbered(1));
+    await cluster.sleep(2000);
+    expect((await bills.admin.describeQueue("billing")).jobs).toMatchObject([
+      { state: "parked", lastError: expect.stringMatching(/^no; the dead letter .* deleted/) },
+    ]);
+  });
+
   it("is parked if its dead letter is too large", async () => {
     const { cluster, failures, order, start, values, written } = await startRig({ nodes: 1 });
     await order(["x".repeat(MAX_RECORD_BYTES - 10), "1"]);
@@ -315,8 +371,26 @@ describe("A worker ends", () => {
     const worker = start((job) => cluster.sleep(3000).then(() => bill(job)));
     await cluster.until(() => runs.length === 1);
     await client.logs.delete("orders");
-    expect(await worker.done).toMatchObject({ code: "LOG_NOT_FOUND" });
+    expect(await worker.done).toMatchObject({
+      code: "LOG_NOT_FOUND",
+      message: expect.stringContaining("source"),
+    });
     expect(await values("bills")).toEqual(["bill 0"]);
+  });
+
+  it("when its queue is deleted, and a new worker begins again", async () => {
+    const { bills, cluster, order, runs, start, written } = await startRig();
+    await order(numbered(2));
+    const worker = start((job) => (job.offset === 0 ? bill(job) : never()));
+    await cluster.until(() => runs.length === 2);
+    await bills.admin.deleteQueue("billing");
+    expect(await worker.done).toMatchObject({
+      code: "INVALID_ARGUMENT",
+      message: expect.stringContaining('the queue "billing" was deleted'),
+    });
+    expect(runs[1]?.job.signal.aborted).toBe(true);
+    start(bill);
+    expect(await written(3)).toEqual(["bill 0", "bill 0", "bill 1"]);
   });
 
   it("when retention has deleted jobs, unless it may skip them", async () => {
@@ -347,6 +421,7 @@ describe("A wrong argument", () => {
     ["q", { codec: codecs.json }, "give codecs.json() with its parentheses"],
     ["q", { window: 16_385 }, "window is 16385: give a whole number from 1 to 16384"],
     ["q", { from: { ofset: 1 } }, 'queue() has no option "from.ofset"'],
+    ["q", { from: new Date() }, "from is a Date: write { offset, last, timestamp }"],
     ["q", { source: 7 }, "source is 7, not a string"],
   ];
   const workMistakes: [unknown, string][] = [

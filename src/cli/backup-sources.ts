@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Client, Log } from "../client/index.ts";
+import type { Client, Log, QueueInfo } from "../client/index.ts";
+import { reasonOf } from "../common/error-reasons.ts";
 import { LogError } from "../common/errors.ts";
 import { isDefaultLog, type LogId, type LogRef } from "../common/log-id.ts";
 import { Scope } from "../common/scope.ts";
@@ -52,9 +53,8 @@ export async function logsToCopy(
       const { firstIndex } = await handle.admin.roll({ withoutRecords: true });
       return findSources(access, logRef, firstIndex);
     };
-    const read = logs.length === 1 ? [] : await sourcesOfGroups(handle);
-    const reads = logs.filter((log) => read.includes(log.name)).map((log) => log.id);
-    all.push({ logRef, reads, sources });
+    const refersTo = logs.length === 1 ? [] : await referencesOf(handle, logs);
+    all.push({ logRef, refersTo, sources });
   }
   return all;
 }
@@ -71,16 +71,30 @@ async function isDefaultLogStopped(client: Client): Promise<boolean> {
 }
 
 /**
- * Returns the names of the other logs that this log's groups read, or none if it does not answer.
+ * Returns the ids of the logs that this log's groups and queues read, and of those that get its
+ * dead letters. Returns none if the log does not answer.
  */
-async function sourcesOfGroups(log: Log): Promise<readonly string[]> {
+async function referencesOf(log: Log, logs: readonly LogRef[]): Promise<readonly LogId[]> {
   try {
-    // This call waits out an election, which the next one does not.
+    // This call waits out an election, which the next ones do not.
     await log.offsets();
-    return (await log.admin.names()).groups.flatMap(({ source }) => source ?? []);
+    const [{ groups }, queues] = await Promise.all([log.admin.names(), queuesOf(log)]);
+    const read = new Set([...groups, ...queues].map(({ source }) => source));
+    const sources = logs.filter(({ name }) => read.has(name)).map(({ id }) => id);
+    return [...sources, ...queues.flatMap(({ deadLetterLogIds }) => deadLetterLogIds)];
   } catch (thrown) {
     // The attempt to copy the log will report such a fault.
     if (isFaultOfLog(thrown) || LogError.from(thrown).code === "LOG_NOT_FOUND") return [];
+    throw thrown;
+  }
+}
+
+async function queuesOf(log: Log): Promise<readonly QueueInfo[]> {
+  try {
+    return await log.admin.queues();
+  } catch (thrown) {
+    // A cluster has no queues while one of its nodes is too old for them.
+    if (reasonOf(LogError.from(thrown)) === "nodeTooOld") return [];
     throw thrown;
   }
 }

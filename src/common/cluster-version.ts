@@ -14,7 +14,7 @@
  * - 7: `control: createLog` and `deleteLog`: named logs, and members that are leaving.
  * - 7: `control: open` with `source`, and `stop`: groups that read another log.
  * - 8: `control: version` in named logs.
- * - 8: `control: createQueue`, `deal`, `stopQueue` and `deleteQueue`: queues.
+ * - 8: `control: createQueue`, `deal`, `renewQueue` and `deleteQueue`: queues.
  * - 8: the setting `key.index`.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its

@@ -1,7 +1,10 @@
-import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import type { LogId } from "../common/log-id.ts";
 import type { Membership } from "../common/membership.ts";
 import { type Control, encodeControl } from "../statemachine/control.ts";
+import { stopsOfGroups } from "../statemachine/cursors.ts";
+import type { LogState } from "../statemachine/log-state.ts";
 import { encodeMembers } from "../statemachine/members.ts";
+import { renewalsOfQueues } from "../statemachine/queues.ts";
 import type { StampInput } from "../storage/types.ts";
 
 /* Entries that a restore or a rescue appends while no node runs. */
@@ -15,11 +18,33 @@ export function membersEntry(membership: Membership): StampInput {
   return { ...WITHOUT_RECORDS, type: "config", payload: encodeMembers(membership) };
 }
 
-/** Returns the warning about consumer groups that a restore or a rescue stops. */
-export function stoppedText(logName: string | undefined, groups: number): string {
-  const name = logName ?? DEFAULT_LOG_NAME;
-  return (
-    `the log ${name} has groups beyond the end of their source, which are stopped (${groups}): ` +
-    `see \`balsa group list --log ${name}\``
-  );
+/** A log as the new cluster has it. */
+export interface NewLog {
+  readonly id: LogId;
+  readonly name: string;
+  readonly state: LogState;
+  readonly firstOffset: number;
+  readonly nextOffset: number;
+}
+
+/** Returns the entries that fit the groups and queues of a log to the logs of the new cluster. */
+export function readerControls(state: LogState, logs: readonly NewLog[]): readonly Control[] {
+  const endOf = endsOf(logs);
+  return [...stopsOfGroups(state.cursors, endOf), ...renewalsOfQueues(state.queues, endOf)];
+}
+
+/** Returns a warning for each log in which a restore or a rescue stops consumer groups. */
+export function stoppedGroupWarnings(logs: readonly NewLog[]): readonly string[] {
+  return logs.flatMap(({ name, state }) => {
+    const { length } = stopsOfGroups(state.cursors, endsOf(logs));
+    if (length === 0) return [];
+    return (
+      `the log ${name} has groups beyond the end of their source, which are stopped (${length}): ` +
+      `see \`balsa group list --log ${name}\``
+    );
+  });
+}
+
+function endsOf(logs: readonly NewLog[]): (source: LogId) => number | undefined {
+  return (source) => logs.find(({ id }) => id === source)?.nextOffset;
 }

@@ -95,7 +95,7 @@ async function describe(
     totals: { ...queue.totals },
     workers,
     jobs: withJobs ? jobs.map(wireJob) : [],
-    deadLettersIds: queue.deadLetterLogs,
+    deadLettersIds: queue.deadLetterLogs.map((letters) => letters.log),
   };
 }
 

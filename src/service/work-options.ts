@@ -26,6 +26,11 @@ export function workerOptionsOf(join: JoinQueue, sourceId: LogId): WorkerOptions
     throw new LogError("INVALID_ARGUMENT", "the dead letters would go to the log of the jobs", {
       hint: "each would be a job again: give another log for them",
     });
+  // Only the id of the queue tells a worker of this queue from one of a deleted or restored queue.
+  if (join.queueId === 0 && (join.workerId !== 0 || join.held.length > 0))
+    throw new LogError("INVALID_ARGUMENT", "worker_id and held need a queue_id", {
+      hint: "give both ids from QueueJoined, or leave all three out to join as a new worker",
+    });
   inRange("window", join.window, 0, MAX_OPEN_JOBS);
   inRange("the length of held", join.held.length, 0, MAX_OPEN_JOBS);
   return {
@@ -51,12 +56,18 @@ export function workerOptionsOf(join: JoinQueue, sourceId: LogId): WorkerOptions
 }
 
 /** @throws LogError INVALID_ARGUMENT | RECORD_TOO_LARGE */
-export function outcomeOf({ error, id, results }: JobOutcome): Outcome {
+export function outcomeOf({ error, id, letterOffset, results }: JobOutcome): Outcome {
   if (id === null)
     throw new LogError("INVALID_ARGUMENT", "an outcome has no id", {
       hint: "copy the id from the job",
     });
-  if (results.length === 0) return { id, error: error && firstLine(error), results: undefined };
+  // A worker that overlooks `dead` runs the job instead. Its success must not count as a letter.
+  if (id.dead && error === undefined && letterOffset === undefined)
+    throw new LogError("INVALID_ARGUMENT", `the dead job ${id.offset} has no letter_offset`, {
+      hint: "append its record to the dead letters, and report the offset that it gets there",
+    });
+  if (results.length === 0)
+    return { id, error: error && firstLine(error), results: undefined, letterOffset };
   if (error !== undefined || id.dead)
     throw new LogError("INVALID_ARGUMENT", `the job ${id.offset} has failed, and has results`, {
       hint: "send results only for a job that has succeeded",

@@ -58,12 +58,20 @@ export interface Release extends Faults {
 export const CLOSINGS = ["finished", "deadLetters", "dropped", "lost", "compacted"] as const;
 export type Closing = (typeof CLOSINGS)[number];
 
+/** A log for dead letters, and the offset after the last letter that a queue has written there. */
+export interface LetterLog {
+  readonly log: LogId;
+  readonly end: number;
+}
+
 /** All changes to the jobs of one queue since its previous deal. They apply in this order. */
 export interface Deal {
   readonly control: "deal";
   readonly id: number;
   /** The offsets of the open jobs that are closed, by the way in which they are closed. */
   readonly close: Readonly<Partial<Record<Closing, readonly number[]>>>;
+  /** Where the dead letters of the closed jobs are, so that a restore can tell if they are lost. */
+  readonly letters?: readonly LetterLog[] | undefined;
   readonly release: readonly Release[];
   /** The jobs from the queue's `next` up to this offset are lost. */
   readonly lostTo?: number | undefined;
@@ -76,17 +84,24 @@ export interface Deal {
   readonly resume?: true | undefined;
 }
 
+/** A restore or a rescue gives a queue a new id, and takes its jobs from the old workers. */
+export interface Renewal {
+  readonly control: "renewQueue";
+  readonly id: number;
+  /** Set if the source was cut back to this offset, which the queue had passed. The queue stops. */
+  readonly end?: number | undefined;
+}
+
 /** The control entries that change the table of queues. */
 export type QueueControl =
   /** Creates a queue that begins at offset `next`, unless its name is taken or the log is full. */
   | { readonly control: "createQueue"; readonly queue: QueueDefinition; readonly next: number }
   | Deal
-  /** A restore or a rescue has cut the source back to the offset `end`, and stops the queue. */
-  | { readonly control: "stopQueue"; readonly id: number; readonly end: number }
+  | Renewal
   | { readonly control: "deleteQueue"; readonly id: number };
 
 export function isQueueControl(control: { readonly control: string }): control is QueueControl {
-  return ["deal", "createQueue", "stopQueue", "deleteQueue"].includes(control.control);
+  return ["deal", "createQueue", "renewQueue", "deleteQueue"].includes(control.control);
 }
 
 /** Reads a {@link QueueControl} from JSON fields. Returns undefined if they are not one. */
@@ -95,18 +110,20 @@ export function queueControlOf(fields: JsonFields): QueueControl | undefined {
   if (control === "deal") return isDeal(fields) ? fields : undefined;
   if (control === "createQueue" && isDefinition(queue) && isCount(next))
     return { control, queue, next };
-  if (control === "stopQueue" && isCount(id) && isCount(end)) return { control, id, end };
+  if (control === "renewQueue" && isCount(id) && (end === undefined || isCount(end)))
+    return { control, id, end };
   return control === "deleteQueue" && isCount(id) ? { control, id } : undefined;
 }
 
 function isDeal(fields: JsonFields): fields is JsonFields & Deal {
-  const { close, give, id, lostTo = 0, next, open, release, resume = true } = fields;
+  const { close, give, id, letters = [], lostTo = 0, next, open, release, resume = true } = fields;
   const isGift = (gift: unknown): boolean =>
     isPlainObject(gift) && isHolder(gift["holder"]) && areCounts(gift["offsets"]);
   const isClosing = ([closing, offsets]: [string, unknown]): boolean =>
     CLOSINGS.some((known) => known === closing) && areCounts(offsets);
   if (!areCounts([id, lostTo, next]) || !areCounts(open) || resume !== true) return false;
   if (!isPlainObject(close) || !Object.entries(close).every(isClosing)) return false;
+  if (!areLetterLogs(letters)) return false;
   if (!Array.isArray(release) || !release.every(isRelease)) return false;
   return Array.isArray(give) && give.every(isGift);
 }
@@ -131,7 +148,13 @@ export function isHolder(value: unknown): value is Holder {
   return areCounts([id, leaseMs, maxAttempts]) && isOptionalLog(deadLetters);
 }
 
-export function isOptionalLog(value: unknown): boolean {
+export function areLetterLogs(value: unknown): value is readonly LetterLog[] {
+  const isLetterLog = (one: unknown): boolean =>
+    isPlainObject(one) && isOptionalLog(one["log"] ?? null) && isCount(one["end"]);
+  return Array.isArray(value) && value.every(isLetterLog);
+}
+
+function isOptionalLog(value: unknown): boolean {
   return value === undefined || value === DEFAULT_LOG.id || isLogId(value);
 }
 

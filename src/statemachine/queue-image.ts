@@ -3,10 +3,10 @@
 import { isCount, isPlainObject } from "../common/json-fields.ts";
 import {
   areCounts,
+  areLetterLogs,
   CLOSINGS,
   isDefinition,
   isHolder,
-  isOptionalLog,
   isRelease,
 } from "./queue-controls.ts";
 import { type OpenJob, type Queue, QueueTable, type QueueTotals } from "./queues.ts";
@@ -41,7 +41,7 @@ function queueOf(value: unknown): Queue | undefined {
   if (!isPlainObject(value)) return undefined;
   const { deadLetterLogs, definition, id, jobs, next, stopped, totals } = value;
   if (!isDefinition(definition) || !isCount(id) || !isCount(next)) return undefined;
-  if (!Array.isArray(deadLetterLogs) || !deadLetterLogs.every(isOptionalLog)) return undefined;
+  if (!areLetterLogs(deadLetterLogs)) return undefined;
   if (!Array.isArray(jobs) || !jobs.every(isOpenJob)) return undefined;
   if (typeof stopped !== "boolean" || !areTotals(totals)) return undefined;
   const byOffset = new Map(jobs.map((job) => [job.offset, job]));

@@ -6,9 +6,11 @@ import {
   CLOSINGS,
   type Deal,
   type Holder,
+  type LetterLog,
   type QueueControl,
   type QueueDefinition,
   type Release,
+  type Renewal,
 } from "./queue-controls.ts";
 
 /** A queue remembers this many logs for dead letters, so that a backup can copy them after it. */
@@ -37,7 +39,7 @@ interface QueueState {
   readonly jobs: Map<number, OpenJob>;
   readonly totals: QueueTotals;
   /** The logs to which the holders of its jobs append dead letters. */
-  deadLetterLogs: readonly LogId[];
+  deadLetterLogs: readonly LetterLog[];
   /** Whether the source has lost records that the queue had passed. Nothing is dealt meanwhile. */
   stopped: boolean;
 }
@@ -97,7 +99,7 @@ export class QueueTable {
     const queue = this.#queues.get(change.id);
     if (queue === undefined) return;
     if (change.control === "deal") applyDeal(queue, change, timestamp);
-    else if (change.control === "stopQueue") this.#stop(queue, change.end, timestamp);
+    else if (change.control === "renewQueue") this.#renew(queue, change.end, timestamp);
     else this.#queues.delete(change.id);
   }
 
@@ -118,16 +120,18 @@ export class QueueTable {
   }
 
   /**
-   * New records will get the offsets from `end` on. The queue gets a new id, so that no worker can
-   * report an old job as one of those records.
+   * The old cluster may have dealt later attempts, and other records at the same offsets. With a
+   * new id, the queue refuses its workers, even those that do not say which cluster they mean.
    */
-  #stop(queue: QueueState, end: number, timestamp: number): void {
+  #renew(queue: QueueState, end: number | undefined, timestamp: number): void {
     for (const [offset, job] of queue.jobs)
-      if (offset >= end) close(queue, "lost", offset);
+      if (end !== undefined && offset >= end) close(queue, "lost", offset);
       else if (job.holder !== undefined)
         queue.jobs.set(offset, { ...job, holder: undefined, sinceMs: timestamp });
-    queue.next = Math.min(queue.next, end);
-    queue.stopped = true;
+    if (end !== undefined) {
+      queue.next = Math.min(queue.next, end);
+      queue.stopped = true;
+    }
     this.#queues.delete(queue.id);
     queue.id = ++this.#lastId;
     this.#queues.set(queue.id, queue);
@@ -138,6 +142,7 @@ function applyDeal(queue: QueueState, deal: Deal, sinceMs: number): void {
   const { jobs, totals } = queue;
   for (const closing of CLOSINGS)
     for (const offset of deal.close[closing] ?? []) close(queue, closing, offset);
+  for (const letters of deal.letters ?? []) rememberLetters(queue, letters);
   for (const release of deal.release) {
     const job = jobs.get(release.offset);
     if (job === undefined) continue;
@@ -151,7 +156,8 @@ function applyDeal(queue: QueueState, deal: Deal, sinceMs: number): void {
   queue.next = Math.max(from, deal.next);
   totals.compacted += Math.max(0, queue.next - from - deal.open.length);
   for (const { holder, offsets } of deal.give) {
-    rememberDeadLetters(queue, holder.deadLetters);
+    if (holder.deadLetters !== undefined)
+      rememberLetters(queue, { log: holder.deadLetters, end: 0 });
     for (const offset of offsets) {
       const job = jobs.get(offset);
       if (job !== undefined)
@@ -174,9 +180,11 @@ function close(queue: QueueState, closing: Closing, offset: number): void {
   if (queue.jobs.delete(offset)) queue.totals[closing]++;
 }
 
-function rememberDeadLetters(queue: QueueState, log: LogId | undefined): void {
-  if (log === undefined || queue.deadLetterLogs.includes(log)) return;
-  queue.deadLetterLogs = [...queue.deadLetterLogs, log].slice(-REMEMBERED_DEAD_LETTER_LOGS);
+function rememberLetters(queue: QueueState, { end, log }: LetterLog): void {
+  const known = queue.deadLetterLogs.find((one) => one.log === log);
+  if (known !== undefined && known.end >= end) return;
+  const others = queue.deadLetterLogs.filter((one) => one !== known);
+  queue.deadLetterLogs = [...others, { end, log }].slice(-REMEMBERED_DEAD_LETTER_LOGS);
 }
 
 /** The state of an open job in the words that operators see. */
@@ -207,17 +215,17 @@ export function trimmedCount(queue: Queue, logStartOffset: number): number {
 }
 
 /**
- * Returns the entries with which a restore or a rescue stops the queues that are beyond the end of
- * their sources. New records will get those offsets, and such a queue would skip them.
+ * Returns the entries that a restore or a rescue writes for the queues. They stop the queues that
+ * are beyond the end of their sources, because those would skip the records that get these offsets.
  * @param endOf returns the offset after the last record of a log, or undefined if there is no such
  *   log
  */
-export function stopsOfQueues(
+export function renewalsOfQueues(
   table: QueueTable,
   endOf: (source: LogId) => number | undefined,
-): readonly Extract<QueueControl, { control: "stopQueue" }>[] {
-  return table.all().flatMap(({ definition: { source }, id, next }) => {
+): readonly Renewal[] {
+  return table.all().map(({ definition: { source }, id, next }) => {
     const end = source === undefined ? undefined : endOf(source);
-    return end !== undefined && next > end ? [{ control: "stopQueue" as const, id, end }] : [];
+    return { control: "renewQueue", id, ...(end !== undefined && next > end && { end }) };
   });
 }

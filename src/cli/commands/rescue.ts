@@ -81,6 +81,7 @@ export const rescue = defineCommand({
           logs,
           lost,
           deleted,
+          warnings: [...plan.stopped, ...plan.queues],
           newClusterId,
         },
         newClusterId === undefined
@@ -161,6 +162,7 @@ function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
         `- The earlier log ${name} (${id}) does not come back: ${reason}.`,
     ),
     ...plan.stopped.map((text) => `- STOPPED: ${text}.`),
+    ...plan.queues.map((text) => `- JOBS: ${text}.`),
     ...(others.length === 0 ? [] : [`- No node starts in ${others.join(" or ")} any more.`]),
     !isCut
       ? "- Nothing is deleted."

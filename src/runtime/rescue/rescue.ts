@@ -3,8 +3,6 @@ import { FatalError } from "../../common/errors.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { randomHex } from "../../common/ports.ts";
 import { applyCatalogue, type CatalogueControl, hasDeleted } from "../../statemachine/catalogue.ts";
-import type { Control } from "../../statemachine/control.ts";
-import { stopsOfGroups } from "../../statemachine/cursors.ts";
 import { altered, type DirectoryLock, type FileSystem } from "../../storage/disk/file-system.ts";
 import { IDENTITY_FORMAT } from "../../storage/disk/identity.ts";
 import { namedLogPath } from "../../storage/disk/layout.ts";
@@ -12,7 +10,8 @@ import { LOG_LIST_FORMAT, readyList } from "../../storage/disk/log-list.ts";
 import { readRecordPair, winnerOf, writeRecord } from "../../storage/disk/paired-record.ts";
 import type { Voter } from "../../storage/types.ts";
 import { foundingOf } from "../logs/log-founding.ts";
-import { stoppedText } from "../offline-entries.ts";
+import { type NewLog, readerControls, stoppedGroupWarnings } from "../offline-entries.ts";
+import { queueWarnings } from "../offline-queues.ts";
 import { clusterOfAll, identityIn, type JoinedIdentity, newCluster, retire } from "./identities.ts";
 import { type LogChoice, LogRescue } from "./log-rescue.ts";
 import {
@@ -48,6 +47,8 @@ export interface RescuePlan extends LogChoice {
   readonly deleted: readonly LeftOutLog[];
   /** One warning for each log in which the rescue stops consumer groups. */
   readonly stopped: readonly string[];
+  /** Warnings about queues that cannot continue or that lose dead letters. */
+  readonly queues: readonly string[];
 }
 
 interface Decided extends NamedPlan {
@@ -120,13 +121,11 @@ export class Rescue {
     const decided = await this.#decide();
     const { deleted, kept, lost, main } = decided;
     const hasMajorities = lost.length === 0 && kept.every(({ rescue }) => rescue.majority);
-    const stopped = [{ name: undefined, rescue: main }, ...kept].flatMap(({ name, rescue }) => {
-      const { length } = stopsOf(rescue, decided);
-      return length === 0 ? [] : [stoppedText(name, length)];
-    });
+    const stopped = stoppedGroupWarnings(newLogsOf(decided));
+    const queues = queueWarnings(newLogsOf(decided));
     const logs = kept.map(({ rescue, ...log }) => ({ ...log, ...rescue.choice }));
     const majority = hasMajorities ? main.majority : undefined;
-    return { ...main.choice, majority, logs, lost, deleted, stopped };
+    return { ...main.choice, majority, logs, lost, deleted, stopped, queues };
   }
 
   /** Carries out the rescue, and returns the id of the new cluster. */
@@ -145,7 +144,7 @@ export class Rescue {
     const { nodeId, diskId } = await main.renew(main.place, async (node) => {
       const changes = await this.#renewNamed(decided, node, clusterId);
       hasLogs = await this.#writeList(decided, changes);
-      return [...changes, ...stopsOf(main, decided)];
+      return [...changes, ...readerControls(main.state, newLogsOf(decided))];
     });
     const cluster = newCluster(main.place.identity.cluster, clusterId, { nodeId, diskId });
     await writeRecord(fileSystem, path, IDENTITY_FORMAT, { nodeId, diskId, cluster, hasLogs });
@@ -185,7 +184,7 @@ export class Rescue {
     for (const log of kept) {
       const { id, rescue } = log;
       const place = await placeCopy(fileSystem, rescue, namedLogPath(main.place.path, id), node);
-      await rescue.renew(place, async () => stopsOf(rescue, decided));
+      await rescue.renew(place, async () => readerControls(rescue.state, newLogsOf(decided)));
       const descriptor = descriptorOf(log, node);
       const identity = { ...node, ...foundingOf(descriptor, clusterId) };
       await writeRecord(fileSystem, place.path, IDENTITY_FORMAT, identity);
@@ -219,11 +218,12 @@ export class Rescue {
   }
 }
 
-function stopsOf({ state }: LogRescue, { kept, main }: Decided): readonly Control[] {
-  const endOf = (source: string) =>
-    (source === DEFAULT_LOG.id ? main : kept.find(({ id }) => id === source)?.rescue)?.choice.log
-      .nextOffset;
-  return stopsOfGroups(state.cursors, endOf);
+function newLogsOf({ kept, main }: Decided): readonly NewLog[] {
+  return [{ ...DEFAULT_LOG, rescue: main }, ...kept].map(({ id, name, rescue }) => {
+    const { choice, state } = rescue;
+    const { nextOffset } = choice.log;
+    return { id, name, state, firstOffset: state.logStartOffset, nextOffset };
+  });
 }
 
 const CLUSTER_ID_BYTES = 16;

@@ -4,12 +4,18 @@ import { megabytes } from "../../common/event-text.ts";
 import { type LogId, sequenceOf } from "../../common/log-id.ts";
 import type { CatalogueControl, LogDescriptor } from "../../statemachine/catalogue.ts";
 import type { Control } from "../../statemachine/control.ts";
-import { stopsOfGroups } from "../../statemachine/cursors.ts";
 import type { LogSettings } from "../../statemachine/settings.ts";
 import type { StampInput, Voter } from "../../storage/types.ts";
 import { ageText } from "../config/quantity.ts";
 import { leaderInTurn } from "../logs/log-founding.ts";
-import { controlEntry, membersEntry, stoppedText } from "../offline-entries.ts";
+import {
+  controlEntry,
+  membersEntry,
+  type NewLog,
+  readerControls,
+  stoppedGroupWarnings,
+} from "../offline-entries.ts";
+import { queueWarnings } from "../offline-queues.ts";
 import { firstOffsetOf } from "./best-copy.ts";
 import { byCreation, type PlannedLog, type RestorePlan } from "./restore-plan.ts";
 
@@ -50,8 +56,8 @@ export function catalogueChanges(
   const { created, logs: listed } = state.catalogue;
   const isGone = (id: LogId) => !logs.some((log) => log.id === id);
   // A log counts as deleted only once the catalogue has passed its sequence number. Until then, a
-  // group that reads it would wait instead of failing, so such a source is created and deleted.
-  const sources = logs.flatMap((log) => log.state.cursors.all().map(({ source }) => source ?? ""));
+  // group or queue that reads it would wait for ever, so such a source is created and deleted.
+  const sources = logs.flatMap(sourcesOf);
   const unknown = [...new Set(sources)].filter((id) => isGone(id) && sequenceOf(id) > created);
   const placeholder = { name: "deleted", voters, preferred: [], settings, clusterVersion };
   const passed = unknown.map((id) => ({ ...placeholder, id, firstChain: 0 }));
@@ -91,7 +97,7 @@ export function addedEntries(
   return [
     // The new members replace those of the old cluster, if the log names any.
     ...(configuration === undefined ? [] : [membersEntry(members)]),
-    ...[...controls, ...stopsOf(plan, log)].map(controlEntry),
+    ...[...controls, ...readerControls(log.state, newLogsOf(plan))].map(controlEntry),
   ];
 }
 
@@ -99,30 +105,35 @@ function unlimited(settings: LogSettings): LogSettings {
   return { ...settings, retentionMs: undefined, retentionBytes: undefined };
 }
 
-function stopsOf({ logs }: RestorePlan, { state }: PlannedLog): readonly Control[] {
-  const endOf = (source: string) => logs.find(({ id }) => id === source)?.contents.end.offset;
-  return stopsOfGroups(state.cursors, endOf);
+function newLogsOf({ logs }: RestorePlan): readonly NewLog[] {
+  return logs.map((log) => ({
+    ...log,
+    firstOffset: firstOffsetOf(log),
+    nextOffset: log.contents.end.offset,
+  }));
 }
 
-/** Returns warnings about consumer groups that are stopped or whose next records are missing. */
-export function groupWarnings(plan: RestorePlan): readonly string[] {
-  return plan.logs.flatMap((log) => {
-    const { id, name, state } = log;
-    const stopped = stopsOf(plan, log).length;
-    const cutOff = state.cursors.all().filter(({ kind, next, source = id }) => {
-      const read = plan.logs.find((one) => one.id === source);
-      return kind === "group" && (read === undefined || next < firstOffsetOf(read));
-    }).length;
-    return [
-      ...(stopped === 0 ? [] : [stoppedText(name, stopped)]),
-      ...(cutOff === 0
-        ? []
-        : [
-            `the log ${name} has groups whose next records are not restored (${cutOff}): ` +
-              `see \`balsa group list --log ${name}\``,
-          ]),
-    ];
+/** Returns the ids of the other logs that the groups and queues of a log read. */
+function sourcesOf({ state }: PlannedLog): readonly LogId[] {
+  const readers = [...state.cursors.all(), ...state.queues.all().map((one) => one.definition)];
+  return readers.flatMap(({ source }) => source ?? []);
+}
+
+/** Returns warnings about consumer groups and queues that are stopped or whose records are missing. */
+export function readerWarnings(plan: RestorePlan): readonly string[] {
+  const logs = newLogsOf(plan);
+  const cutOff = logs.flatMap(({ id, name, state }) => {
+    const { length } = state.cursors.all().filter(({ kind, next, source = id }) => {
+      const read = logs.find((one) => one.id === source);
+      return kind === "group" && (read === undefined || next < read.firstOffset);
+    });
+    if (length === 0) return [];
+    return (
+      `the log ${name} has groups whose next records are not restored (${length}): ` +
+      `see \`balsa group list --log ${name}\``
+    );
   });
+  return [...stoppedGroupWarnings(logs), ...cutOff, ...queueWarnings(logs)];
 }
 
 /** Returns a warning for each log with records that retention will delete soon after the start. */

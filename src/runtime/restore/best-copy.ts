@@ -97,9 +97,11 @@ async function compactedAfter(
   if (!isUnchanged || manifest.logStartOffset > logStartOffset) return undefined;
   const part = await readCopy(place, log, { timestamp });
   const hasMoved = groupsOf(part).some(({ usedMs }) => usedMs > timestamp);
-  const missing = [beginningText(part, undefined), hasMoved ? LATER_GROUPS : undefined].filter(
-    (text) => text !== undefined,
-  );
+  const missing = [
+    beginningText(part, undefined),
+    hasMoved ? LATER_GROUPS : undefined,
+    hasQueues(part) ? LATER_JOBS : undefined,
+  ].filter((text) => text !== undefined);
   const exact = { endsAtPoint: true, isLater: false, corruption: undefined };
   return { ...part, ...exact, backups: [backup], missing };
 }
@@ -142,6 +144,7 @@ async function closestCopy(
       isLater ? laterText(copy, part) : beginningText(part, earlier),
       ended && `any records from offset ${contents.end.offset} on: ${ended.why}`,
       isQuiet && groupsOf(part).length > 0 ? EARLIER_GROUPS : undefined,
+      isQuiet && hasQueues(part) ? EARLIER_JOBS : undefined,
     ].filter((text) => text !== undefined);
     const cause = isLater ? corruption?.message : ended?.corruption;
     return { ...part, backups: used, endsAtPoint, isLater, missing, corruption: cause };
@@ -268,10 +271,17 @@ function groupsOf({ state }: RestoredPart): readonly Cursor[] {
   return state.cursors.all().filter(({ kind }) => kind === "group");
 }
 
-// A consumer group can move its position even while its log receives no records.
+function hasQueues({ state }: RestoredPart): boolean {
+  return state.queues.all().length > 0;
+}
+
+// A consumer group can move its position, and a queue can close jobs, even while its log receives no records.
 const GROUPS = "the positions of its groups at that time";
 const LATER_GROUPS = `${GROUPS}: LATER ones are restored, so groups skip records`;
 const EARLIER_GROUPS = `${GROUPS}: earlier ones are restored, so groups may read records again`;
+const JOBS = "the open jobs of its queues at that time";
+const LATER_JOBS = `${JOBS}: LATER ones are restored, so jobs that were closed since do not run`;
+const EARLIER_JOBS = `${JOBS}: earlier ones are restored, so jobs may run again`;
 
 const REMOVED = "retention, compaction or a trim removed";
 

@@ -15,8 +15,8 @@ import {
   addedEntries,
   catalogueChanges,
   descriptorsOf,
-  groupWarnings,
   type NewCluster,
+  readerWarnings,
   retentionWarnings,
 } from "./added-entries.ts";
 import {
@@ -61,7 +61,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
       throw new FatalError("config", `${path} is not empty (${name}): nothing was changed`);
   }
   const plan = await planRestore(options);
-  const notes = [...(keepAll ? [] : retentionWarnings(plan, wallMs)), ...groupWarnings(plan)];
+  const notes = [...(keepAll ? [] : retentionWarnings(plan, wallMs)), ...readerWarnings(plan)];
   return { ...plan, notes, clusterId: dryRun ? undefined : await writeCluster(options, plan) };
 }
 

@@ -22,8 +22,8 @@ import { type BackupSources, copyLog } from "./copy-log.ts";
 export interface LogToCopy {
   /** If omitted, this is the default log. */
   readonly logRef?: LogRef | undefined;
-  /** The ids of the logs that this log's consumer groups read. */
-  readonly reads?: readonly string[];
+  /** The ids of the sources of this log's groups and queues, and of the logs for dead letters. */
+  readonly refersTo?: readonly string[];
   /**
    * Rolls the active segment and finds the nodes that have sealed it. The backup calls this just
    * before it copies the log.
@@ -150,9 +150,9 @@ async function copyNamed(
 }
 
 /**
- * Orders the logs so that each comes before the logs that its consumer groups read. Because the
- * source is copied later, its copy has every record that those groups have passed. No such order
- * exists for logs that read each other.
+ * Orders the logs so that each comes before the logs to which it refers. Because those are copied
+ * later, their copies have every record that its groups and queues have passed, and every dead
+ * letter. No such order exists for logs that refer to each other.
  */
 function outputsFirst(logs: readonly LogToCopy[]): readonly LogToCopy[] {
   const ordered: LogToCopy[] = [];
@@ -161,7 +161,7 @@ function outputsFirst(logs: readonly LogToCopy[]): readonly LogToCopy[] {
     if (seen.has(log)) return;
     seen.add(log);
     for (const output of logs)
-      if (output.reads?.includes((log.logRef ?? DEFAULT_LOG).id)) place(output);
+      if (output.refersTo?.includes((log.logRef ?? DEFAULT_LOG).id)) place(output);
     ordered.push(log);
   };
   for (const log of logs) place(log);

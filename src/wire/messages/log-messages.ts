@@ -379,6 +379,11 @@ export interface JobOutcome {
    * a source has results.
    */
   readonly results: Uint8Array;
+  /**
+   * The offset that the dead letter has got in its log. A dead job that succeeds must have this.
+   * From it, a restore knows whether the letter is restored.
+   */
+  readonly letterOffset?: number | undefined;
 }
 
 /** A worker handles the fields in the order of their numbers. */

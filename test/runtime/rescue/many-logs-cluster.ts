@@ -4,8 +4,11 @@ import { DEFAULT_LOG, type NamedLog } from "../../../src/common/log-id.ts";
 import type { Membership } from "../../../src/common/membership.ts";
 import type { LogApi } from "../../../src/runtime/node-api.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
+import type { Replica } from "../../../src/runtime/replica/replica.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
+import type { Deal, QueueControl } from "../../../src/statemachine/queue-controls.ts";
+import type { Queue } from "../../../src/statemachine/queues.ts";
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
 import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
 
@@ -72,6 +75,31 @@ export class ManyLogsCluster extends SmallCluster {
   async seek(output: NamedLog, source: NamedLog, next: number): Promise<void> {
     const { cursors } = (await this.leaderOf(output)).replica();
     await this.result(cursors.seek("billing", Offset(next), source.id));
+  }
+
+  /** Gives `output` a queue on `source`. A worker holds the job before `next`, and no other is open. */
+  async queue(output: NamedLog, source: NamedLog, next: number): Promise<void> {
+    const queue = { hash: "h", name: "billing", source: source.id, byKey: false, window: 8 };
+    await this.#appendForQueue(output, { control: "createQueue", queue, next: next - 1 });
+    const holder = { id: 7, leaseMs: 3_600_000, maxAttempts: 1 };
+    await this.deal(output, { open: [next - 1], next, give: [{ holder, offsets: [next - 1] }] });
+  }
+
+  /** Changes the first queue of a log. */
+  async deal(log: NamedLog, changes: Partial<Deal>): Promise<void> {
+    const none = { close: {}, release: [], open: [], next: 0, give: [] };
+    await this.#appendForQueue(log, { control: "deal", id: 1, ...none, ...changes });
+  }
+
+  async #appendForQueue(log: NamedLog, control: QueueControl): Promise<void> {
+    const { proposals } = (await this.leaderOf(log)).replica() as Replica;
+    const appended = new Promise((settle) => proposals.appendForQueue([], control, settle));
+    const result = await this.result(appended);
+    if (result instanceof LogError) throw result;
+  }
+
+  async queueOf(log: NamedLog): Promise<Queue | undefined> {
+    return (await this.leaderOf(log)).replica().queues.all()[0]?.queue;
   }
 
   async groupsOf(log: NamedLog) {

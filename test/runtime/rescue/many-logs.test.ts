@@ -136,6 +136,28 @@ describe("a rescue of many logs", () => {
     expect((await cluster.leader()).defaultLog.status().voter).toBe(true);
   });
 
+  it("stops a queue beyond its source, and reports its lost dead letters", async () => {
+    const cluster = await new ManyLogsCluster(4, {}).start();
+    const made: NamedLog[] = [];
+    for (const name of ["orders", "bills", "bad"]) made.push(await cluster.create(name));
+    const [orders, bills, bad] = made as [NamedLog, NamedLog, NamedLog];
+    await cluster.on(orders).fill(1);
+    await cluster.simulation.runFor(2000);
+    const early = gathered(cluster.simulation.hosts);
+    await cluster.on(orders).fill(2);
+    await cluster.on(bad).fill(1);
+    await cluster.queue(bills, orders, 3);
+    await cluster.deal(bills, { letters: [{ log: bad.id, end: 1 }] });
+    await cluster.simulation.runFor(1000);
+    const disk = stopped(cluster);
+    setBack(disk, early, new RegExp(`${orders.id}|${bad.id}`));
+    expect((await rescued(cluster, disk)).queues).toEqual([
+      expect.stringMatching(/is stopped.* offset 3 of the log orders, which ends at 1/),
+      expect.stringMatching(/lost dead letters.* offset 1 of the log bad, which ends at 0/),
+    ]);
+    expect(await cluster.queueOf(bills)).toMatchObject({ id: 2, next: 1, stopped: true });
+  });
+
   it("does not treat a log as deleted when its creation entry is corrupt", async () => {
     const cluster = await new ManyLogsCluster(5, {}).start();
     await cluster.on(await cluster.create("orders")).fill(1);

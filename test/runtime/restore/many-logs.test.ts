@@ -173,7 +173,7 @@ describe("a backup of many logs", () => {
     const logs = [
       toCopy(old),
       toCopy(old, orders),
-      { ...toCopy(old, bills, work), reads: [orders.id] },
+      { ...toCopy(old, bills, work), refersTo: [orders.id] },
     ];
     const { cluster, notes } = await restored(disk, await backUp(disk, logs));
     expect([notes, await cluster.counts(orders)]).toEqual([[], [26, 26, 26]]);
@@ -242,6 +242,71 @@ describe("a restore of many logs", () => {
         expect(left.readFile(path), `${label} ${path}`).toEqual(whole.readFile(path));
     }
     expect(withIdentity).toBeGreaterThan(0);
+  });
+});
+
+describe("a restore of a queue", () => {
+  it("gives it a new id, and frees its running job without counting a fault", async () => {
+    const { cluster: old, orders, bills, disk } = await shop(31);
+    await old.queue(bills, orders, 25);
+    const { cluster, notes } = await restored(disk, await backUpAll(old, disk));
+    const queue = await cluster.queueOf(bills);
+    expect([notes, queue]).toMatchObject([[], { id: 2, next: 25, stopped: false }]);
+    expect(queue?.jobs.get(24)).toMatchObject({ holder: undefined, attempt: 1, crashes: 0 });
+  });
+
+  it("stops it if its source ends earlier, and says how it continues", async () => {
+    const { cluster: old, orders, bills, disk } = await shop(32);
+    await old.queue(bills, orders, 20);
+    const to = { to: { offset: Offset(12) }, log: "orders" };
+    const { cluster, notes } = await restored(disk, await backUpAll(old, disk), to);
+    expect(notes).toEqual([
+      'the queue "billing" of the log bills is stopped, because it had reached offset 20 of the ' +
+        "log orders, which ends at 12: `balsa queue drop NAME --lost --log bills` accepts the " +
+        "loss and continues",
+    ]);
+    const stopped = { next: 12, stopped: true, totals: { lost: 1 } };
+    expect(await cluster.queueOf(bills)).toMatchObject(stopped);
+  });
+
+  it("reports jobs whose records are before the beginning of the source", async () => {
+    const { cluster: old, orders, bills, disk } = await shop(33);
+    await old.queue(bills, orders, 5);
+    await old.result((await old.leaderOf(orders)).replica().maintenance.trim(Offset(5)));
+    const { notes } = await restore(disk.mount(), await backUpAll(old, disk));
+    expect(notes).toEqual([expect.stringContaining("has jobs before offset 5 of the log orders")]);
+  });
+
+  it("reports a source that no backup has, and treats it as deleted", async () => {
+    const { cluster: old, bills, disk } = await shop(34);
+    let late = bills;
+    const work = async () => old.queue(bills, (late = await old.create("late")), 1);
+    const backup = await backUp(disk, [toCopy(old), toCopy(old, bills, work)]);
+    const { cluster, notes } = await restored(disk, backup);
+    expect(notes).toEqual([expect.stringContaining("does not have its source")]);
+    const node = await cluster.leader();
+    expect(() => node.of(late.id)).toThrow(expect.objectContaining({ code: "LOG_NOT_FOUND" }));
+  });
+
+  it("reports dead letters that are not restored, unless their log was deleted", async () => {
+    const { cluster: old, orders, bills, disk } = await shop(35);
+    const bad = await old.create("bad");
+    await old.on(bad).fill(3);
+    await old.queue(bills, orders, 20);
+    await old.deal(bills, { close: { deadLetters: [19] }, letters: [{ log: bad.id, end: 3 }] });
+    const notesOf = async (backup: Backup, options: Options = {}) =>
+      (await restore(disk.mount(), backup, { dryRun: true, ...options })).notes;
+    const whole = await backUpAll(old, disk);
+    expect(await notesOf(whole)).toEqual([]);
+    expect(await notesOf(whole, { to: { offset: Offset(2) }, log: "bad" })).toEqual([
+      expect.stringMatching(/lost dead letters.* offset 3 of the log bad, which ends at 2/),
+    ]);
+    const others = [undefined, orders, bills].map((log) => toCopy(old, log));
+    expect(await notesOf(await backUp(disk, others))).toEqual([
+      expect.stringMatching(/lost dead letters.* does not have their log/),
+    ]);
+    await old.delete(bad);
+    expect(await notesOf(await backUpAll(old, disk))).toEqual([]);
   });
 });
 
@@ -314,21 +379,23 @@ describe("a restore from several backups", () => {
     expect(missing["map"]).toEqual([expect.stringContaining("LATER state")]);
   });
 
-  it("says that the groups of a compacted log have moved on after the time", async () => {
+  it("says that the groups and queues of a compacted log have moved on after the time", async () => {
     const { cluster: old, disk, orders } = await shop(21);
     const map = await old.create("map", { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 });
     await old.on(map).append("k", "value");
     await old.seek(map, orders, 5);
     const to = await now(old);
     await old.seek(map, orders, 20);
+    await old.queue(map, orders, 20);
     await clean(old, map);
     const { logs } = await restore(disk.mount(), await backUpAll(old, disk), { to });
-    expect(logs.at(-1)?.missing.join()).toContain("groups skip records");
+    expect(logs.at(-1)?.missing.join()).toMatch(/groups skip records.*closed since do not run/);
   });
 
-  it("says that the groups of a quiet log come from an older backup", async () => {
+  it("says that the groups and queues of a quiet log come from an older backup", async () => {
     const { cluster: old, bills, disk, orders } = await shop(22);
     await old.seek(bills, orders, 5);
+    await old.queue(bills, orders, 5);
     await backUpAll(old, disk);
     await old.seek(bills, orders, 20);
     const to = await now(old);
@@ -338,7 +405,10 @@ describe("a restore from several backups", () => {
     await old.until("it is cleaned", () => leader.status().raft?.prev.index === next - 1);
     await backUpAll(old, disk);
     const { missing } = await restoredFromAll(disk, { to });
-    expect(missing["bills"]).toEqual([expect.stringContaining("may read records again")]);
+    expect(missing["bills"]).toEqual([
+      expect.stringContaining("may read records again"),
+      expect.stringContaining("jobs may run again"),
+    ]);
   });
 
   it("treats a compacted log as changed if it has dropped a later tombstone", async () => {

@@ -16,6 +16,13 @@ export function deletedQueue(name: string): LogError {
   });
 }
 
+export function replacedQueue(name: string): LogError {
+  const message = `the queue "${name}" was restored, or deleted and created again`;
+  return new LogError("INVALID_ARGUMENT", message, {
+    hint: "the jobs of this worker are void: start it again",
+  });
+}
+
 /** Returns the error for a worker that describes an existing queue wrongly, if it does. */
 export function otherOptions(wanted: WantedQueue, queue: QueueDefinition): LogError | undefined {
   const has = difference(wanted, queue);

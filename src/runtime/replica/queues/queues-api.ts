@@ -97,6 +97,8 @@ export interface Outcome {
   readonly id: JobId;
   readonly error: string | undefined;
   readonly results: Pick<AppendBatch, "payload" | "recordCount"> | undefined;
+  /** The offset of the dead letter, if the job is dead and its letter is written. */
+  readonly letterOffset?: number | undefined;
 }
 
 interface JobSelection {

@@ -9,7 +9,7 @@ import type { LeadershipTransfer } from "../members/transfer.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { Dealer } from "./dealer.ts";
-import { deletedQueue, noRoom, otherOptions, unknownQueue } from "./queue-errors.ts";
+import { deletedQueue, noRoom, otherOptions, replacedQueue, unknownQueue } from "./queue-errors.ts";
 import { QueueTexts } from "./queue-texts.ts";
 import type {
   JoiningWorker,
@@ -44,7 +44,8 @@ export class Queues implements QueuesApi {
   async join(wanted: WantedQueue, worker: JoiningWorker): Promise<WorkerPlace> {
     const { id, name } = wanted;
     const known = await this.#confirmed(name);
-    if (id !== undefined && known?.id !== id) throw deletedQueue(name);
+    if (id !== undefined && known?.id !== id)
+      throw known === undefined ? deletedQueue(name) : replacedQueue(name);
     const queue = known ?? (await this.#create(wanted));
     const mismatch = otherOptions(wanted, queue.definition);
     if (mismatch !== undefined) throw mismatch;

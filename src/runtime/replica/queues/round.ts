@@ -1,6 +1,7 @@
 // This file decides the next entries of a queue. It has no clock and no I/O, and changes nothing.
 import { QUEUE_ID_BASE } from "../../../common/frame.ts";
 import { MAX_APPEND_ENTRIES_BYTES } from "../../../common/limits.ts";
+import type { LogId } from "../../../common/log-id.ts";
 import type { Closing, Deal, Release, StoredText } from "../../../statemachine/queue-controls.ts";
 import { type OpenJob, type Queue, trimmedJobs } from "../../../statemachine/queues.ts";
 import type { AppendBatch } from "../appends/append-api.ts";
@@ -48,6 +49,7 @@ class RoundPlanner {
   readonly #outcomes = new Set<Outcome>();
   readonly #close: Partial<Record<Closing, number[]>> = {};
   readonly #closed = new Set<number>();
+  readonly #letterEnds = new Map<LogId, number>();
   readonly #released = new Map<number, Release>();
   readonly #open: number[] = [];
   #outcomeBytes = 0;
@@ -91,7 +93,7 @@ class RoundPlanner {
     const { error, results } = outcome;
     this.#outcomes.add(outcome);
     if (error !== undefined) this.#release(afterFailure(job, this.#situation.seal(error), options));
-    else if (job.step === "bury") this.#closeAs("deadLetters", job);
+    else if (job.step === "bury") this.#bury(job, outcome);
     else if (results === undefined) this.#closeAs("finished", job);
     else {
       const id = QUEUE_ID_BASE + this.#queue.id;
@@ -101,6 +103,13 @@ class RoundPlanner {
       });
       this.#closed.add(job.offset);
     }
+  }
+
+  #bury(job: OpenJob, { letterOffset = 0 }: Outcome): void {
+    this.#closeAs("deadLetters", job);
+    const log = job.holder?.deadLetters;
+    if (log !== undefined)
+      this.#letterEnds.set(log, Math.max(this.#letterEnds.get(log) ?? 0, letterOffset + 1));
   }
 
   /** Takes away the jobs of a lost worker, those that ran too long, and those without a record. */
@@ -179,7 +188,9 @@ class RoundPlanner {
     const changes = Object.keys(this.#close).length + release.length + give.length;
     if (changes === 0 && this.#next === next) return undefined;
     const opened = { lostTo: this.#lostTo, open: this.#open, next: this.#next };
-    return { control: "deal", id, close: this.#close, release, ...opened, give };
+    const letters = [...this.#letterEnds].map(([log, end]) => ({ log, end }));
+    const closed = { close: this.#close, ...(letters.length > 0 && { letters }) };
+    return { control: "deal", id, ...closed, release, ...opened, give };
   }
 
   #isDue(dueMs: number, nowMs: number): boolean {

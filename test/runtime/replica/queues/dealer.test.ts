@@ -120,6 +120,7 @@ describe("The leader of a queue", () => {
     worker.report(0);
     await settle();
     expect((await status())?.totals).toMatchObject({ finished: 0, deadLetters: 1 });
+    expect((await status())?.deadLetterLogs).toEqual([{ log: deadLettersId, end: 42 }]);
   });
 
   it("continues the attempts of a parked job that an operator retries", async () => {

@@ -10,6 +10,9 @@ import type {
 } from "../../../../src/wire/messages/log-messages.ts";
 import type { SmallCluster } from "../maintenance/small-cluster.ts";
 
+/** The offset that a worker reports for each dead letter. */
+const LETTER_OFFSET = 41;
+
 const JOIN: JoinQueue = {
   queue: "jobs",
   byKey: false,
@@ -71,6 +74,11 @@ export class RawWorker {
   /** Reports the latest delivery of the job at `offset`. */
   report(offset: number, error?: string, results: Uint8Array = new Uint8Array(0)): void {
     const id = this.jobs.findLast((job) => job.id?.offset === offset)?.id ?? null;
-    this.stream.write({ join: null, outcomes: [{ id, error, results }], stop: false });
+    const letterOffset = id?.dead === true ? LETTER_OFFSET : undefined;
+    this.stream.write({
+      join: null,
+      outcomes: [{ id, error, results, letterOffset }],
+      stop: false,
+    });
   }
 }

@@ -202,6 +202,14 @@ export class AccessControl implements PortGuard {
     if (ASK_FOR_RIGHTS.has(nameOf(call))) call.headers[RIGHTS_KEY] = this.rightsOf(call).join(" ");
   }
 
+  /**
+   * A worker's stream lasts for days, and its handler relies on the rights with which it began: to
+   * read the source, and to append results. If they change, the worker joins again with its jobs.
+   */
+  isOutdated(call: GuardedCall): boolean {
+    return nameOf(call) === "Work" && call.headers[RIGHTS_KEY] !== this.rightsOf(call).join(" ");
+  }
+
   ended(call: GuardedCall, result: string): void {
     const { path, connection } = call;
     if (NEEDS.get(path) !== "admin") return;

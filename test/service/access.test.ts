@@ -211,6 +211,17 @@ describe("a caller", () => {
   });
 });
 
+describe("a worker's stream", () => {
+  it("is outdated once the rights of its caller change, unlike other calls", () => {
+    const access = accessWith({ tokens: [token("t", ["read", "read:orders"])] });
+    const calls = ["/balsa.log.v1.Log/Work", READ].map((path) => callOf(path, { bearer: "t" }));
+    for (const call of calls) access.begins(call);
+    expect(calls.map((call) => access.isOutdated(call))).toEqual([false, false]);
+    access.rules = { ...NO_RULES, tokens: [token("t", ["read"])] };
+    expect(calls.map((call) => access.isOutdated(call))).toEqual([true, false]);
+  });
+});
+
 describe("the access file", () => {
   const fault = (text: string) => {
     try {

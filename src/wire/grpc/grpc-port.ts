@@ -34,6 +34,8 @@ export interface PortGuard {
   admits?(caller: Caller, address: string): boolean;
   /** Returns the reason why a call may not begin or continue, or undefined if it may. */
   refusal(call: GuardedCall): LogError | undefined;
+  /** Whether the caller must make the call again, so that its handler checks the rights again. */
+  isOutdated?(call: GuardedCall): boolean;
   /** Called when the call begins. The guard may set headers for the call's handler. */
   begins?(call: GuardedCall): void;
   /** Called when the call has ended. `code` is `OK`, or the code of the call's error. */
@@ -133,11 +135,13 @@ export class GrpcPort {
       if (!session.destroyed && !session.closed) session.ping(payload, () => undefined);
   }
 
-  /** Ends the calls that the guard would refuse now. */
+  /** Ends the calls that the guard would refuse now, and those that it calls outdated. */
   endRefused(): void {
+    const { guard } = this.#options;
     for (const [stream, call] of this.#guarded)
-      if (this.#options.guard?.refusal(call) !== undefined)
-        stream.close(constants.NGHTTP2_INADEQUATE_SECURITY);
+      if (guard?.refusal(call) !== undefined) stream.close(constants.NGHTTP2_INADEQUATE_SECURITY);
+      // gRPC clients see this code as UNAVAILABLE, after which they try again.
+      else if (guard?.isOutdated?.(call) === true) stream.close(constants.NGHTTP2_REFUSED_STREAM);
   }
 
   /** Stops accepting connections and calls. Open ones end within a little more than `graceMs`. */

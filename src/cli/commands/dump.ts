@@ -1,3 +1,4 @@
+import { controlText, resultsText } from "../../common/entry-text.ts";
 import { COMPACTED_FLAG, ENCRYPTED_FLAG, type FrameHeader, keyIdIn } from "../../common/frame.ts";
 import type { Manifest } from "../../storage/compaction/manifest.ts";
 import type { PayloadCipher } from "../../storage/encryption/payload-cipher.ts";
@@ -215,7 +216,8 @@ function ofFrame(
   };
 }
 
-function lineOf({ position, length, header, fault }: DumpedFrame): string {
+function lineOf(frame: DumpedFrame): string {
+  const { position, length, header, fault } = frame;
   const bad = fault === undefined ? "" : ` ✕ ${fault}`;
   const place = `${String(position).padStart(10)} ${String(length ?? "?").padStart(8)}`;
   if (header === undefined) return `${place}${bad}`;
@@ -228,8 +230,14 @@ function lineOf({ position, length, header, fault }: DumpedFrame): string {
     String(header.recordCount).padStart(6),
     new Date(header.timestamp).toISOString(),
     header.chain.toString(16).padStart(8, "0"),
-    producerOf(header) + flagsOf(header) + bad,
+    producerOf(header) + flagsOf(header) + meaningOf(frame) + bad,
   ].join(" ");
+}
+
+function meaningOf({ header, payload }: DumpedFrame): string {
+  const isControl = header?.type === "control" && payload !== undefined;
+  const text = isControl ? controlText(payload) : header?.producer && resultsText(header.producer);
+  return text === undefined ? "" : ` ${text}`;
 }
 
 function producerOf({ producer }: FrameHeader): string {

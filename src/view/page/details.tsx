@@ -1,3 +1,4 @@
+import { controlText } from "../../common/entry-text.ts";
 import { listed } from "../../common/event-text.ts";
 import { ENCRYPTED_FLAG } from "../../common/frame.ts";
 import type {
@@ -185,6 +186,7 @@ function EntryDetails({ viewer, node, index, view }: EntryProps) {
     ["type", field("type")],
     ["records", frame && recordCount > 0 ? recordsOf(frame) : undefined],
     ["members", field("type")?.includes("config") === true ? textOf(frame?.payload) : undefined],
+    ["control", field("type")?.includes("control") === true ? controlOf(frame) : undefined],
     ["file", frame && `${frame.file.replace(/^.*\/log\//, "")}, byte ${frame.position}`],
     ["corrupt", frame?.fault],
   ];
@@ -217,6 +219,10 @@ const decoder = new TextDecoder();
 
 function textOf(payload: string | undefined): string | undefined {
   return payload === undefined ? undefined : decoder.decode(bytesOf(payload));
+}
+
+function controlOf(frame: StructurePicture | undefined): string | undefined {
+  return frame?.payload === undefined ? undefined : controlText(bytesOf(frame.payload));
 }
 
 function bytesOf(payload: string): Uint8Array {

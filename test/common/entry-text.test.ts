@@ -1,0 +1,40 @@
+import { describe, expect, it } from "vitest";
+import { controlText, resultsText } from "../../src/common/entry-text.ts";
+import { FIRST_NAMED_ID, QUEUE_ID_BASE } from "../../src/common/frame.ts";
+import { type Control, encodeControl } from "../../src/statemachine/control.ts";
+
+const textOf = (control: Control) => controlText(encodeControl(control));
+
+describe("The text of an entry", () => {
+  it("counts the jobs of a deal, and shows no error of a job", () => {
+    const faults = { failures: 1, crashes: 0, error: "secret" };
+    const holder = { id: 7, leaseMs: 1000, maxAttempts: 5 };
+    const text = textOf({
+      control: "deal",
+      id: 2,
+      close: { finished: [1, 2], dropped: [] },
+      release: [{ offset: 3, step: "run", delayMs: 0, ...faults }],
+      open: [4, 5, 6],
+      next: 7,
+      give: [{ holder, offsets: [4, 5] }],
+    });
+    expect(text).toBe("deal, queue 2: 2 finished, 1 released, 3 opened, 2 given, next 7");
+  });
+
+  it("names the other control entries", () => {
+    expect(textOf({ control: "version", version: 8 })).toBe("version");
+    expect(textOf({ control: "deleteQueue", id: 2 })).toBe("deleteQueue, queue 2");
+    const stop = textOf({ control: "renewQueue", id: 2, end: 0 });
+    expect(stop).toBe("renewQueue, queue 2: stopped at offset 0");
+  });
+
+  it.each(["", "null", '{"control":"de', '{"control":7}'])("is undefined for %j", (payload) => {
+    expect(controlText(Buffer.from(payload))).toBeUndefined();
+  });
+
+  it("names the job of a result, and nothing for other producers", () => {
+    const stamp = { id: QUEUE_ID_BASE + 2, epoch: 3, sequence: 17 };
+    expect(resultsText(stamp)).toBe("results, queue 2: job 17, attempt 3");
+    expect(resultsText({ ...stamp, id: FIRST_NAMED_ID + 1 })).toBeUndefined();
+  });
+});

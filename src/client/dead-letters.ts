@@ -25,18 +25,17 @@ export class DeadLetters {
 
   /**
    * Repeats the append until it succeeds or the job is taken away, so that an outage of the log
-   * parks no job. A repeat can write a letter twice.
+   * parks no job. A repeat can write a letter twice. Resolves with the offset of the letter.
    * @throws LogError if no repeat can succeed
    */
-  async append(job: HeldJob): Promise<void> {
+  async append(job: HeldJob): Promise<number> {
     const { policy, random, scheduler } = this.#context;
     const { signal } = job;
     const backoff = new Backoff(policy, random);
     this.#producer ??= new LogProducer(this.#context, {}, "work()", () => undefined);
     for (;;) {
       try {
-        await this.#producer.append(letterOf(job, this.#origin), { signal });
-        return;
+        return (await this.#producer.append(letterOf(job, this.#origin), { signal })).offset;
       } catch (cause) {
         const error = LogError.from(cause);
         const { code, hint, message, retryAfterMs = 0 } = error;

@@ -43,8 +43,7 @@ export class JobRunner<V> {
         return { id, results: this.#encode(await handler(new DecodedJob(job, this.#codec))) };
       if (deadLetters === undefined)
         throw new LogError("INVALID_ARGUMENT", "the worker has no log for dead letters");
-      await deadLetters.append(job);
-      return { id, results: NO_RESULTS };
+      return { id, results: NO_RESULTS, letterOffset: await deadLetters.append(job) };
     } catch (thrown) {
       if (!job.isTaken) this.reportFailure(job, thrown);
       const error = id.dead ? `${job.lastError}; ${firstLine(thrown)}` : firstLine(thrown);

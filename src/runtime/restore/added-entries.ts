@@ -119,7 +119,7 @@ function sourcesOf({ state }: PlannedLog): readonly LogId[] {
   return readers.flatMap(({ source }) => source ?? []);
 }
 
-/** Returns warnings about consumer groups and queues that are stopped or whose records are missing. */
+/** Returns warnings about groups and queues that are stopped or whose records are missing. */
 export function readerWarnings(plan: RestorePlan): readonly string[] {
   const logs = newLogsOf(plan);
   const cutOff = logs.flatMap(({ id, name, state }) => {

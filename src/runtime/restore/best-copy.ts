@@ -275,7 +275,7 @@ function hasQueues({ state }: RestoredPart): boolean {
   return state.queues.all().length > 0;
 }
 
-// A consumer group can move its position, and a queue can close jobs, even while its log receives no records.
+// A group can move, and a queue can close jobs, even while its log receives no records.
 const GROUPS = "the positions of its groups at that time";
 const LATER_GROUPS = `${GROUPS}: LATER ones are restored, so groups skip records`;
 const EARLIER_GROUPS = `${GROUPS}: earlier ones are restored, so groups may read records again`;

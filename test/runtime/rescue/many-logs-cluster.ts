@@ -77,7 +77,7 @@ export class ManyLogsCluster extends SmallCluster {
     await this.result(cursors.seek("billing", Offset(next), source.id));
   }
 
-  /** Gives `output` a queue on `source`. A worker holds the job before `next`, and no other is open. */
+  /** Gives `output` a queue on `source`. Its only open job is the one before `next`, and runs. */
   async queue(output: NamedLog, source: NamedLog, next: number): Promise<void> {
     const queue = { hash: "h", name: "billing", source: source.id, byKey: false, window: 8 };
     await this.#appendForQueue(output, { control: "createQueue", queue, next: next - 1 });

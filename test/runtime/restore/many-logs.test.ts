@@ -379,7 +379,7 @@ describe("a restore from several backups", () => {
     expect(missing["map"]).toEqual([expect.stringContaining("LATER state")]);
   });
 
-  it("says that the groups and queues of a compacted log have moved on after the time", async () => {
+  it("says that the groups and queues of a compacted log are from a later time", async () => {
     const { cluster: old, disk, orders } = await shop(21);
     const map = await old.create("map", { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 });
     await old.on(map).append("k", "value");

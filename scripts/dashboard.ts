@@ -52,6 +52,7 @@ const ROWS: Readonly<Record<string, RegExp>> = {
   Followers: /^balsa_(peer|snapshot_install)_/,
   Disks: /^balsa_(disk|wal)_/,
   Clients: /^balsa_(append|fetch|group|client|connections|request|calls)/,
+  Queues: /^balsa_queue_/,
   Processes: /^(process|balsa_(event_loop|uptime|build|node|certificate))_/,
   "Segments, retention and compaction": /^balsa_/,
 };
@@ -165,7 +166,7 @@ function chartOf({ name, help, kind }: ServedMetric): Chart {
 /**
  * Matches counters of frequent events. Rare ones, such as elections, are better shown as counts.
  */
-const FREQUENT = /_(offsets|records|requests|committed|applied)_total$/;
+const FREQUENT = /_(offsets|records|requests|committed|applied|jobs|attempts)_total$/;
 
 const DATA_SOURCE = { type: "prometheus", uid: "${datasource}" };
 const COLUMNS = 3;

@@ -205,6 +205,53 @@ groups:
             Raise the retention; `balsa group seek {{ or $labels.group "NAME" }} --to start
             --log {{ or $labels.log "default" }}` accepts the loss
 
+      - alert: BalsaQueueStopped
+        expr: max by (log, id, queue, reason) (balsa_queue_stopped) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: >-
+            The queue {{ or $labels.queue $labels.id }} of the log {{ or $labels.log "default" }}
+            deals no jobs, because its source has lost records or was deleted ({{ $labels.reason }})
+          fix: &queueFix >-
+            `balsa check` says what to do, and `balsa queue describe` shows the jobs
+
+      - alert: BalsaQueueParkedJobs
+        expr: max by (log, id, queue) (balsa_queue_open_jobs{state="parked"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            The queue {{ or $labels.queue $labels.id }} of the log {{ or $labels.log "default" }}
+            has {{ $value }} parked job(s)
+          fix: >-
+            `balsa queue describe` shows their errors; `balsa queue retry` runs them again,
+            `balsa queue drop` gives them up
+
+      - alert: BalsaQueueBlocked
+        expr: max by (log, id, queue) (balsa_queue_blocked) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            The queue {{ or $labels.queue $labels.id }} of the log {{ or $labels.log "default" }}
+            has a full window, so later jobs wait although workers are idle
+          fix: *queueFix
+
+      - alert: BalsaQueueWithoutWorker
+        expr: >-
+          max by (log, id, queue) (
+          balsa_queue_lag - ignoring(state) balsa_queue_open_jobs{state="parked"} > 0
+          and balsa_queue_workers == 0
+          unless on(instance, log, id) balsa_queue_stopped == 1)
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            The queue {{ or $labels.queue $labels.id }} of the log {{ or $labels.log "default" }}
+            has no worker for {{ $value }} job(s)
+          fix: Start a worker, or delete the queue if nobody needs its jobs
+
       # BalsaUpkeepDelayed has the kind that is left out here.
       - alert: BalsaProblem
         expr: count by (instance, kind) (balsa_problem{severity="warning", kind!="upkeepDelayed"})

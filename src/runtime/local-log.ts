@@ -14,6 +14,7 @@ import type { LogApi, NodeStatus } from "./node-api.ts";
 import { PeerValidation, type ValidationEvents } from "./peers/peer-validation.ts";
 import { addProblemGauge, type Problem } from "./problems.ts";
 import { addReplicaGauges, addStatusGauges } from "./replica/gauges.ts";
+import { addQueueGauges } from "./replica/queue-gauges.ts";
 import type { LogStatus } from "./replica/replica-api.ts";
 import { addLogGauges } from "./replica/maintenance/log-statistics.ts";
 import { Replica } from "./replica/replica.ts";
@@ -102,6 +103,7 @@ export class LocalLog implements LogApi {
     addStatusGauges(registry, () => this.status());
     addLogGauges(registry, () => this.#replica?.maintenance.statistics());
     addReplicaGauges(registry, () => this.#replica?.statistics(host));
+    addQueueGauges(registry, () => this.#replica?.queueStatistics(host));
     this.validation = new PeerValidation(this.context, directory, {
       admissionChanged: (peer, admitted) =>
         this.#replica?.core.post({ type: "peerAdmitted", peer, admitted }),

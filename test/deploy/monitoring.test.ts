@@ -83,6 +83,30 @@ const N3_UNREACHED: Series = {
   [of("balsa_peer_reachable", "n2", 'peer="n3"')]: ENDS_IN_MINUTE_10,
 };
 
+/** Returns the series of the queue `send` at its leader. `differences` are by the metric's end. */
+function queue(differences: Readonly<Record<string, number>>): Series {
+  const values = {
+    lag: 0,
+    workers: 2,
+    blocked: 0,
+    'open_jobs,state="parked"': 0,
+    'stopped,reason="trimmed"': 0,
+    'stopped,reason="restored"': 0,
+    ...differences,
+  };
+  return Object.fromEntries(
+    Object.entries(values).map(([key, value]) => {
+      const [name, label = ""] = key.split(",");
+      return [
+        of(`balsa_queue_${name}`, "n1", `log="mails",id="1",queue="send",${label}`),
+        `${value}x60`,
+      ];
+    }),
+  );
+}
+
+const OF_QUEUE = { log: "mails", id: "1", queue: "send" };
+
 interface Case {
   readonly title: string;
   /** The series that differ from those of three healthy nodes. */
@@ -187,6 +211,30 @@ const CASES: readonly Case[] = [
     title: "a group is stopped",
     series: { [of("balsa_group_stopped", "n1", 'log="bills",id="7",group="billing"')]: ALWAYS },
     alerts: ["BalsaGroupStopped"],
+  },
+  { title: "a queue is busy", series: queue({ lag: 90_000 }), alerts: [] },
+  { title: "a queue has neither jobs nor workers", series: queue({ workers: 0 }), alerts: [] },
+  {
+    title: "a queue has only parked jobs, and no worker",
+    series: queue({ lag: 2, workers: 0, 'open_jobs,state="parked"': 2 }),
+    alerts: ["BalsaQueueParkedJobs"],
+    summary: [OF_QUEUE, "The queue send of the log mails has 2 parked job(s)"],
+  },
+  {
+    title: "jobs wait without a worker",
+    series: queue({ lag: 7, workers: 0 }),
+    alerts: ["BalsaQueueWithoutWorker"],
+    summary: [OF_QUEUE, "The queue send of the log mails has no worker for 7 job(s)"],
+  },
+  {
+    title: "retention has stopped a queue, and its workers have ended",
+    series: queue({ lag: 7, workers: 0, 'stopped,reason="trimmed"': 1 }),
+    alerts: ["BalsaQueueStopped"],
+  },
+  {
+    title: "one key fills the window of a queue",
+    series: queue({ lag: 5000, blocked: 1 }),
+    alerts: ["BalsaQueueBlocked"],
   },
 ];
 

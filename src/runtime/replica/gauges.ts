@@ -1,7 +1,9 @@
 import type { LogIndex, NodeId } from "../../common/brand.ts";
+import type { LogId } from "../../common/log-id.ts";
 import type { RaftStatus } from "../../raft/status.ts";
 import type { Cursor } from "../../statemachine/cursors.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
+import type { ReadRange } from "../../wire/answers/group-position.ts";
 import { flag, readersOf } from "../metrics/computed-metrics.ts";
 import type { NodeMetrics } from "../metrics/metrics.ts";
 import type { KeyHistoryStatistics } from "./history/key-history.ts";
@@ -54,6 +56,12 @@ type Group = Pick<Cursor, "id" | "name" | "encrypted">;
  */
 function groupLabels({ encrypted, id, name }: Group): Record<string, string> {
   return { id: String(id), ...(!encrypted && { group: name }) };
+}
+
+/** What a node knows about the logs that groups and queues read. */
+export interface SourceLogs {
+  readonly rangeOf: (source: LogId) => ReadRange | undefined;
+  readonly isDeleted: (source: LogId) => boolean;
 }
 
 /** The values from which the gauges of a replica are computed each time they are read. */

@@ -4,12 +4,11 @@ import { membersOf } from "../../common/membership.ts";
 import { Raft } from "../../raft/index.ts";
 import type { Configuration, EntryId, LogTerms } from "../../raft/types.ts";
 import { decodeStateImage, type KeyInForce, type LogState } from "../../statemachine/log-state.ts";
-import type { SourceId } from "../../statemachine/cursors.ts";
 import type { LogSettings } from "../../statemachine/settings.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { Checkpoint, FaultyEntry, LogListener, SegmentStatus } from "../../storage/types.ts";
 import type { FetchAnswer, FetchRequest } from "../../transport/peer-transport.ts";
-import { backlogOf, type ReadRange } from "../../wire/answers/group-position.ts";
+import { backlogOf } from "../../wire/answers/group-position.ts";
 import type { NodeContext } from "../context.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
 import { type Problem, problemsOf } from "../problems.ts";
@@ -22,7 +21,7 @@ import { CoreLoop } from "./core-loop.ts";
 import { Effects } from "./effects.ts";
 import { awaitedKey, keysWith, needKeys } from "./encryption.ts";
 import { EntryRepair } from "./entry-repair.ts";
-import type { ReplicaStatistics } from "./gauges.ts";
+import type { ReplicaStatistics, SourceLogs } from "./gauges.ts";
 import { KeyHistory } from "./history/key-history.ts";
 import { Leadership } from "./leadership.ts";
 import type { ReplicaApi, LogStatus } from "./replica-api.ts";
@@ -37,6 +36,7 @@ import { MemberChanges } from "./members/member-changes.ts";
 import { LeadershipTransfer } from "./members/transfer.ts";
 import { recoverLog, remoteLogOf } from "./open-log.ts";
 import { PeerMessages } from "./peer-messages.ts";
+import type { QueueStatistics } from "./queue-gauges.ts";
 import { Queues } from "./queues/queues.ts";
 import { KeyIndex } from "./reads/key-index.ts";
 import { LogReader } from "./reads/log-reader.ts";
@@ -330,10 +330,7 @@ export class Replica implements ReplicaApi {
   }
 
   /** Returns the values from which the metrics of the replica are computed. */
-  statistics(sources: {
-    readonly rangeOf: (source: SourceId) => ReadRange | undefined;
-    readonly isDeleted: (source: SourceId) => boolean;
-  }): ReplicaStatistics {
+  statistics(sources: SourceLogs): ReplicaStatistics {
     const { core, log, state } = this.#context;
     const { peers, commitIndex, appliedIndex } = core.status();
     const groups = state.cursors.all().filter(({ kind }) => kind === "group");
@@ -355,6 +352,21 @@ export class Replica implements ReplicaApi {
       committed: Math.max(0, commitIndex - atStart),
       applied: Math.max(0, appliedIndex - atStart),
     };
+  }
+
+  /** Returns the values from which the metrics of the queues are computed. */
+  queueStatistics(sources: SourceLogs): readonly QueueStatistics[] {
+    const { clock, core, state } = this.#context;
+    return this.queues.all().map(({ queue, workers }) => {
+      const { source } = queue.definition;
+      return {
+        queue,
+        range: source === undefined ? state : sources.rangeOf(source),
+        isSourceDeleted: source !== undefined && sources.isDeleted(source),
+        workers: core.status().ready ? workers : undefined,
+        nowMs: clock.wallMs(),
+      };
+    });
   }
 
   /** Stops the core and all sending. All waiting calls reject with `error`. */

@@ -60,6 +60,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/cli/package.test.ts",
   "test/cli/printable.test.ts",
   "test/cli/producer.test.ts",
+  "test/cli/queue.test.ts",
   "test/cli/rescue.test.ts",
   "test/cli/sim.test.ts",
   "test/cli/snapshot-files.test.ts",

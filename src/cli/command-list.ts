@@ -9,6 +9,7 @@ const members = () => import("./commands/members.ts");
 const snapshot = () => import("./commands/snapshot.ts");
 const log = () => import("./commands/log.ts");
 const group = () => import("./commands/group.ts");
+const queue = () => import("./commands/queue.ts");
 const producer = () => import("./commands/producer.ts");
 const context = () => import("./commands/context.ts");
 const backup = () => import("./commands/backup.ts");
@@ -171,6 +172,40 @@ export const BALSA: CommandGroup = {
         delete: {
           summary: "Delete a group and its position",
           load: async () => (await group()).remove,
+        },
+      },
+    },
+    queue: {
+      summary: "Work queues: run a script as a worker, and look after the jobs",
+      details:
+        "Each record of a log is a job, which one of the queue's workers gets. A worker is\n" +
+        "`balsa queue work`, or a program that calls `log.queue(name).work(handler)`. The first\n" +
+        "worker creates the queue. docs/guide/queues.md explains it.",
+      commands: {
+        work: {
+          summary: "Run a command for each job, with the job's value on its stdin",
+          load: async () => (await import("./commands/queue-work.ts")).work,
+        },
+        list: {
+          summary: "List the queues with their lag, open jobs and workers",
+          alias: "ls",
+          load: async () => (await queue()).list,
+        },
+        describe: {
+          summary: "Show one queue, its workers, and the jobs that need attention",
+          load: async () => (await queue()).describe,
+        },
+        retry: {
+          summary: "Give parked jobs new attempts",
+          load: async () => (await queue()).retry,
+        },
+        drop: {
+          summary: "Give up jobs without running them",
+          load: async () => (await queue()).drop,
+        },
+        delete: {
+          summary: "Delete a queue; the records stay",
+          load: async () => (await queue()).remove,
         },
       },
     },

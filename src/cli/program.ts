@@ -157,7 +157,7 @@ function describeCommand(
 }
 
 /** These commands lock or sync a directory, or signal groups of processes. */
-const NEED_UNIX = /^(start|cluster|chaos run|backup|restore|repair|rescue|maelstrom)\b/;
+const NEED_UNIX = /^(start|cluster|chaos run|queue work|backup|restore|repair|rescue|maelstrom)\b/;
 
 /** @throws Failure when the command, such as `cluster up`, cannot work on this system */
 function requireSupportedSystem(command: string): void {

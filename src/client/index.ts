@@ -27,7 +27,10 @@ export type { Client } from "./log-client.ts";
 export type { CreateLogOptions, LogInfo, LogOptions, Logs } from "./logs.ts";
 export { type ClientOptions, connect } from "./client.ts";
 export type { GroupAppendOptions, GroupConsumer, GroupOptions } from "./group.ts";
+export type { Job, JobFailure } from "./job.ts";
 export type { AppendOptions, Producer } from "./producer.ts";
+export type { Queue } from "./queue.ts";
+export type { QueueOptions, WorkOptions } from "./queue-options.ts";
 export { type Appendable, type AppendInput, type Codec, codecs, type LogRecord } from "./record.ts";
 export type { CallOptions, RetryOptions } from "./calls.ts";
 export type {

@@ -8,10 +8,10 @@ import { asPlugin } from "../health/nagios.ts";
 
 export const check = defineCommand({
   details:
-    "Looks at the leader, the members, their lag, disks, corruption, groups, access files,\n" +
-    "certificates and the problems that nodes report, and says what to do, for every log.\n" +
-    "Exit code 0 when all is well, 5 when not. With --stop it answers one question: do the\n" +
-    "others go on without this node?\n\n" +
+    "Looks at the leader, the members, their lag, disks, corruption, groups, queues, access\n" +
+    "files, certificates and the problems that nodes report, and says what to do, for every\n" +
+    "log. Exit code 0 when all is well, 5 when not. With --stop it answers one question: do\n" +
+    "the others go on without this node?\n\n" +
     "--format nagios is for Nagios, Icinga and others: one line with performance data, and exit\n" +
     "code 0 (ok), 1 (warning), 2 (critical) or 3 (unknown).",
   flags: {

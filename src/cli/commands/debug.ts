@@ -2,8 +2,10 @@ import { closeSync, fstatSync, openSync, readdirSync, readSync, statSync } from 
 import { open } from "node:fs/promises";
 import { basename, join, resolve } from "node:path";
 import { gzipSync } from "node:zlib";
+import { reasonOf } from "../../common/error-reasons.ts";
 import { DEFAULT_LOG, isDefaultLog, type LogRef, sequenceOf } from "../../common/log-id.ts";
 import { bytesText, parsePath } from "../../runtime/config/quantity.ts";
+import type { QueuesResponse } from "../../wire/messages/log-messages.ts";
 import type { Method } from "../../wire/method.ts";
 import { allSegments } from "../../wire/answers/segment-pages.ts";
 import { type ClusterArguments, clusterFlags } from "../connection/cluster-client.ts";
@@ -20,9 +22,9 @@ import { askTraces, traceFile } from "./trace.ts";
 
 export const bundle = defineCommand({
   details:
-    "Asks every node for its metrics and configuration, and for the status, settings, segments\n" +
-    "and trace events of each log. Of data directories on this machine it adds the sizes of the\n" +
-    "files and the end of the nodes' logs; they may belong to stopped nodes.\n\n" +
+    "Asks every node for its metrics and configuration, and for the status, settings, segments,\n" +
+    "queues and trace events of each log. Of data directories on this machine it adds the\n" +
+    "sizes of the files and the end of the nodes' logs; they may belong to stopped nodes.\n\n" +
     "It has no records, keys, tokens and variables, but names and addresses of nodes, and\n" +
     "paths of files: look through it before you send it.",
   positionals: {
@@ -140,7 +142,7 @@ async function addLog(
   log: LogRef,
 ): Promise<void> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
-  const { adminService } = await import("../../wire/protos.ts");
+  const { adminService, logService } = await import("../../wire/protos.ts");
   const { Diagnostics, GetSettings, Members, Segments, Snapshots } = adminService();
   // The name of a log may be too long for a path in the archive, so it is stored in `log.json`.
   const folder = isDefaultLog(log) ? "" : `logs/${sequenceOf(log.id)}/`;
@@ -169,9 +171,27 @@ async function addLog(
       await files.collect(`${name} of ${folder}${nodeId}`, async () =>
         files.add(`${folder}${nodeId}/${name}.json`, await answer()),
       );
+    await files.collect(`queues of ${folder}${nodeId}`, async () => {
+      const asked = callNode(clientAddress, logService().Queues, { local: true }, timeout, access);
+      const queues = await withoutNames(asked);
+      if (queues.length > 0) files.add(`${folder}${nodeId}/queues.json`, queues);
+    });
   }
   const addresses = up.map(({ clientAddress }) => clientAddress);
   files.add(`${folder}trace.ndjson`, traceFile(await askTraces(addresses, timeout, access)));
+}
+
+/**
+ * Returns the queues without their names, which an encrypted log keeps secret. The metrics have the
+ * other names, with the same ids. A node of an earlier release has no queues.
+ */
+async function withoutNames(answer: Promise<QueuesResponse>): Promise<readonly object[]> {
+  try {
+    return (await answer).queues.map((queue) => ({ ...queue, name: undefined }));
+  } catch (thrown) {
+    if (reasonOf(thrown) === "nodeTooOld") return [];
+    throw thrown;
+  }
 }
 
 /**

@@ -9,6 +9,7 @@ import {
   withClient,
 } from "../connection/cluster-client.ts";
 import { askLogs } from "../connection/cluster-logs.ts";
+import { askReaders } from "../connection/log-readers.ts";
 import { defineCommand } from "../command.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
 import { logNameIn } from "../arguments/log-flag.ts";
@@ -142,8 +143,9 @@ export const describe = defineCommand({
 
 export const remove = defineCommand({
   details:
-    "Its groups and named producers are deleted too. Programs that use it get LOG_NOT_FOUND,\n" +
-    "even if the name is used again. The default log cannot be deleted.",
+    "Its groups, queues and named producers are deleted too, and the groups and queues of other\n" +
+    "logs that read it stop. Programs that use it get LOG_NOT_FOUND, even if the name is used\n" +
+    "again. The default log cannot be deleted.",
   positionals: { name },
   flags: {
     yes: { alias: "y", type: "boolean", describe: "Do not ask" },
@@ -156,6 +158,8 @@ export const remove = defineCommand({
       const offsets = corruption
         ? "all its records"
         : counted(highWatermark - logStartOffset, "offset");
+      for (const reader of id === null ? [] : await askReaders(id, args))
+        say(`warning: ${reader} reads ${args.name}, and cannot continue without it`);
       if (!args.yes && args.name !== DEFAULT_LOG_NAME)
         await confirm(
           `delete the log ${args.name} with ${offsets} on every node, for good?`,

@@ -21,6 +21,7 @@ import { type MetricsPage, valueIn } from "./metrics-page.ts";
 import { isDown, lagsOf, observe, type Observed } from "./observed.ts";
 import { mayStop } from "./may-stop.ts";
 import { inEveryLog } from "./named-logs.ts";
+import { checkQueues } from "./queues.ts";
 
 const MIN_FREE_SHARE = 0.1;
 const DAY_SECONDS = 86_400;
@@ -142,6 +143,8 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     });
     return [...stopped, ...lost];
   },
+
+  queues: checkQueues,
 
   access(cluster) {
     const rights = nodesByHash(cluster, "access");

@@ -7,6 +7,7 @@ import { askLogsOnNodes, type LogOnNodes } from "../connection/log-statuses.ts";
 import { requireReachable } from "../connection/reachability.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
 import { type MetricsPage, parseMetrics } from "./metrics-page.ts";
+import { askQueueFacts, type QueueFacts } from "./observed-queues.ts";
 
 /** The state of the cluster that the checks examine. */
 export interface Observed {
@@ -19,6 +20,8 @@ export interface Observed {
   readonly members: readonly WireMember[];
   /** The metrics of each node, or the error with which the request for them failed. */
   readonly metrics: ReadonlyMap<string, MetricsPage | LogError>;
+  /** Undefined if the log has no queue or no leader. */
+  readonly queueFacts?: QueueFacts | undefined;
   /** The observations of each named log. The other fields describe the default log. */
   readonly named?: readonly ObservedLog[];
   /** Why the list of named logs may be incomplete. */
@@ -62,7 +65,8 @@ export async function observe(args: ClusterArguments): Promise<Observed> {
   const observeLog = async ({ id, name, nodes: ofLog }: LogOnNodes): Promise<ObservedLog[]> => {
     const log = { name, nodes: ofLog, metrics };
     try {
-      return [{ ...log, ...(await askLeader(ofLog, id, args)) }];
+      const ofLeader = await askLeader(ofLog, id, args);
+      return [{ ...log, ...ofLeader, queueFacts: await askQueueFacts(log, id, args) }];
     } catch (thrown) {
       const unconfirmed = LogError.from(thrown);
       if (unconfirmed.code === "LOG_NOT_FOUND") return [];
@@ -71,7 +75,8 @@ export async function observe(args: ClusterArguments): Promise<Observed> {
   };
   for (let at = 0; at < logs.length; at += LOGS_AT_ONCE)
     named.push(...(await Promise.all(logs.slice(at, at + LOGS_AT_ONCE).map(observeLog))).flat());
-  return { nodes, ...ofDefault, metrics, named, unseen };
+  const queueFacts = await askQueueFacts({ nodes, metrics }, undefined, args);
+  return { nodes, ...ofDefault, metrics, queueFacts, named, unseen };
 }
 
 async function askMetrics(

@@ -1,0 +1,142 @@
+import type { OpenJob } from "../../client/index.ts";
+import { namingLog } from "../../common/log-hints.ts";
+import { printable } from "../../common/printable.ts";
+import { bytesJson } from "../../wire/records/record-lines.ts";
+import { chosenLog } from "../arguments/log-flag.ts";
+import { badUsage, defineCommand, helpHint, integer } from "../command.ts";
+import { logFlags, withLog } from "../connection/cluster-logs.ts";
+import { counted, grouped } from "../output/numbers.ts";
+import { printObject, printRows } from "../output/output.ts";
+import { confirm, say } from "../output/terminal.ts";
+import { adviceOn, queueColumns, queueText } from "../queues/queue-text.ts";
+
+const queue = { required: true, describe: "Name of the queue" } as const;
+const offset = { many: true, read: integer(), describe: "Offsets of jobs" } as const;
+const yes = { alias: "y", type: "boolean", describe: "Do not ask" } as const;
+
+export const list = defineCommand({
+  details:
+    "The lag counts all jobs that are not closed. Running, waiting and parked jobs are the open\n" +
+    "ones among them. Without a majority the numbers are marked as unconfirmed, and without a\n" +
+    "leader the workers are not known.",
+  flags: logFlags,
+  examples: [["queue list", "lag, open jobs and workers of every queue"]],
+  async run(args) {
+    const queues = await withLog(args, ({ admin }) => admin.queues());
+    await printRows(args.writeOut, queues, queueColumns(queues));
+    for (const one of queues)
+      for (const advice of adviceOn(one))
+        say(namingLog(`balsa: queue ${printable(one.name ?? "")}: ${advice}`, chosenLog(args)));
+  },
+});
+
+export const describe = defineCommand({
+  details:
+    "Shows the lag, the totals, the workers, and the jobs that are parked, have failed, or have\n" +
+    "run for ten seconds. --json has all open jobs. Exit code 3 when the log has no such queue.",
+  positionals: { queue },
+  flags: { all: { type: "boolean", describe: "Show all open jobs" }, ...logFlags },
+  examples: [["queue describe send", "why does it not get on?"]],
+  async run(args) {
+    const found = await withLog(args, ({ admin }) => admin.describeQueue(args.queue));
+    const text = queueText(found, { all: args.all, log: chosenLog(args), nowMs: Date.now() });
+    await printObject(args.writeOut, { ...found, jobs: found.jobs.map(jobJson) }, text);
+  },
+});
+
+function jobJson({ key, ...job }: OpenJob): object {
+  return { ...job, key: key && bytesJson(key) };
+}
+
+export const retry = defineCommand({
+  details:
+    "A job is parked when it has used up its attempts and has no dead letters. This command\n" +
+    "gives it as many attempts again. If one of the jobs is not parked, nothing changes.",
+  positionals: { queue, offset },
+  flags: { parked: { type: "boolean", describe: "All parked jobs" }, ...logFlags },
+  examples: [
+    ["queue retry send 17 23", "two jobs"],
+    ["queue retry send --parked", "all parked jobs"],
+  ],
+  async run(args) {
+    const jobs = chosenJobs("retry", args.offset, { parked: args.parked });
+    const count = await withLog(args, ({ admin }) => admin.retryJobs(args.queue, jobs));
+    const text = `${printable(args.queue)} tries ${counted(count, "job")} again`;
+    await printObject(args.writeOut, { queue: args.queue, retried: count }, text);
+  },
+});
+
+export const drop = defineCommand({
+  details:
+    "A dropped job is never done, and a running one is taken from its worker. Its record stays\n" +
+    "in the log. If one of the jobs is not open, nothing changes.",
+  positionals: { queue, offset },
+  flags: {
+    parked: { type: "boolean", describe: "All parked jobs" },
+    lost: {
+      type: "boolean",
+      describe: "The jobs that retention or a restore has deleted; a stopped queue then continues",
+    },
+    yes,
+    ...logFlags,
+  },
+  examples: [
+    ["queue drop send 17", "one job"],
+    ["queue drop send --parked --yes", "all parked jobs, without a question"],
+    ["queue drop send --lost", "accept that jobs were deleted, and continue"],
+  ],
+  async run(args) {
+    const jobs = chosenJobs("drop", args.offset, { parked: args.parked, lost: args.lost });
+    const name = printable(args.queue);
+    const count = await withLog(args, async ({ admin }) => {
+      if (args.yes) return admin.dropJobs(args.queue, jobs);
+      const found = await admin.describeQueue(args.queue);
+      // More jobs may be parked while the question waits, and the answer does not cover those.
+      const parked = found.jobs.filter(({ state }) => state === "parked");
+      const meant = jobs === "parked" ? parked.map((job) => job.offset) : jobs;
+      if (meant !== "lost" && meant.length === 0) return 0;
+      const which = meant === "lost" ? "the lost jobs" : counted(meant.length, "job");
+      const question = `drop ${which} of the queue ${name}, for good?`;
+      await confirm(question, "nothing was dropped", "--yes drops without a question");
+      return admin.dropJobs(args.queue, meant);
+    });
+    const text = `dropped ${counted(count, "job")} of ${name}`;
+    await printObject(args.writeOut, { queue: args.queue, dropped: count }, text);
+  },
+});
+
+/** @throws Failure unless the line has either offsets or exactly one of the switches */
+function chosenJobs<Word extends string>(
+  command: string,
+  offsets: readonly number[],
+  switches: Readonly<Record<Word, boolean>>,
+): readonly number[] | Word {
+  const words = Object.keys(switches) as Word[];
+  const given = [...(offsets.length > 0 ? [offsets] : []), ...words.filter((one) => switches[one])];
+  if (given[0] !== undefined && given.length === 1) return given[0];
+  const ways = ["offsets", ...words.map((word) => `--${word}`)].join(" or ");
+  const message = given.length === 0 ? `say which jobs: ${ways}` : `give only one of ${ways}`;
+  throw badUsage(message, helpHint(["queue", command]));
+}
+
+export const remove = defineCommand({
+  details:
+    "The log forgets which jobs are done, and the workers end with an error. The records\n" +
+    "stay. A new worker creates the queue again, and by default runs all records again.",
+  positionals: { queue },
+  flags: { yes, ...logFlags },
+  examples: [["queue delete send --yes", "without a question"]],
+  async run(args) {
+    const name = printable(args.queue);
+    await withLog(args, async ({ admin }) => {
+      if (!args.yes) {
+        const { lag, totals } = await admin.describeQueue(args.queue);
+        const jobs = `${grouped(totals.finished)} finished and ${grouped(lag)} unfinished jobs`;
+        const question = `delete the queue ${name}, and forget its ${jobs}?`;
+        await confirm(question, "nothing was deleted", "--yes deletes it without a question");
+      }
+      await admin.deleteQueue(args.queue);
+    });
+    await printObject(args.writeOut, { queue: args.queue }, `deleted the queue ${name}`);
+  },
+});

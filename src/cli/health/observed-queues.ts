@@ -1,0 +1,85 @@
+// This file finds the queues of a log in the metrics, and asks for what the metrics do not say.
+import { LogError } from "../../common/errors.ts";
+import type { LogId } from "../../common/log-id.ts";
+import type { MetricSample } from "../../runtime/metrics/metrics.ts";
+import { type OpenJob, queueDetailsOf } from "../../wire/answers/queue-info.ts";
+import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
+import { type ClusterArguments, leaderOf } from "../connection/cluster-client.ts";
+import type { MetricsPage } from "./metrics-page.ts";
+
+/** The part of what `check` has observed from which the queues of a log are known. */
+interface LogMetrics {
+  /** The name of the log. Undefined for the default log. */
+  readonly name?: string | undefined;
+  readonly nodes: readonly WireNodeStatus[];
+  readonly metrics: ReadonlyMap<string, MetricsPage | LogError>;
+}
+
+export interface QueueMetrics {
+  readonly id: number;
+  /** Undefined if the log is encrypted. */
+  readonly name: string | undefined;
+  readonly samples: MetricSample[];
+}
+
+export interface QueueFacts {
+  /** The open jobs of each blocked queue by its id, or the error of the request for them. */
+  readonly jobs: ReadonlyMap<number, readonly OpenJob[] | LogError>;
+  /** True if the log has neither retention nor compaction. */
+  readonly keepsAll: boolean;
+}
+
+/** Returns the leader's metrics, or else those of the node that has applied the most entries. */
+export function pageOfQueues({ metrics, nodes }: LogMetrics): MetricsPage | undefined {
+  const newestFirst = nodes.toSorted((a, b) => b.appliedIndex - a.appliedIndex);
+  const pages = [leaderOf(nodes) ?? [], newestFirst]
+    .flat()
+    .map(({ nodeId }) => metrics.get(nodeId));
+  return pages.find((page): page is MetricsPage => page instanceof Map);
+}
+
+export function queuesIn(log: LogMetrics): readonly QueueMetrics[] {
+  const queues = new Map<number, QueueMetrics>();
+  for (const [metric, samples] of pageOfQueues(log) ?? []) {
+    if (!metric.startsWith("balsa_queue_")) continue;
+    for (const sample of samples.filter(({ labels }) => labels["log"] === log.name)) {
+      const id = Number(sample.labels["id"]);
+      const queue = queues.get(id) ?? { id, name: sample.labels["queue"], samples: [] };
+      queue.samples.push(sample);
+      queues.set(id, queue);
+    }
+  }
+  return [...queues.values()];
+}
+
+/** Asks only about queues that the metrics show, so a node of an earlier release is never asked. */
+export async function askQueueFacts(
+  log: LogMetrics,
+  logId: LogId | undefined,
+  { connection, timeout }: ClusterArguments,
+): Promise<QueueFacts | undefined> {
+  const queues = queuesIn(log);
+  const address = leaderOf(log.nodes)?.clientAddress;
+  if (queues.length === 0 || address === undefined) return undefined;
+  const { callNode } = await import("../../wire/grpc/calls.ts");
+  const { adminService, logService } = await import("../../wire/protos.ts");
+  const access = await connection.access(logId);
+  const ask = (queue?: string) =>
+    callNode(address, logService().Queues, { local: true, queue }, timeout, access);
+  const jobsOf = async ({ id, name }: QueueMetrics): Promise<readonly OpenJob[]> => {
+    const answer = await ask(name ?? (await ask()).queues.find((one) => one.id === id)?.name);
+    const queue = answer.queues.find((one) => one.id === id);
+    return queue === undefined ? [] : queueDetailsOf(queue, answer).jobs;
+  };
+  const jobs = new Map<number, readonly OpenJob[] | LogError>();
+  for (const queue of queues)
+    if (queue.samples.some(({ name, value }) => name === "balsa_queue_blocked" && value === 1))
+      jobs.set(queue.id, await jobsOf(queue).catch((thrown: unknown) => LogError.from(thrown)));
+  // The check `leader` reports a leader that does not answer.
+  const answer = await callNode(address, adminService().GetSettings, {}, timeout, access).catch(
+    () => undefined,
+  );
+  const { cleanupPolicy, retentionBytes, retentionMs } = answer?.settings ?? {};
+  const isUnlimited = retentionBytes === undefined && retentionMs === undefined;
+  return { jobs, keepsAll: cleanupPolicy === "delete" && isUnlimited };
+}

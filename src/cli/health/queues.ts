@@ -1,0 +1,72 @@
+import { LogError } from "../../common/errors.ts";
+import { printable } from "../../common/printable.ts";
+import { bytesText } from "../../runtime/config/quantity.ts";
+import type { QueueStop } from "../../wire/answers/queue-info.ts";
+import { counted } from "../output/numbers.ts";
+import { fillersText, nameInCommand, parkedAdvice, stopText } from "../queues/queue-text.ts";
+import { type Check, critical, type Finding, warning } from "./finding.ts";
+import { valueIn } from "./metrics-page.ts";
+import type { Observed } from "./observed.ts";
+import { pageOfQueues, type QueueMetrics, queuesIn } from "./observed-queues.ts";
+
+/** A smaller log without retention is only mentioned, because that is how every log begins. */
+const LARGE_LOG_BYTES = 1 << 30;
+
+/** Checks the queues of one log. It does not apply to a cluster without queues. */
+export const checkQueues: Check = (log) => {
+  const queues = queuesIn(log);
+  const found = [...queues.flatMap((queue) => findingsOn(queue, log)), ...growthOf(log)];
+  const hasQueues = (page: unknown) => page instanceof Map && page.has("balsa_queue_lag");
+  const applies = [...log.metrics.values()].some(hasQueues);
+  return found.length > 0 || !applies ? found : "no queue needs attention";
+};
+
+function findingsOn({ id, name, samples }: QueueMetrics, log: Observed): readonly Finding[] {
+  const valueOf = (metric: string, state?: string): number | undefined =>
+    samples.find((one) => one.name === metric && one.labels["state"] === state)?.value;
+  // The metrics of an encrypted log do not show the names of its queues.
+  const who = name === undefined ? `the queue with id ${id}` : `the queue ${printable(name)}`;
+  const named = (fix: string): string =>
+    nameInCommand(name) === name ? fix : `\`balsa queue list --json\` has its name; ${fix}`;
+  const describe = `\`balsa queue describe ${nameInCommand(name)}\``;
+  const stop = samples.find((one) => one.name === "balsa_queue_stopped" && one.value === 1);
+  if (stop !== undefined) {
+    const trimmed = valueOf("balsa_queue_trimmed_jobs") ?? 0;
+    const { why, fix } = stopText(stop.labels["reason"] as QueueStop, name, trimmed);
+    return [critical(`${who} is stopped, because ${why}`, named(fix))];
+  }
+  const found: Finding[] = [];
+  const parked = valueOf("balsa_queue_open_jobs", "parked") ?? 0;
+  if (parked > 0) {
+    const fix = `${describe} shows their errors; ${parkedAdvice(name)}`;
+    found.push(warning(`${who} has ${counted(parked, "parked job")}`, named(fix)));
+  }
+  if (valueOf("balsa_queue_blocked") === 1) {
+    const jobs = log.queueFacts?.jobs.get(id) ?? [];
+    const cause =
+      jobs instanceof LogError ? `which is not known: ${jobs.message}` : fillersText(jobs);
+    const what = `${who} has a full window, so later jobs wait for idle workers`;
+    const fix = `${describe} shows the jobs; retry or drop those that hold the others back`;
+    found.push(warning(cause === "" ? what : `${what}: ${cause}`, named(fix)));
+  }
+  const waiting = (valueOf("balsa_queue_lag") ?? 0) - parked;
+  // After an election, workers that have jobs get one lease to come back.
+  const isAwaited = valueOf("balsa_queue_open_jobs", "running") !== 0;
+  if (valueOf("balsa_queue_workers") === 0 && waiting > 0 && !isAwaited) {
+    const fix = `start one, or \`balsa queue delete ${nameInCommand(name)}\` if it is not needed`;
+    found.push(warning(`${who} has no worker for ${counted(waiting, "job")}`, named(fix)));
+  }
+  return found;
+}
+
+/** Each job adds entries to the log of its queue, and only retention or compaction removes them. */
+function growthOf(log: Observed): readonly Finding[] {
+  if (log.queueFacts?.keepsAll !== true) return [];
+  const page = pageOfQueues(log);
+  const bytes = (page && valueIn(page, "balsa_log_size_bytes", log.name)) ?? 0;
+  const what = "without retention, the log of a queue grows with every job";
+  const fix =
+    "`balsa config set retention.ms=30d` deletes older records for good, also jobs that still wait";
+  if (bytes < LARGE_LOG_BYTES) return [{ level: "ok", what, fix }];
+  return [{ ...warning(`${what}; it has ${bytesText(bytes)}`, fix), cause: "large" }];
+}

@@ -1,0 +1,177 @@
+import { type ChildProcess, spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import type { Socket } from "node:net";
+import type { Readable } from "node:stream";
+import { stripVTControlCharacters } from "node:util";
+import { MAX_BATCH_BYTES } from "../../common/limits.ts";
+import { bytesText } from "../../runtime/config/quantity.ts";
+import { packagePath } from "../../server/package-files.ts";
+import { invalidValue } from "../failure.ts";
+import { endGroup, RUN_VARIABLE } from "./end-group.ts";
+
+/** The error of a job is taken from this much of the end of stderr. */
+const STDERR_BYTES = 64 << 10;
+/** A process that the command has left behind may keep stderr open, so the wait has a limit. */
+const LAST_STDERR_MS = 200;
+
+/** What a command receives for one job. */
+export interface JobInput {
+  readonly stdin: Uint8Array;
+  readonly env: NodeJS.ProcessEnv;
+}
+
+export interface ProcessOptions {
+  readonly command: readonly [program: string, ...args: string[]];
+  /** If false, the command writes to the worker's own stdout. */
+  readonly keepsStdout: boolean;
+  /** Receives the error if the command cannot be started, which is not the fault of the job. */
+  readonly cannotStart: (error: Error) => void;
+}
+
+/**
+ * Runs a command once for each job, without a shell. Each run has its own process group, so that
+ * Ctrl-C does not reach it, and so that its children can be ended with it.
+ */
+export class JobProcesses implements AsyncDisposable {
+  readonly #options: ProcessOptions;
+  readonly #guard: ChildProcess;
+  /** The runs whose processes are alive, each with the means to end it. */
+  readonly #runs = new Map<AbortController, Promise<unknown>>();
+  /** Set once no command may run. A job can still be on its way to the worker then. */
+  #ended: Error | undefined;
+
+  constructor(options: ProcessOptions) {
+    this.#options = options;
+    this.#guard = spawn(process.execPath, [packagePath("dist/cli/workers/command-guard.js")], {
+      stdio: ["pipe", "ignore", "inherit"],
+      detached: true,
+      // A debugger or a tracer that the options load is meant for the worker.
+      env: { ...process.env, NODE_OPTIONS: "" },
+    });
+    this.#guard.on("error", options.cannotStart).stdin?.on("error", () => {});
+  }
+
+  get running(): number {
+    return this.#runs.size;
+  }
+
+  /**
+   * Resolves with the command's stdout if it exits with 0.
+   * @param taken ends the command
+   * @throws Error with the text that becomes the job's last error
+   */
+  async run(input: JobInput, taken: AbortSignal): Promise<Buffer> {
+    taken.throwIfAborted();
+    if (this.#ended !== undefined) throw this.#ended;
+    const end = new AbortController();
+    const onTaken = (): void => end.abort(taken.reason);
+    taken.addEventListener("abort", onTaken);
+    const id = randomUUID();
+    this.#tellGuard(`starting ${id}`);
+    const run = this.#run(id, input, end);
+    this.#runs.set(end, run);
+    try {
+      return await run;
+    } finally {
+      taken.removeEventListener("abort", onTaken);
+      this.#runs.delete(end);
+      this.#tellGuard(`ended ${id}`);
+    }
+  }
+
+  /** Ends all commands, and resolves when their processes are gone. */
+  async endAll(): Promise<void> {
+    this.#ended = new Error("its worker was stopped");
+    for (const end of this.#runs.keys()) end.abort(this.#ended);
+    await Promise.allSettled(this.#runs.values());
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.endAll();
+    this.#guard.kill("SIGKILL");
+  }
+
+  #tellGuard(line: string): void {
+    this.#guard.stdin?.write(`${line}\n`);
+  }
+
+  async #run(id: string, { env: given, stdin }: JobInput, end: AbortController): Promise<Buffer> {
+    const { cannotStart, command, keepsStdout } = this.#options;
+    const [program, ...args] = command;
+    const stdio = ["pipe", keepsStdout ? "pipe" : "inherit", "pipe"] as const;
+    const env = { ...given, [RUN_VARIABLE]: id };
+    let child: ChildProcess;
+    try {
+      child = spawn(program, args, { env, stdio: [...stdio], detached: true });
+      if (child.pid === undefined) await once(child, "spawn");
+    } catch (thrown) {
+      const failure = invalidValue("<command>", `it cannot start: ${(thrown as Error).message}`);
+      cannotStart(failure);
+      throw failure;
+    }
+    const group = child.pid as number;
+    this.#tellGuard(`started ${id} ${group}`);
+    // A command need not read its input.
+    child.stdin?.on("error", () => {}).end(stdin);
+    try {
+      const ended = once(end.signal, "abort").then(() => Promise.reject(end.signal.reason));
+      return await Promise.race([outputOf(child, end), ended]);
+    } catch (thrown) {
+      // No process of this attempt may still run beside the next one.
+      await endGroup(group);
+      throw thrown;
+    } finally {
+      child.stdin?.destroy();
+      child.stdout?.destroy();
+      (child.stderr as Socket).unref();
+    }
+  }
+}
+
+/** Waits until the command has exited and its output is complete. */
+async function outputOf(child: ChildProcess, end: AbortController): Promise<Buffer> {
+  const stdout = child.stdout === null ? Buffer.alloc(0) : collect(child.stdout, end);
+  const stderr = child.stderr as Readable;
+  let lastBytes = Buffer.alloc(0);
+  stderr.on("error", () => {});
+  stderr.on("data", (chunk: Buffer) => {
+    lastBytes = Buffer.concat([lastBytes, chunk]).subarray(-STDERR_BYTES);
+    if (!process.stderr.write(chunk)) {
+      // The command waits for a slow terminal, so that its output does not fill the memory.
+      stderr.pause();
+      process.stderr.write("", () => stderr.resume());
+    }
+  });
+  const [code, signal] = (await once(child, "exit")) as [number | null, string | null];
+  if (code === 0) return stdout;
+  if (!stderr.closed)
+    await once(stderr, "close", { signal: AbortSignal.timeout(LAST_STDERR_MS) }).catch(() => {});
+  const how = code === null ? `ended by ${signal}` : `exit code ${code}`;
+  const line = lastUsefulLine(lastBytes.toString());
+  throw new Error(line === undefined ? how : `${how}: ${line}`);
+}
+
+/** Collects a stream. It ends the run if that has more bytes than the results of a job may have. */
+function collect(stream: Readable, end: AbortController): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  stream.on("error", (error) => end.abort(error));
+  stream.on("data", (chunk: Buffer) => {
+    bytes += chunk.length;
+    if (bytes <= MAX_BATCH_BYTES) chunks.push(chunk);
+    else end.abort(new Error(`the command has printed more than ${bytesText(MAX_BATCH_BYTES)}`));
+  });
+  return new Promise((resolve) => stream.on("end", () => resolve(Buffer.concat(chunks))));
+}
+
+/**
+ * Returns the line that most likely says what went wrong. Programs print stack traces and hints
+ * below their error, with an indent, and Node.js ends with its version.
+ */
+export function lastUsefulLine(text: string): string | undefined {
+  const lines = stripVTControlCharacters(text)
+    .split(/[\r\n]/)
+    .filter((line) => /[\p{L}\p{N}]/u.test(line) && !/^Node\.js v\d/.test(line));
+  return (lines.findLast((line) => /^\S/.test(line)) ?? lines.at(-1))?.trim();
+}

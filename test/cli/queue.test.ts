@@ -1,0 +1,179 @@
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { eventually } from "../support/until.ts";
+import type { RunningBalsa } from "./run-balsa.ts";
+import { SingleNode } from "./single-node.ts";
+
+let node: SingleNode;
+
+beforeAll(async () => {
+  node = await SingleNode.start();
+});
+
+afterAll(async () => {
+  await node?.[Symbol.asyncDispose]();
+});
+
+/** Runs a line whose words have no spaces, with more words at its end. */
+async function run(line: string, ...more: readonly string[]) {
+  const { code, stderr, stdout } = await node.balsa([...line.split(" "), ...more]);
+  return { code, stderr, stdout: stdout.toString() };
+}
+
+async function stdoutOf(line: string, ...more: readonly string[]): Promise<string> {
+  const { code, stderr, stdout } = await run(line, ...more);
+  expect(code, stderr).toBe(0);
+  return stdout;
+}
+
+/** Creates a log with records such as `key=value`. */
+async function logWith(name: string, ...records: readonly string[]): Promise<void> {
+  await stdoutOf(`log create ${name}`);
+  if (records.length > 0) await stdoutOf(`append --log ${name} -K = --`, ...records);
+}
+
+const described = async (log: string) =>
+  JSON.parse(await stdoutOf(`queue describe q --json --log ${log}`)) as Record<string, unknown>;
+
+function startWorker(flags: string, script: string): RunningBalsa {
+  const worker = node.run([...`queue work q ${flags} -- sh -c`.split(" "), script]);
+  onTestFinished(() => void worker.child.kill("SIGKILL"));
+  return worker;
+}
+
+/** This script starts a child that never ends, and prints the child's process id. */
+const HANGS = 'sleep 600 & echo "child $! ."; wait';
+
+async function childOf(worker: RunningBalsa): Promise<number> {
+  await worker.says(" .");
+  return Number(/child (\d+)/.exec(worker.output)?.[1]);
+}
+
+function untilGone(pid: number): Promise<unknown> {
+  return eventually(`the end of the process ${pid}`, () => {
+    try {
+      process.kill(pid, 0);
+      // A container may have no process that collects the exit codes of orphans.
+      return existsSync("/proc") && readFileSync(`/proc/${pid}/stat`, "utf8").includes(") Z");
+    } catch {
+      return true;
+    }
+  });
+}
+
+describe("balsa queue work", () => {
+  it("turns each job into results, and gives users' text to no shell", async () => {
+    await logWith("words", "$(exit 1)=`exit 1`", "b=--help");
+    await logWith("loud");
+    const script = 'echo "$JOB_KEY=$JOB_OFFSET $JOB_ATTEMPT $(cat)"; echo second';
+    await stdoutOf("queue work q --log loud --source words -e -K = -- sh -c", script);
+    expect(await stdoutOf("tail --log loud -o start -e -f %k:%v\\n")).toBe(
+      "$(exit 1):0 1 `exit 1`\n:second\nb:1 1 --help\n:second\n",
+    );
+    const { stderr } = await run("log delete words --yes");
+    expect(stderr).toContain("warning: the queue q of the log loud reads words");
+    expect((await run("check")).stdout).toContain("is stopped, because its source was deleted");
+    await stdoutOf("log delete loud --yes");
+  });
+
+  it("finishes a large job that the command does not read, and bounds its output", async () => {
+    await logWith("large");
+    await node.balsa(["append", "--log", "large"], { input: "x".repeat(1_000_000) });
+    await stdoutOf("queue work q --log large -e -- true");
+    await logWith("flood");
+    const flood = await run("queue work q --log flood --source large -e --max-attempts 1 -- yes");
+    expect(flood).toMatchObject({ code: 5, stderr: expect.stringContaining("more than 4") });
+    await stdoutOf("queue delete q --log flood --yes");
+  });
+
+  it("takes no job with a missing program, and stops when its program disappears", async () => {
+    await logWith("missing", "a", "b");
+    expect(await run("queue work q --log missing -- no-such-program")).toMatchObject({ code: 3 });
+    expect(await stdoutOf("queue list --log missing --json")).toBe("[]\n");
+    const script = join(node.directory, "once");
+    writeFileSync(script, '#!/bin/sh\nrm "$0"\n', { mode: 0o755 });
+    const { code, stderr } = await run("queue work q --log missing --", script);
+    expect([code, stderr]).toEqual([3, expect.stringContaining("it cannot start")]);
+    expect(await described("missing")).toMatchObject({ parked: 0, totals: { finished: 1 } });
+    await stdoutOf("queue delete q --log missing --yes");
+  });
+
+  it("lets a command finish at the first signal", async () => {
+    await logWith("gentle", "a", "b");
+    const done = join(node.directory, "done");
+    const worker = startWorker(
+      "--log gentle",
+      `echo began; until [ -e ${done} ]; do sleep 0.05; done`,
+    );
+    await worker.says("began");
+    worker.child.kill("SIGINT");
+    await worker.says("waiting for 1 command");
+    writeFileSync(done, "");
+    expect(await worker.finished).toMatchObject({ code: 130 });
+    expect(await described("gentle")).toMatchObject({ lag: 1, totals: { finished: 1 } });
+    await stdoutOf("queue delete q --log gentle --yes");
+  });
+
+  it("ends a command's children at a second signal, a timeout, and its own death", async () => {
+    await logWith("hanging", "a");
+    const flags = "--log hanging --retry-delay 0ms";
+    const stopped = startWorker(flags, `trap "" TERM; ${HANGS}`);
+    const first = await childOf(stopped);
+    stopped.child.kill("SIGTERM");
+    await stopped.says("waiting for 1 command");
+    // A signal that follows another one at once counts as the same.
+    await sleep(100);
+    stopped.child.kill("SIGTERM");
+    await untilGone(first);
+    expect(await stopped.finished).toMatchObject({ code: 143 });
+
+    const killed = startWorker(flags, HANGS.replace("wait", "kill -9 $PPID; wait"));
+    await untilGone(await childOf(killed));
+    expect((await killed.finished).stderr).toContain("the worker is gone");
+
+    const limited = startWorker(`${flags} --job-timeout 500ms --max-attempts 1 -e`, HANGS);
+    await untilGone(await childOf(limited));
+    expect(await limited.finished).toMatchObject({ code: 5 });
+    await stdoutOf("queue delete q --log hanging --yes");
+  });
+});
+
+describe("an operator", () => {
+  const FLAGS = "--log mails --order key --window 2 --max-attempts 1";
+  const queueRows = async () =>
+    (await run("check -w simple")).stdout.split("\n").filter((row) => row.startsWith("queues"));
+
+  it("sees the parked job and the key that fill a window, and retries the job", async () => {
+    await logWith("mails", "a\u001B=bad", "a\u001B=good", "b=good");
+    const script = String.raw`grep -q good || [ $JOB_ATTEMPT = 2 ] || ! printf 'no\taddress\n' >&2`;
+    const worker = startWorker(FLAGS, script);
+    await worker.says("job 0 failed in attempt 1: exit code 1: no\\taddress");
+    const rows = await eventually("a full window", async () => {
+      const found = (await queueRows()).join("\n");
+      return found.includes("full window") && found;
+    });
+    expect(rows).toContain('the key "a\\u001b" has 2 jobs (job 0 is parked)');
+    expect(rows).toContain("`balsa queue retry q --parked --log mails`");
+    expect(await stdoutOf("queue describe q --log mails")).toMatch(
+      /\n +0 +parked +\d+s +1 +a\\u001b +- +exit code 1: no\\taddress\n/,
+    );
+    expect(await run("queue drop q 0 --log mails")).toMatchObject({ code: 3 });
+    expect(await run("queue retry q --log mails")).toMatchObject({ code: 128 });
+    expect(await stdoutOf("queue retry q 0 --log mails")).toBe("q tries 1 job again\n");
+    await stdoutOf(`queue work q ${FLAGS} -e -- sh -c`, script);
+    expect((await queueRows()).filter((row) => !row.startsWith("queues\tok"))).toEqual([]);
+  });
+
+  it("accepts the loss of jobs that a trim has deleted", async () => {
+    await stdoutOf("append --log mails lost");
+    expect((await queueRows()).join()).toContain("has no worker for 1 job");
+    await stdoutOf("segments roll --log mails");
+    await stdoutOf("segments trim --log mails --before-offset 4 --yes");
+    expect((await queueRows()).join()).toContain("critical\tlog mails: the queue q is stopped");
+    expect(await run(`queue work q ${FLAGS} -e -- true`)).toMatchObject({ code: 3 });
+    expect(await stdoutOf("queue drop q --lost --yes --log mails")).toBe("dropped 1 job of q\n");
+    await stdoutOf(`queue work q ${FLAGS} -e -- true`);
+  });
+});

@@ -1,0 +1,105 @@
+import { describe, expect, it } from "vitest";
+import { reasonOf } from "../../src/common/error-reasons.ts";
+import { createTestCluster } from "../../src/embedding/test-cluster.ts";
+import { nodeTooOld } from "../../src/wire/log-routing.ts";
+
+/** Returns a queue with order by key, whose job 0 is parked and holds back job 2. */
+async function start() {
+  const cluster = await createTestCluster(3, { seed: 1 });
+  const client = await cluster.connect();
+  const orders = await client.logs.create("orders");
+  const bills = await client.logs.create("bills");
+  await orders.producer().appendBatch(["a", "b", "a"].map((key) => ({ key, value: "x" })));
+  const queue = bills.queue("billing", { source: "orders", order: "key" });
+  const options = { maxAttempts: 1, workerName: "w", onFailure: () => {} };
+  const worker = queue.work(({ attempt, offset }) => {
+    if (offset === 0 && attempt === 1) throw new Error("no address");
+  }, options);
+  const ended = worker.catch((thrown: unknown) => thrown);
+  const { admin } = bills;
+  const untilFinished = async (count: number) => {
+    while (((await admin.queues())[0]?.totals.finished ?? 0) < count);
+  };
+  await untilFinished(1);
+  return { admin, client, cluster, ended, queue, untilFinished };
+}
+
+describe("The operator's calls for queues", () => {
+  it("show the lag, the workers, and each open job with its key and error", async () => {
+    const { admin } = await start();
+    const info = { name: "billing", source: "orders", order: "key", lag: 2, parked: 1, waiting: 1 };
+    expect(await admin.queues()).toMatchObject([{ ...info, workers: [{ name: "w", places: 1 }] }]);
+    const { jobs, unconfirmed } = await admin.describeQueue("billing");
+    expect(unconfirmed).toBeUndefined();
+    expect(jobs).toMatchObject([
+      { offset: 0, state: "parked", attempt: 1, lastError: "no address" },
+      { offset: 2, state: "waiting", attempt: 0 },
+    ]);
+    expect(jobs.map(({ key = [] }) => Buffer.from(key).toString())).toEqual(["a", "a"]);
+  });
+
+  it("retry a parked job, which frees its key", async () => {
+    const { admin, untilFinished } = await start();
+    expect(await admin.retryJobs("billing", "parked")).toBe(1);
+    await untilFinished(3);
+    expect(await admin.queues()).toMatchObject([{ lag: 0, totals: { failedAttempts: 1 } }]);
+  });
+
+  it("drop a job, and delete the queue", async () => {
+    const { admin, ended, untilFinished } = await start();
+    expect(await admin.dropJobs("billing", [0])).toBe(1);
+    await untilFinished(2);
+    await admin.deleteQueue("billing");
+    expect(await admin.queues()).toEqual([]);
+    expect(await ended).toMatchObject({ code: "INVALID_ARGUMENT" });
+  });
+
+  it("change nothing for an empty list, and refuse what is not a list of offsets", async () => {
+    const { admin } = await start();
+    expect(await admin.dropJobs("billing", [])).toBe(0);
+    expect(await admin.retryJobs("billing", [])).toBe(0);
+    for (const jobs of [0, "0", "all", ["x"], [null], [-1], [0.5], { parked: true }, undefined])
+      await expect(admin.dropJobs("billing", jobs as never)).rejects.toMatchObject({
+        code: "INVALID_ARGUMENT",
+        hint: expect.stringContaining("[7, 9]"),
+      });
+    expect(await admin.queues()).toMatchObject([{ parked: 1 }]);
+  });
+
+  it("suggest the name of a queue that is misspelt", async () => {
+    const { admin } = await start();
+    await expect(admin.describeQueue("biling")).rejects.toMatchObject({
+      code: "INVALID_ARGUMENT",
+      hint: 'did you mean "billing"? `balsa queue list --log bills` shows the queues',
+    });
+  });
+
+  it("say that a queue is stopped when its source is deleted", async () => {
+    const { admin, client } = await start();
+    await client.logs.delete("orders");
+    expect(await admin.queues()).toMatchObject([{ source: null, stopped: "sourceDeleted" }]);
+  });
+
+  it("answer without a majority, but never say that a queue does not exist", async () => {
+    const { cluster, queue } = await start();
+    await queue.close();
+    const leader = await cluster.leader({ log: "bills" });
+    cluster.kill(leader);
+    cluster.kill(leader === "n1" ? "n2" : "n1");
+    const client = await cluster.connect();
+    const { admin } = client.log("bills");
+    const [found] = await admin.queues();
+    expect(found).toMatchObject({ name: "billing", unconfirmed: true });
+    expect(found?.workers).toBeUndefined();
+    await expect(admin.describeQueue("other")).rejects.toMatchObject({ code: "NO_QUORUM" });
+    await expect(client.admin.queues()).rejects.toMatchObject({ code: "NO_QUORUM" });
+  });
+
+  it.each(["Log/Queues", "NamedLog/Work"])("tell a node without %s to upgrade", (method) => {
+    const error = nodeTooOld(`The server does not implement the method /balsa.log.v1.${method}`);
+    expect([reasonOf(error), error?.message]).toEqual([
+      "nodeTooOld",
+      "the node is of an earlier version, which has no queues",
+    ]);
+  });
+});

@@ -113,6 +113,8 @@ export interface LogTail extends LogEnd {
   readonly segmentBytes: number;
   readonly segmentFirstTimestamp: number;
   readonly segmentHasRecords: boolean;
+  /** How many of `segmentBytes` belong to entries without records. */
+  readonly segmentNonDataBytes: number;
   /** Whether the last entry is `control: roll`, so that the next entry starts a segment. */
   readonly rollRequested: boolean;
 }

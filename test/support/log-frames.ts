@@ -25,6 +25,8 @@ export function nextTail(
     segmentBytes: starts ? frameBytes : tail.segmentBytes + frameBytes,
     segmentFirstTimestamp: starts ? header.timestamp : tail.segmentFirstTimestamp,
     segmentHasRecords: header.recordCount > 0 || (!starts && tail.segmentHasRecords),
+    segmentNonDataBytes:
+      (starts ? 0 : tail.segmentNonDataBytes) + (header.recordCount === 0 ? frameBytes : 0),
     rollRequested,
   };
 }

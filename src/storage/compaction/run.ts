@@ -196,13 +196,16 @@ function planCompaction(task: CompactionTask): readonly Step[] {
   );
 }
 
-/** Returns the share of the bytes that have not yet been compared with all older records. */
+/**
+ * Returns the share of the bytes that have not yet been compared with all older records. A segment
+ * without records counts too, because only a compaction deletes it.
+ */
 function dirtyRatio(inputs: readonly MergeInput[], cleanTo: Offset): number {
   let all = 0;
   let dirty = 0;
-  for (const { bytes, nextOffset } of inputs) {
+  for (const { bytes, kind, nextOffset } of inputs) {
     all += bytes;
-    if (nextOffset > cleanTo) dirty += bytes;
+    if (kind === "sealed" || nextOffset > cleanTo) dirty += bytes;
   }
   return all === 0 ? 0 : dirty / all;
 }

@@ -10,7 +10,7 @@ export interface JournalingOptions {
   readonly scheduler: Scheduler;
   readonly space: DirectorySpace;
   /**
-   * Whether to create the journal after the first append of records instead of when the log opens.
+   * Whether to create the journal once the log is in use instead of when it opens.
    */
   readonly isLazy?: boolean | undefined;
 }

@@ -392,6 +392,7 @@ function tailOf(segment: OpenSegment): LogTail {
     segmentBytes: indexEntries.frameBytes,
     segmentFirstTimestamp: segment.firstTimestamp,
     segmentHasRecords: indexEntries.nextOffset > segment.baseOffset,
+    segmentNonDataBytes: segment.nonDataBytes,
     rollRequested: segment.rollRequested,
   };
 }

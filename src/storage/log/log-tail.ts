@@ -37,6 +37,7 @@ export function tailBehind(start: LogStart): LogTail {
     segmentBytes: 0,
     segmentFirstTimestamp: 0,
     segmentHasRecords: false,
+    segmentNonDataBytes: 0,
     rollRequested: false,
   };
 }
@@ -56,7 +57,13 @@ export function startBehind({ last, nextOffset, chain }: LogStart): SegmentStart
  * small `segment.bytes` is. Uploading and deleting a segment writes about 1 KiB of such entries. If
  * they filled another segment, log maintenance would never finish.
  */
-const MIN_BYTES_WITHOUT_RECORDS = 4096;
+export const MIN_BYTES_WITHOUT_RECORDS = 4096;
+
+/**
+ * A segment ends once its entries without records have this size, however large `segment.bytes` is.
+ * A start applies all of them again from the last checkpoint on, and a queue writes very many.
+ */
+export const MAX_NON_DATA_BYTES = 4 << 20;
 
 /**
  * Whether an entry of `frameBytes` bytes, stamped at `timestamp`, starts a new segment. Only the
@@ -71,9 +78,8 @@ function startsSegment(
 ): boolean {
   if (tail.segmentBytes === 0 || tail.rollRequested) return true;
   const bytes = tail.segmentBytes + frameBytes;
-  if (!hasRecords && !tail.segmentHasRecords)
-    return bytes > Math.max(settings.segmentBytes, MIN_BYTES_WITHOUT_RECORDS);
-  if (bytes > settings.segmentBytes) return true;
+  if (!hasRecords && !tail.segmentHasRecords && bytes <= MIN_BYTES_WITHOUT_RECORDS) return false;
+  if (bytes > settings.segmentBytes || tail.segmentNonDataBytes >= MAX_NON_DATA_BYTES) return true;
   if (settings.segmentMs === undefined) return false;
   return timestamp - tail.segmentFirstTimestamp >= settings.segmentMs;
 }
@@ -113,6 +119,7 @@ export function stampBlock(
       stamp.segmentFirstIndex = stamp.index;
       end.segmentBytes = 0;
       end.segmentHasRecords = false;
+      end.segmentNonDataBytes = 0;
       end.segmentFirstTimestamp = stamp.timestamp;
     }
     stamp.type = type;
@@ -121,6 +128,7 @@ export function stampBlock(
     end.chain = encodeFrameInto(bytes, view, at, stamp, payload, end.chain, sealerOf(type));
     end.segmentBytes += length;
     end.segmentHasRecords ||= recordCount > 0;
+    if (recordCount === 0) end.segmentNonDataBytes += length;
     end.rollRequested = isRollRequest(type, payload);
     starts.push(at);
     at += length;

@@ -155,9 +155,10 @@ export class Lookup {
       const view = viewOf(bytes);
       for (let at = 0; at < bytes.length; at += frameLengthAt(view, at)) {
         const { header, bytes: frame } = frameAt(bytes, view, at);
-        // Only the header of a data entry is needed, and its payload must not stay in memory.
-        if (header.type === "data" && changesState(header)) yield { header, bytes: NO_BYTES };
-        else if (changesState(header)) yield { header, bytes: frame };
+        // Records must not stay in memory. So a data entry keeps only its header, and any other
+        // entry is copied out of the run.
+        if (changesState(header))
+          yield { header, bytes: header.type === "data" ? NO_BYTES : Buffer.from(frame) };
       }
       index = run.last.index;
     }

@@ -226,6 +226,12 @@ function readFields(
   const firstIndex = readU64(view, 32) as LogIndex;
   const nonDataAt = FIXED_BYTES + 16 * runs;
   const blocksAt = nonDataAt + 8 * nonData;
+  // A start reads all footers, and one can list thousands. `Array.from` would be much slower.
+  const listed: NonDataEntry[] = [];
+  for (let at = nonDataAt; at < blocksAt; at += 8) {
+    const index = (firstIndex + view.getUint32(at, true)) as LogIndex;
+    listed.push({ index, position: view.getUint32(at + 4, true) });
+  }
   return {
     baseOffset: readU64(view, 16) as Offset,
     nextOffset: readU64(view, 24) as Offset,
@@ -243,10 +249,7 @@ function readFields(
       term: readU64(view, FIXED_BYTES + 16 * at) as Term,
       count: readU64(view, FIXED_BYTES + 16 * at + 8),
     })),
-    nonData: Array.from({ length: nonData }, (_, at) => ({
-      index: (firstIndex + view.getUint32(nonDataAt + 8 * at, true)) as LogIndex,
-      position: view.getUint32(nonDataAt + 8 * at + 4, true),
-    })),
+    nonData: listed,
     blockCrcs: Array.from({ length: blocks }, (_, at) => view.getUint32(blocksAt + 4 * at, true)),
     sha256: bytes.slice(SHA_AT, SHA_AT + 32),
   };

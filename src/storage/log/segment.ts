@@ -30,8 +30,9 @@ export class OpenSegment {
   readonly indexEntries: IndexEntryTable;
   /** The state is `active` while the segment receives new entries. */
   state: SegmentState = "active";
-  /** The indexes of the few entries that are not `data`. The footer will list them. */
+  /** The indexes of the entries that are not `data`. The footer will list them. */
   readonly #nonData: LogIndex[] = [];
+  #nonDataBytes = 0;
   /** The index of the segment's `control: roll` entry, if it has one. */
   #rollIndex: LogIndex | undefined;
   /** The open files. Undefined until the files exist and the manifest names them. */
@@ -95,35 +96,49 @@ export class OpenSegment {
     return this.#nonData;
   }
 
+  get nonDataBytes(): number {
+    return this.#nonDataBytes;
+  }
+
   /** Adds the frames from..to-1 of `frames`. */
   appendBlock(frames: FrameBlock, from: number, to: number): void {
     this.indexEntries.appendBlock(frames, from, to);
-    for (let at = from; at < to; at++) if (!frames.isData(at)) this.#addNonData(frames.frame(at));
+    for (let at = from; at < to; at++) {
+      if (frames.isData(at)) continue;
+      this.#addNonData(frames.index(at), frames.length(at));
+      this.#noteRoll(frames.frame(at));
+    }
   }
 
   /** Adds a corrupt entry, of which only the index entry is known. */
   appendFaulty(indexEntry: IndexEntry): void {
     this.indexEntries.appendIndexEntry(indexEntry);
-    if (indexEntry.recordCount === 0) this.#nonData.push(indexEntry.index);
+    if (indexEntry.recordCount === 0) this.#addNonData(indexEntry.index, indexEntry.length);
     // A running digest would lack this entry's bytes, so it must be recomputed from the file.
     this.digest = undefined;
   }
 
   /** Updates the segment after a corrupt entry has been repaired. */
-  repaired({ header, bytes }: Frame): void {
-    if (isRollRequest(header.type, payloadOf({ header, bytes }))) this.#rollIndex = header.index;
+  repaired(frame: Frame): void {
+    this.#noteRoll(frame);
   }
 
-  #addNonData(frame: Frame): void {
-    const { type, index } = frame.header;
+  #addNonData(index: LogIndex, length: number): void {
     this.#nonData.push(index);
+    this.#nonDataBytes += length;
+  }
+
+  #noteRoll(frame: Frame): void {
+    const { type, index } = frame.header;
     if (isRollRequest(type, payloadOf(frame))) this.#rollIndex = index;
   }
 
   /** Forgets the entries from `from` on. */
   cut(from: LogIndex): void {
+    const kept = this.#nonData.findLastIndex((index) => index < from) + 1;
+    for (const index of this.#nonData.splice(kept))
+      this.#nonDataBytes -= this.indexEntries.indexEntry(index).length;
     this.indexEntries.cut(from);
-    while ((this.#nonData.at(-1) ?? 0) >= from) this.#nonData.pop();
     if (this.#rollIndex !== undefined && this.#rollIndex >= from) this.#rollIndex = undefined;
   }
 

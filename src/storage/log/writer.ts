@@ -14,6 +14,12 @@ import type { SegmentFiles } from "./segment-files.ts";
 import type { FilePair, OpenSegment } from "./segment.ts";
 
 /**
+ * An idle log appends a few entries without records, and needs no journal for them. A log that
+ * appends more is in use, as is the log of a queue that has no results.
+ */
+const MAX_IDLE_APPENDS = 32;
+
+/**
  * The disk changes that one call of `truncateSuffix` requires, as computed at the time of the call.
  */
 interface SuffixCut {
@@ -58,6 +64,7 @@ export class LogWriter {
   #journaled: WriteGroup | undefined;
   /** Whether this writer has created the journal or has queued its creation. */
   #hasJournal = false;
+  #appendsWithoutJournal = 0;
   #cancelSettling: Cancel | undefined;
   #run: Promise<void> | undefined;
 
@@ -86,8 +93,9 @@ export class LogWriter {
     const journaling = this.#journaling;
     if (journaling === undefined || this.#hasJournal || journaling.isStarted) return;
     const { newJournals } = this.#files.budgets;
-    // If another log is creating its journal, this log tries again with its next records.
-    if (!hasRecords({ segment, first, last }) || !newJournals.tryAcquire()) return;
+    const isBusy = ++this.#appendsWithoutJournal > MAX_IDLE_APPENDS;
+    // If another log is creating its journal, this log tries again with its next entries.
+    if (!(isBusy || hasRecords({ segment, first, last })) || !newJournals.tryAcquire()) return;
     this.#hasJournal = true;
     this.#add(() => journaling.start().finally(() => newJournals.release()));
   }

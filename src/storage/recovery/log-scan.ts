@@ -119,7 +119,8 @@ const FOOTERS_AT_ONCE = 16;
 export interface SealedPart {
   readonly kind: "sealed";
   readonly segment: SealedSegment;
-  readonly footer: Footer;
+  /** The lists that grow with a segment are left out, because all parts are in memory at once. */
+  readonly footer: Omit<Footer, "nonData" | "blockCrcs">;
   /** Whether the segment's `.index` file exists. */
   readonly index: boolean;
 }
@@ -205,7 +206,24 @@ function readSegmentEnd(
     if (footer === "version") throw unknownVersion({ file: file.path, byte: 0 }, "the footer is");
     if (footer === undefined || footer === "corrupt") return undefined;
     const segment = new SealedSegment(stem, footer, fileBytes, storedBytesOf(file));
-    return { kind: "sealed", footer, index, segment };
+    const { nonData: _nonData, blockCrcs: _blockCrcs, ...summary } = footer;
+    return { kind: "sealed", footer: summary, index, segment };
+  });
+}
+
+/**
+ * Reads the footer of a sealed part again, with its lists.
+ * @throws FatalError("corruption") if it has become corrupt since the scan
+ */
+export function wholeFooter(
+  { fileSystem, disk }: Pick<LookOptions, "fileSystem" | "disk">,
+  { segment }: SealedPart,
+): Promise<Footer> {
+  return withFile(fileSystem, disk.logPath(segment.stem), "read", async (file) => {
+    const footer = await readFooter(file, segment.fileBytes);
+    if (typeof footer === "object") return footer;
+    const place = { file: file.path, byte: segment.frameBytes };
+    throw corruptionAt(place, "the footer was intact a moment ago, and is corrupt");
   });
 }
 

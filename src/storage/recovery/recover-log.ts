@@ -27,6 +27,7 @@ import {
   type OpenPart,
   type Part,
   type SealedPart,
+  wholeFooter,
   takeInventory,
 } from "./log-scan.ts";
 import { missingIndexEntries } from "./segment-rules.ts";
@@ -107,8 +108,8 @@ async function writeFooterAgain(
   { fileSystem, disk }: RecoveryOptions,
   last: SealedPart,
 ): Promise<void> {
-  const { footer, segment } = last;
-  await withFile(fileSystem, disk.logPath(segment.stem), "write", async (file) => {
+  const footer = await wholeFooter({ fileSystem, disk }, last);
+  await withFile(fileSystem, disk.logPath(last.segment.stem), "write", async (file) => {
     await file.write([encodeFooter(footer)], footer.frameBytes);
     await file.sync();
   });

@@ -16,6 +16,7 @@ import {
   scanSegments,
   type OpenPart,
   type SealedPart,
+  wholeFooter,
   takeInventory,
 } from "./log-scan.ts";
 import {
@@ -170,9 +171,11 @@ async function repairFooter(repair: OfflineRepair, { scan, log }: OpenPart): Pro
 async function repairSealed(
   repair: OfflineRepair,
   disk: SegmentFiles,
-  { segment, footer, index }: SealedPart,
+  part: SealedPart,
 ): Promise<void> {
   const { fileSystem, apply } = repair;
+  const { segment, index } = part;
+  const footer = await wholeFooter({ fileSystem, disk }, part);
   const { start, firstIndex, lastIndex, frameBytes } = segment;
   const [logPath, indexPath] = [disk.logPath(segment.stem), disk.indexPath(segment.stem)];
   const indexEntries = index

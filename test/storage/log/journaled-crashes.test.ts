@@ -195,6 +195,16 @@ describe("a log with a journal", () => {
     );
   });
 
+  it("creates a delayed journal after many entries without records, too", async () => {
+    const disk = await newDisk();
+    const { log, heard } = await openLog(disk.mount(), new Heard(), LAZY);
+    for (let count = 0; count < 40; count++) {
+      append(log, 1, [other("noop")], HUGE_SEGMENTS);
+      await heard.until(() => heard.durable === log.tail.last.index);
+    }
+    expect(disk.files()).toContain("data/journal");
+  });
+
   it("halts when both copies of a group are corrupt and a newer one is not", async () => {
     const disk = await journaled(9);
     for (const byte of [100, 4196]) disk.flip("data/journal", 8192 + byte);

@@ -71,6 +71,8 @@ async function expectEqual(log: WriteAheadLog, model: LogModel): Promise<void> {
   for await (const { header } of log.nonDataFrames()) nonData.push(header.index);
   const expected = model.frames.filter(({ header }) => header.type !== "data");
   expect(nonData).toEqual(expected.map(({ header }) => header.index));
+  const active = expected.filter(({ header }) => header.index >= log.tail.segmentFirstIndex);
+  expect(log.tail.segmentNonDataBytes).toBe(bytesOf(active).length);
   const terms = log.terms().runs.flatMap(({ term, count }) => Array(count).fill(term) as number[]);
   expect(terms).toEqual(model.frames.map(({ header }) => header.term));
 }

@@ -9,7 +9,11 @@ import {
   type RollSettings,
   type StampInput,
 } from "../../../src/storage/index.ts";
-import { followFault, isRollRequest } from "../../../src/storage/log/log-tail.ts";
+import {
+  followFault,
+  isRollRequest,
+  MAX_NON_DATA_BYTES,
+} from "../../../src/storage/log/log-tail.ts";
 import type { LogEnd } from "../../../src/storage/types.ts";
 import { bytesOf, data, other } from "./support/log-bench.ts";
 import { emptyTail, nextTail, parseFrames, stampFrames } from "../../support/log-frames.ts";
@@ -99,6 +103,24 @@ describe("a leader's stamp", () => {
     const settings = { segmentBytes: 1 << 20, segmentMs: 100 };
     const groups = [0, 99, 100, 200].map((at) => ({ at, inputs: [data(at), data(at)] }));
     expect(segmentsOf(settings, groups)).toEqual([1, 1, 1, 1, 5, 5, 7, 7]);
+  });
+
+  it("starts a segment after many bytes of entries without records, but not of records", () => {
+    const settings = { segmentBytes: 1 << 30, segmentMs: undefined };
+    const half = MAX_NON_DATA_BYTES / 2;
+    const [large, records] = [{ ...ROLL, payload: Buffer.alloc(half) }, data(1, 1, half)];
+    const groups = [
+      { at: 1, inputs: [records, large, records, large, records, large] },
+      { at: 1, inputs: [large, large] },
+    ];
+    expect(segmentsOf(settings, groups)).toEqual([1, 1, 1, 1, 5, 5, 5, 8]);
+  });
+
+  it("ends a segment without records by its age only beyond 4 KiB", () => {
+    const settings = { segmentBytes: 1 << 20, segmentMs: 100 };
+    const inputs = [{ ...ROLL, payload: Buffer.alloc(1500) }];
+    const groups = [0, 100, 200].map((at) => ({ at, inputs }));
+    expect(segmentsOf(settings, groups)).toEqual([1, 1, 3]);
   });
 
   it("starts a segment after control: roll, in the same group or the next", () => {

@@ -2,6 +2,7 @@ import { LogIndex, type NodeId, type Offset } from "../../../common/brand.ts";
 import { type TimePeriod, writtenMs } from "../../../common/time-period.ts";
 import type { SnapshotMark } from "../../../statemachine/log-state.ts";
 import { compacts, deletes, type LogSettings } from "../../../statemachine/settings.ts";
+import { MIN_BYTES_WITHOUT_RECORDS } from "../../../storage/log/log-tail.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { countOverLimit, countReplicated } from "./truncation.ts";
 
@@ -125,6 +126,14 @@ export function hasRecords({ baseOffset, nextOffset }: SegmentStatus): boolean {
   return nextOffset > baseOffset;
 }
 
+/**
+ * Whether the segments hold more than the few entries that log maintenance itself leaves behind.
+ * The log of a queue can grow without a single record.
+ */
+function hasContent(segments: readonly SegmentStatus[]): boolean {
+  return segments.some(hasRecords) || bytesOf(segments) > MIN_BYTES_WITHOUT_RECORDS;
+}
+
 /** Returns the segments after the last snapshot. */
 export function uncovered({ segments, snapshot }: RetentionInput): readonly SegmentStatus[] {
   return segments.filter(({ firstIndex }) => firstIndex > snapshot.index);
@@ -228,14 +237,11 @@ function snapshotToCompact(input: RetentionInput): {
   readonly needsRoll: boolean;
 } {
   const behind = uncovered(input);
-  if (!compacts(input.settings) || !behind.some(hasRecords) || !isSnapshotDue(input, behind))
+  if (!compacts(input.settings) || !hasContent(behind) || !isSnapshotDue(input, behind))
     return { index: 0, needsRoll: false };
   const sealed = behind.filter((segment) => isSealed(input, segment));
-  if (sealed.length === 0) {
-    const active = behind.at(-1);
-    const needsRoll = behind.length === 1 && active?.state === "active" && hasRecords(active);
-    return { index: 0, needsRoll };
-  }
+  if (sealed.length === 0)
+    return { index: 0, needsRoll: behind.length === 1 && behind[0]?.state === "active" };
   const { goes } = heldBack(input, sealed);
   return { index: sealed[goes - 1]?.lastIndex ?? 0, needsRoll: false };
 }
@@ -257,7 +263,7 @@ function isSnapshotDue(
 /** Returns the reason to roll the active segment if it is old enough to end without an append. */
 function rollByAge({ settings, segments, nowMs }: RetentionInput): RollReason | undefined {
   const active = segments.at(-1);
-  if (active?.state !== "active" || !hasRecords(active) || nowMs === undefined) return undefined;
+  if (active?.state !== "active" || !hasContent([active]) || nowMs === undefined) return undefined;
   const { segmentMs, retentionMs } = settings;
   if (segmentMs !== undefined && active.firstTimestamp + segmentMs <= nowMs) return "segment.ms";
   if (!deletes(settings) || retentionMs === undefined) return undefined;

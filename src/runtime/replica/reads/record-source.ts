@@ -1,6 +1,7 @@
 import { LogIndex, Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import { timeText } from "../../../common/event-text.ts";
+import { FRAME_HEADER_BYTES } from "../../../common/frame.ts";
 import type { TimePeriod } from "../../../common/time-period.ts";
 import type { CompactedLog } from "../../../storage/compaction/index.ts";
 import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
@@ -59,9 +60,20 @@ export class RecordSource {
 
   /**
    * Reads frames from offset `from`, which must not be below {@link heldFrom}, up to entry `upTo`
-   * at most.
+   * at most. The record at `from` must exist, unless compaction has removed it.
    */
   async read(from: Offset, maxBytes: number, upTo: LogIndex): Promise<SourcedRun> {
+    const found = await this.#readRun(from, maxBytes, upTo);
+    if (found.nextOffset > from) return found;
+    // An earlier read ended before entries without records. A queue can write so many of them that
+    // a reader would wait long for its record, so they are skipped if one read cannot hold them.
+    const { index } = await this.locate(from);
+    if ((index - found.run.first) * FRAME_HEADER_BYTES <= maxBytes) return found;
+    this.#continuations.delete(from);
+    return this.#readRun(from, maxBytes, upTo);
+  }
+
+  async #readRun(from: Offset, maxBytes: number, upTo: LogIndex): Promise<SourcedRun> {
     const prefix = this.#prefix;
     if (prefix !== undefined && from < this.#log.logStartOffset)
       return this.#intactPrefix(() => prefix.read(from, maxBytes));

@@ -15,6 +15,7 @@ import { measureFailover } from "./bench/failover.ts";
 import { compareFigures, median } from "./bench/figure.ts";
 import { growthCharts, measureGrowth } from "./bench/growth.ts";
 import { measureIdle } from "./bench/idle.ts";
+import { measureJobs } from "./bench/jobs/measure-jobs.ts";
 import { measureKeys } from "./bench/keys.ts";
 import { WARM_UP_SECONDS } from "./bench/load.ts";
 import { describeMachine } from "./bench/machine.ts";
@@ -86,25 +87,17 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   // This comes first, so that a missing system is reported before minutes have passed.
   const others = options.peers ? installedSystems() : [];
   const peers = options.peerTable ? await measurePeers(others, options) : [];
-  const paths = await measurePaths(others, {
-    ...options,
-    nodeFlags: (name) => profileFlags(profile, name),
-  });
-  const manyLogs = await measureManyLogs(others, {
-    ...options,
-    nodeFlags: (name) => profileFlags(profile, name),
-  });
+  const profiled = { ...options, nodeFlags: (name: string) => profileFlags(profile, name) };
+  const paths = await measurePaths(others, profiled);
+  const manyLogs = await measureManyLogs(others, profiled);
+  const jobs = await measureJobs(profiled);
   const cases = await measureCases(options);
   // Each of these runs on its own cluster, with nothing else beside it.
   const own = { directory: join(directory, "own") };
   const kills = names.has("failover")
     ? await withCluster(own, (cluster) => measureFailover(cluster, options.kills))
     : [];
-  const scale = await measureScale({
-    ...options,
-    directory: join(directory, "scale"),
-    nodeFlags: (nodeId) => profileFlags(profile, nodeId),
-  });
+  const scale = await measureScale({ ...profiled, directory: join(directory, "scale") });
   const commands = names.has("commands")
     ? await withCluster(own, (cluster) => measureCommands(cluster, directory, rounds))
     : [];
@@ -115,7 +108,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
     ? await measureEncryption(own.directory, seconds, rounds)
     : [];
   const keys = names.has("keys")
-    ? await measureKeys(own.directory, rounds, (nodeId) => profileFlags(profile, nodeId))
+    ? await measureKeys(own.directory, rounds, profiled.nodeFlags)
     : [];
   return {
     machine,
@@ -130,6 +123,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
     figures: allFigures({ cases, kills, scale, peers }, [
       ...paths,
       ...manyLogs,
+      ...jobs,
       ...commands,
       ...idle,
       ...tls,

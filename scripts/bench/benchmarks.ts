@@ -52,6 +52,24 @@ export const BENCHMARKS = [
     id: "P24",
     sentence: "1000 appends in flight to 1, 10 and all of 100 logs.",
   },
+  { name: "empty-jobs", id: "P25", sentence: "Jobs a second of a queue with an empty handler." },
+  { name: "job-delivery", id: "P26", sentence: "Time from an append until a handler runs." },
+  {
+    name: "ordered-jobs",
+    id: "P27",
+    sentence: "How busy order by key keeps workers of slow jobs.",
+  },
+  { name: "key-history", id: "P28", sentence: "Time to read the 100 records of one key." },
+  {
+    name: "history-growth",
+    id: "P29",
+    sentence: "The same among 10 million records and a million.",
+  },
+  {
+    name: "queue-growth",
+    id: "P30",
+    sentence: "Memory and restart of a node after a million jobs and after 100 000.",
+  },
 ] as const;
 
 export type BenchmarkName = (typeof BENCHMARKS)[number]["name"];

@@ -3,6 +3,7 @@ import { parseArgs } from "node:util";
 import { repositoryPath } from "../local-cluster/repository-path.ts";
 import { BENCHMARK_NAMES, type BenchmarkName, BENCHMARKS, findBenchmark } from "./benchmarks.ts";
 import { columns } from "./figure.ts";
+import { JOB_BENCHMARKS } from "./jobs/measure-jobs.ts";
 import { isPath } from "./paths/paths.ts";
 
 export const USAGE = `usage: npm run bench -- [options]
@@ -10,10 +11,10 @@ export const USAGE = `usage: npm run bench -- [options]
 Measures a running cluster of three nodes beside the ceiling: a bare pipeline with the same
 transport and the same syncs that decides nothing.
 
-  --only NAME,NAME  only these benchmarks; failover and growth run only when they are named
+  --only NAME,NAME  only these benchmarks; failover, growth and …-growth run only when named
   --peers           etcd, NATS and Kafka beside Balsa, where they are installed: a table of
-                    appends, the paths (cold-append to read-process-append) and many logs (logs-…);
-                    with an --only that names nothing but paths and many logs, these alone
+                    appends, and the benchmarks from cold-append on; with an --only that names
+                    none before cold-append, no table
   --gigabytes N     long logs of N GB besides those of 1 GB, for tail, restart, memory, catch-up
                     and lookup
   --kills N         leaders killed for failover (default 10)
@@ -31,11 +32,16 @@ Benchmarks:
 ${columns(BENCHMARKS.map(({ name, sentence }) => [`  ${name}`, sentence])).join("\n")}`;
 
 /** These benchmarks run only if they are named, because they take minutes. */
-const WHEN_NAMED: readonly BenchmarkName[] = ["failover", "growth"];
+const WHEN_NAMED: readonly BenchmarkName[] = [
+  "failover",
+  "growth",
+  "history-growth",
+  "queue-growth",
+];
 
-/** Tells whether `--peers` also measures other systems for this benchmark. */
+/** Tells whether this benchmark belongs to those that `--peers` runs besides its table. */
 function hasPeers(name: BenchmarkName): boolean {
-  return isPath(name) || name.startsWith("logs-");
+  return isPath(name) || name.startsWith("logs-") || JOB_BENCHMARKS.has(name);
 }
 
 export interface BenchOptions {
@@ -97,9 +103,9 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
     },
   });
   const named = values.only === undefined ? undefined : benchmarksIn(values.only);
-  const isUsual = (name: BenchmarkName) => !WHEN_NAMED.includes(name);
+  const usual = BENCHMARK_NAMES.filter((name) => !WHEN_NAMED.includes(name));
   return {
-    names: new Set(named ?? BENCHMARK_NAMES.filter(values.peers ? hasPeers : isUsual)),
+    names: new Set(named ?? (values.peers ? usual.filter(hasPeers) : usual)),
     peers: values.peers,
     peerTable: values.peers && named?.every(hasPeers) !== true,
     kills: Math.ceil(positive("kills", values.kills)),

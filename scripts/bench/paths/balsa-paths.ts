@@ -1,4 +1,5 @@
 import { type Client, connect } from "balsa";
+import { balsaJobLog } from "../jobs/balsa-jobs.ts";
 import type { OpenPathClient, Role } from "./path-client.ts";
 
 const KEY = "key";
@@ -39,6 +40,8 @@ export const openBalsa: OpenPathClient = async (addresses, value) => {
       await appendInputs(records);
       return () => processInBatches(client, records);
     },
+    jobLog: async (keyIndex) =>
+      balsaJobLog(addresses, await client.logs.create("jobs", { keyIndex }), value),
   };
 };
 

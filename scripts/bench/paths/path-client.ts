@@ -1,3 +1,5 @@
+import type { JobLog } from "../jobs/job-log.ts";
+
 /** The role of the only node whose address a reading client gets. */
 export type Role = "leader" | "follower";
 
@@ -23,6 +25,8 @@ export interface PathClient {
   readonly processor?: Processor;
   /** Like `processor`, but with one write for many inputs. */
   readonly batchProcessor?: Processor;
+  /** Creates a new log. If `keyIndex` is true, the histories of its keys will be read. */
+  readonly jobLog?: (keyIndex: boolean) => Promise<JobLog>;
 }
 
 /** Rejects while the cluster has no leader. `addresses` are those of n1, n2 and n3. */

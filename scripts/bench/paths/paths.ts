@@ -1,5 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { BenchmarkName } from "../benchmarks.ts";
+import { Histories, HISTORY_RECORDS } from "../jobs/histories.ts";
+import { emptyJobsPerSecond, jobDeliveryMs } from "../jobs/job-loads.ts";
 import { percentile } from "../percentile.ts";
 import type { PathClient, Processor, Role } from "./path-client.ts";
 
@@ -67,6 +69,40 @@ export const PATHS: readonly Path[] = [
           batchProcessor === undefined
             ? processedPerSecond(processor, 3000)
             : processedPerSecond(batchProcessor, 100_000),
+      },
+    ],
+  },
+  {
+    name: "empty-jobs",
+    readings: [
+      {
+        what: "4 workers with 64 places",
+        unit: "/s",
+        goal: { against: "NATS", ratio: 0.5 },
+        measure: async ({ jobLog }) => jobLog && emptyJobsPerSecond(await jobLog(false)),
+      },
+    ],
+  },
+  {
+    name: "job-delivery",
+    readings: [
+      {
+        what: "from the append until a handler runs, p50",
+        unit: "ms",
+        goal: { against: "NATS", ratio: 2.5 },
+        measure: async ({ jobLog }) => jobLog && jobDeliveryMs(await jobLog(false)),
+      },
+    ],
+  },
+  {
+    name: "key-history",
+    readings: [
+      {
+        what: `${HISTORY_RECORDS} records among 300 000, p50`,
+        unit: "ms",
+        goal: { against: "NATS", ratio: 1 },
+        measure: async ({ jobLog }) =>
+          jobLog && (await Histories.of(await jobLog(true), 300_000)).medianMs(),
       },
     ],
   },

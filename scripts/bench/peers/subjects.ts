@@ -46,7 +46,11 @@ async function startBalsa(directory: string, nodeFlags: NodeFlags = () => []): P
       cluster.start(nodeId);
       await cluster.balsa("wait", "--for", "healthy");
     },
-    remove: () => cluster.remove(),
+    remove: async () => {
+      // A node that is killed writes no CPU profile.
+      await cluster.stop();
+      await cluster.remove();
+    },
   };
 }
 

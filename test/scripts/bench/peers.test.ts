@@ -86,6 +86,10 @@ describe("other systems beside Balsa", () => {
         "logs-idle",
         "logs-failover",
         "logs-appends",
+        "empty-jobs",
+        "job-delivery",
+        "ordered-jobs",
+        "key-history",
       ]),
     );
     expect(parseBenchOptions(["--peers", "--only", "single-append"]).names).toEqual(

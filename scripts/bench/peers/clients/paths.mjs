@@ -1,5 +1,6 @@
 /** What programs do with etcd and NATS, as `scripts/bench/paths/path-client.ts` describes it. */
 import { on } from "node:events";
+import { natsJobLog } from "./jobs.mjs";
 
 const KEY = "key";
 
@@ -60,6 +61,7 @@ export async function nats(addresses, value) {
       await consumers.add("bench", durable);
       return () => processAll(client, records);
     },
+    jobLog: () => natsJobLog(addresses, value),
   };
 }
 

@@ -1,0 +1,30 @@
+import { connect, type Log } from "balsa";
+import { type JobLog, WORKERS } from "./job-log.ts";
+
+/** Uses `log` with the default options. The workers connect to `endpoints`. */
+export function balsaJobLog(endpoints: readonly string[], log: Log, value: Uint8Array): JobLog {
+  const producer = log.producer();
+  return {
+    append: (keys) => producer.appendBatch(keys.map((key) => ({ key, value }))),
+    work: async (handler, { places, byKey }) => {
+      const connecting = Array.from({ length: WORKERS }, () => connect({ endpoints }));
+      const clients = await Promise.all(connecting);
+      const stop = new AbortController();
+      const working = clients.map(async (client) => {
+        const queue = client.log(log.name).queue("bench", { order: byKey ? "key" : undefined });
+        const options = { concurrency: places, signal: stop.signal };
+        await queue.work(({ offset }) => handler(offset), options);
+        await client.close();
+      });
+      return async () => {
+        stop.abort();
+        await Promise.all(working);
+      };
+    },
+    history: async (key) => {
+      const offsets: number[] = [];
+      for await (const { offset } of log.tail({ key, to: "end" })) offsets.push(offset);
+      return offsets;
+    },
+  };
+}

@@ -1,0 +1,97 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { deferred } from "#dist/common/promises.js";
+import { percentile } from "../percentile.ts";
+import { fill, type Handler, type JobLog, type WorkerOptions, WORKERS } from "./job-log.ts";
+
+const MANY_PLACES: WorkerOptions = { places: 64 };
+
+/**
+ * Works off the jobs with the offsets from `from` up to `to`. Resolves when their outcomes are
+ * stored.
+ * @throws Error unless each job ran exactly once
+ */
+async function workOff(
+  log: JobLog,
+  { from, to }: { readonly from: number; readonly to: number },
+  options: WorkerOptions,
+  handler: Handler,
+): Promise<void> {
+  const runs = new Uint8Array(to - from);
+  let left = runs.length;
+  const begun = deferred<void>();
+  const stop = await log.work((offset) => {
+    runs[offset - from] = (runs[offset - from] ?? 0) + 1;
+    if (--left === 0) begun.resolve();
+    return handler(offset);
+  }, options);
+  await begun.promise;
+  await stop();
+  if (left === 0 && runs.every((count) => count === 1)) return;
+  throw new Error(`not every job from ${from} to ${to} ran exactly once`);
+}
+
+/** Appends empty jobs, and works them off. */
+export async function runEmptyJobs(
+  log: JobLog,
+  offsets: { readonly from: number; readonly to: number },
+  handler: Handler = () => undefined,
+): Promise<void> {
+  await fill(log, offsets, () => "job");
+  await workOff(log, offsets, MANY_PLACES, handler);
+}
+
+/** Measures how fast workers with an empty handler work off a backlog, after a warm-up. */
+export async function emptyJobsPerSecond(log: JobLog): Promise<number> {
+  const [warmUp, measured] = [50_000, 100_000];
+  let count = 0;
+  let startMs = 0;
+  await runEmptyJobs(log, { from: 0, to: warmUp + measured }, () => {
+    if (++count === warmUp) startMs = performance.now();
+  });
+  return (1000 * measured) / (performance.now() - startMs);
+}
+
+/** Measures the median time from the call of an append until a handler runs, at a low rate. */
+export async function jobDeliveryMs(log: JobLog): Promise<number> {
+  const [warmUp, measured] = [2000, 200];
+  let run = deferred<{ readonly offset: number; readonly atMs: number }>();
+  const note: Handler = (offset) => run.resolve({ offset, atMs: performance.now() });
+  const stop = await log.work(note, MANY_PLACES);
+  const times: number[] = [];
+  for (let next = 0; next < warmUp + measured; next++) {
+    if (next >= warmUp) await sleep(15);
+    run = deferred();
+    const startMs = performance.now();
+    const [{ offset, atMs }] = await Promise.all([run.promise, log.append(["job"])]);
+    if (offset !== next) throw new Error(`job ${offset} ran instead of job ${next}`);
+    times.push(atMs - startMs);
+  }
+  await stop();
+  return percentile(times.slice(warmUp), 0.5);
+}
+
+const ORDERED = { keys: 1000, burst: 5, jobMs: 200, places: 16 } as const;
+
+/** The rate of {@link orderedJobsPerSecond} if no place were ever free. */
+export const IDEAL_ORDERED_PER_SECOND = (1000 * WORKERS * ORDERED.places) / ORDERED.jobMs;
+
+/**
+ * Measures slow jobs whose keys come in bursts, from the first handler to the last stored outcome.
+ * @throws Error if a job begins before the previous one of its key has ended
+ */
+export async function orderedJobsPerSecond(log: JobLog): Promise<number> {
+  const { keys, burst, jobMs, places } = ORDERED;
+  const offsets = { from: 0, to: keys * burst };
+  await fill(log, offsets, (offset) => `key-${Math.floor(offset / burst)}`);
+  const ended = new Set<number>();
+  const early: number[] = [];
+  let startMs: number | undefined;
+  await workOff(log, offsets, { places, byKey: true }, async (offset) => {
+    startMs ??= performance.now();
+    if (offset % burst > 0 && !ended.has(offset - 1)) early.push(offset);
+    await sleep(jobMs);
+    ended.add(offset);
+  });
+  if (early.length > 0) throw new Error(`job ${early[0]} overtook the previous one of its key`);
+  return (1000 * offsets.to) / (performance.now() - (startMs ?? 0));
+}

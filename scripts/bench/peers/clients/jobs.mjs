@@ -1,0 +1,69 @@
+/** What `scripts/bench/jobs/job-log.ts` describes, for NATS. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { jetstream, jetstreamManager } from "@nats-io/jetstream";
+import { connect } from "@nats-io/transport-node";
+
+const STREAM = "jobs";
+const WORKERS = 4;
+
+/** Connects to the leader of a stream or a consumer. Nodes are named n1, n2 and n3. */
+function connectToLeader(addresses, { cluster }) {
+  const servers = addresses[Number(cluster.leader.slice(1)) - 1];
+  return connect({ servers, ignoreClusterUpdates: true });
+}
+
+/** A stream with three replicas, in which each key is a subject. */
+export async function natsJobLog(addresses, value) {
+  const { streams, consumers } = await jetstreamManager(await connect({ servers: addresses }));
+  const settings = { subjects: ["jobs.*"], num_replicas: 3, storage: "file", allow_atomic: true };
+  const stream = await streams.add({ name: STREAM, ...settings });
+  const client = jetstream(await connectToLeader(addresses, stream));
+  let appended = Promise.resolve();
+  return {
+    // Atomic batches that are under way together could overtake each other.
+    append: (keys) => (appended = appended.then(() => publish(client, keys, value))),
+    work: (handler, { places }) => work(addresses, consumers, handler, places),
+    history: (key) => history(client, key),
+  };
+}
+
+async function publish(client, keys, value) {
+  const subjects = keys.map((key) => `jobs.${key}`);
+  if (subjects.length === 1) return client.publish(subjects[0], value);
+  const batch = await client.startBatch(subjects[0], value);
+  for (const subject of subjects.slice(1, -1)) batch.add(subject, value);
+  return batch.commit(subjects.at(-1), value);
+}
+
+/**
+ * The workers share a durable pull consumer with three replicas. By default, 1000 of its messages
+ * may wait for their acknowledgement, which is about the window of a queue in Balsa.
+ */
+async function work(addresses, consumers, handler, places) {
+  const info = await consumers.add(STREAM, { durable_name: "bench", ack_policy: "explicit" });
+  const startWorker = async () => {
+    const client = jetstream(await connectToLeader(addresses, info));
+    const consumer = await client.consumers.get(STREAM, "bench");
+    const callback = (message) => {
+      handler(message.seq - 1);
+      message.ack();
+    };
+    return consumer.consume({ max_messages: places, callback });
+  };
+  const workers = await Promise.all(Array.from({ length: WORKERS }, startWorker));
+  return async () => {
+    while ((await consumers.info(STREAM, "bench")).num_ack_pending > 0) await sleep(1);
+    for (const worker of workers) worker.stop();
+  };
+}
+
+/** An ordered consumer with a filter reads until no message is pending. */
+async function history(client, key) {
+  const consumer = await client.consumers.get(STREAM, { filter_subjects: [`jobs.${key}`] });
+  const offsets = [];
+  for await (const { seq, info } of await consumer.consume()) {
+    offsets.push(seq - 1);
+    if (info.pending === 0) break;
+  }
+  return offsets;
+}

@@ -137,7 +137,7 @@ export function originOf({ cluster }: DiskIdentity): LogOrigin {
 
 /**
  * Computes the state after the committed entry at `index`, from the newest intact checkpoint before
- * it and the few control entries in between. Only the newest checkpoints are kept, so the
+ * it and the control entries in between. Only the newest checkpoints are kept, so the
  * checkpoint for a new log start is computed when it is needed.
  * @throws LogError CORRUPT if one of those entries is corrupt, or if there is no checkpoint
  */
@@ -252,20 +252,34 @@ async function* changesBehind(
 ): AsyncGenerator<Frame, void, undefined> {
   const from = LogIndex(appliedIndex + 1);
   const note = (index: LogIndex) => void leftOut.push(index);
-  const found: Frame[] = [];
-  for await (const frame of log.nonDataFrames(from, note)) {
-    if (frame.header.index > upTo) break;
-    found.push(frame);
-  }
   // Data entries change the state only once the log has a cursor or a queue. A corrupt entry may
   // have created one.
   const hadNames = cursors.lastEpoch > 0 || queues.lastId > 0;
-  const hasNames = hadNames || leftOut.length > 0 || found.some(opensName);
-  if (!hasNames) return yield* found;
+  const found = hadNames ? undefined : await changesWithoutNames(log, from, upTo, note);
+  if (found !== undefined && leftOut.length === 0) return yield* found;
   for await (const frame of log.stateFrames(from, note)) {
     if (frame.header.index > upTo) return;
     yield frame;
   }
+}
+
+/**
+ * Reads the entries without records one by one. Returns undefined as soon as one creates a cursor
+ * or a queue, because then there may be very many.
+ */
+async function changesWithoutNames(
+  log: WriteAheadLog,
+  from: LogIndex,
+  upTo: LogIndex,
+  leftOut: (index: LogIndex) => void,
+): Promise<readonly Frame[] | undefined> {
+  const found: Frame[] = [];
+  for await (const frame of log.nonDataFrames(from, leftOut)) {
+    if (frame.header.index > upTo) break;
+    if (opensName(frame)) return undefined;
+    found.push(frame);
+  }
+  return found;
 }
 
 function opensName(frame: Frame): boolean {

@@ -30,6 +30,8 @@ export class Crew {
   /** The workers by id, beginning with the one that has waited longest for a job. */
   readonly #workers = new Map<number, Worker>();
   readonly #sinceMs = new WeakMap<OpenJob, number>();
+  /** The time since which this leader knows that a job runs. The job's time limit begins then. */
+  readonly #runningMs = new WeakMap<OpenJob, number>();
   #endedBy: LogError | undefined;
 
   /** @param changed is called when a worker has done something that may lead to a deal */
@@ -91,10 +93,16 @@ export class Crew {
     return worker;
   }
 
+  /**
+   * The time limit of a job from an earlier leader begins again. That leader's clock may have been
+   * behind this one, and a limit that ends too early would count as a failure of the job.
+   */
   #deliveries(ids: readonly JobId[]): Delivery[] {
     return ids.map((id) => {
       const job = this.#queue.jobs.get(id.offset);
-      return { id, sinceMs: job === undefined ? 0 : this.sinceMs(job), isEarlier: true };
+      const sinceMs = (job && this.#runningMs.get(job)) ?? this.#context.clock.nowMs();
+      if (job !== undefined) this.#runningMs.set(job, sinceMs);
+      return { id, sinceMs, isEarlier: true };
     });
   }
 
@@ -134,6 +142,7 @@ export class Crew {
       }
       const id = idOf(job);
       delivered.set(job.offset, { id, sinceMs: nowMs });
+      this.#runningMs.set(job, nowMs);
       stream.send({ id, record, lastError: this.#texts.open(job.error ?? "") ?? "" });
     }
     records.read(unread);

@@ -74,6 +74,22 @@ describe("The leader of a queue", () => {
     expect(after.taken).toEqual([]);
   });
 
+  it("does not shorten the time limit of a job if the next leader's clock is ahead", async () => {
+    const { cluster, settle, killLeader } = await withJobs("a");
+    const { simulation } = cluster;
+    const options = { jobTimeoutMs: 20_000 };
+    const before = await RawWorker.join(cluster, options);
+    await killLeader();
+    simulation.shiftClocks(simulation.hosts, 30_000);
+    const held = [{ offset: 0, attempt: 1, dead: false }];
+    const after = await RawWorker.join(cluster, { ...options, ...before.joined, held });
+    await settle(15_000);
+    expect(after.taken).toEqual([]);
+    const again = await RawWorker.join(cluster, { ...options, ...before.joined, held });
+    await settle(6000);
+    expect(again.taken).toEqual(held);
+  });
+
   it("refuses the outcome of a worker whose lease was over", async () => {
     const { cluster, settle, status } = await withJobs("a");
     const silent = await RawWorker.join(cluster, { leaseMs: 1000 });

@@ -6,6 +6,7 @@ import { LOG_LIFE_BUGS } from "./bugs/log-life.ts";
 import { LOG_BUGS } from "./bugs/logs.ts";
 import { MEMBER_BUGS } from "./bugs/members.ts";
 import { NAME_BUGS } from "./bugs/names.ts";
+import { QUEUE_BUGS } from "./bugs/queues.ts";
 import { STORAGE_BUGS } from "./bugs/storage.ts";
 import type { Mutant } from "./mutant.ts";
 
@@ -20,6 +21,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...NAME_BUGS,
   ...CLIENT_BUGS,
   ...LOG_BUGS,
+  ...QUEUE_BUGS,
 ];
 
 /** The bug with this name or id. */

@@ -1,5 +1,6 @@
 import type { NodeId } from "../common/brand.ts";
 import type { FatalError } from "../common/errors.ts";
+import type { FrameBlock } from "../common/frame.ts";
 import type { CompressionType } from "../common/limits.ts";
 import type { LogRef } from "../common/log-id.ts";
 import type { Clock, Random, Scheduler } from "../common/ports.ts";
@@ -80,6 +81,8 @@ interface Surroundings {
   readonly embedded?: EmbeddedState | undefined;
   /** The workers that run compactions. If omitted, compactions run on this thread. */
   readonly compactionWorkers?: CompactionWorkers;
+  /** A hook for checkers. It sees the entries that this node creates as the leader of a log. */
+  readonly observeEntries?: ((frames: FrameBlock, log: LogRef) => void) | undefined;
 }
 
 /** Everything that the caller provides to start a node, besides its options. */

@@ -43,6 +43,8 @@ export interface SimulationOptions {
   readonly names?: boolean | undefined;
   /** If true, named logs are created, used and deleted. */
   readonly logs?: boolean | undefined;
+  /** If true, the clients include the workers and the operator of a queue. */
+  readonly queues?: boolean | undefined;
   /** A test may replace what a node gets from the simulation. */
   readonly ports?: (nodeId: NodeId, ports: NodePorts) => NodePorts;
 }

@@ -1,11 +1,13 @@
 import { DEFAULT_LOG, isDefaultLog } from "../common/log-id.ts";
 import { randomInteger } from "../common/ports.ts";
+import { CALM_WORK_MS, CalmWorkers } from "./clients/calm-work.ts";
 import { workThroughBacklog } from "./clients/groups.ts";
 import type { Workload } from "./clients/workload.ts";
-import type { Delays, Recovery } from "./observations/history.ts";
+import type { Delays, Fault, Recovery } from "./observations/history.ts";
 import { isLeader, type SimHost } from "./cluster/host.ts";
 import { HEARTBEAT_INTERVAL_MS } from "./options.ts";
 import type { Backlog } from "./observations/programs-record.ts";
+import type { CalmWork } from "./observations/queues-record.ts";
 import type { SimLog } from "./cluster/sim-log.ts";
 import type { Simulation } from "./cluster/simulation.ts";
 
@@ -152,6 +154,26 @@ export async function measureBacklog(
   });
   await simulation.runUntil(() => isDone && haveEqualCommits(simulation), LIMIT_MS);
   return backlog;
+}
+
+/**
+ * Lets workers do all jobs of the queue in a cluster without faults. Returns undefined if no log
+ * stores the queue.
+ * @param faults receives the handover of leadership that happens meanwhile.
+ */
+export async function finishJobs(
+  { last, operations: { simulation }, queue }: Workload,
+  faults: Fault[],
+): Promise<CalmWork | undefined> {
+  const { home } = queue ?? {};
+  if (queue === undefined || home === undefined || home.log.deletedMs !== undefined)
+    return undefined;
+  const workers = new CalmWorkers(queue, home);
+  let isDone = false;
+  void workers.run(last, faults).then(() => (isDone = true));
+  const isQuiet = () => isDone && simulation.logs.every((log) => haveEqualCommits(simulation, log));
+  await simulation.runUntil(isQuiet, CALM_WORK_MS + SPARE_MS);
+  return workers.record;
 }
 
 /**

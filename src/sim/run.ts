@@ -13,6 +13,7 @@ import { ELECTION_TIMEOUT_MS_MAX, type Planted, type RunOptions } from "./option
 import { RareStates } from "./rare-states/rare-states.ts";
 import {
   appendUntilAcknowledged,
+  finishJobs,
   measureBacklog,
   measureDelays,
   recover,
@@ -116,6 +117,9 @@ export async function runSimulation(
   const hasCorruption = corruptSnapshots || CORRUPTION_FAULTS.some(happened);
   if (hasCorruption) await scrubAll(simulation);
   const unrepaired = corruptSnapshots && isEqual ? await repairAll(simulation) : [];
+  // A queue waits for ever at a record that all nodes have lost.
+  const isIntact = mustRecover && isEqual && refusals.every(({ cause }) => cause === "none");
+  const calm = isIntact ? await finishJobs(workload, nemesis.faults) : undefined;
   const hasGroups = simulation.options.names === true && isEqual;
   const backlog = hasGroups && mustRecover ? await measureBacklog(simulation, workload) : undefined;
   const sizes = maintenance && mustRecover && isEqual ? await retention.settle() : [];
@@ -144,6 +148,7 @@ export async function runSimulation(
     retention: maintenance ? retention.record(operations.trims, sizes) : undefined,
     clocks: { stamps: stamps.stamps, apartMs },
     namedLogs: await namedLogs?.record(),
+    queues: workload.queue?.record(calm),
     mayBeEmpty: !mustRecover,
     bounds: boundsOf(simulation, samples),
     timing: { electionTimeoutMs: ELECTION_TIMEOUT_MS_MAX, electionsPerFault: ELECTIONS_PER_FAULT },

@@ -236,6 +236,9 @@ const OLD_BUGS: readonly {
   },
 ];
 
+/** Leaves out the features that are newer than those seeds, because they change the whole run. */
+const AS_THEN: Planted = { queues: false };
+
 function run(seed: number, faults = DEFAULT_RUN.faults, planted?: Planted): Promise<RunResult> {
   return runSimulation({ ...DEFAULT_RUN, seed, faults }, planted);
 }
@@ -305,6 +308,7 @@ describe("a simulation of three nodes", () => {
         (name) =>
           name.startsWith("client.") &&
           !name.startsWith("client.program.") &&
+          !name.startsWith("client.queue.") &&
           !TOO_RARE.includes(name),
       );
       expect(behaviours.filter((name) => (reached[name] ?? 0) === 0)).toEqual([]);
@@ -313,11 +317,12 @@ describe("a simulation of three nodes", () => {
   );
 
   it.each(OLD_BUGS)("no longer has the bug of seed $seed: $bug", async ({ bug: _, ...options }) => {
-    expect(violationsOf(await runSimulation({ ...DEFAULT_RUN, ...options }))).toEqual([]);
+    const result = await runSimulation({ ...DEFAULT_RUN, ...options }, AS_THEN);
+    expect(violationsOf(result)).toEqual([]);
   });
 
   it("halts no node over the corrupt footer of a sealed segment (seed 10400027)", async () => {
-    const result = await run(10_400_027, "everything");
+    const result = await run(10_400_027, "everything", AS_THEN);
     expect(violationsOf(result)).toEqual([]);
     expect(result.halts.filter(({ kind }) => kind === "corruption")).toEqual([]);
   });

@@ -169,6 +169,7 @@ export class Effects implements Sender {
       effect.source === "leader"
         ? newFrames(effect.first, received)
         : this.#parts.proposals.stamp(effect, group);
+    if (effect.source !== "leader") this.#context.observeEntries?.(frames, this.#context.logRef);
     if (this.#context.tracer.detailed) this.#traceAppended(frames);
     this.#applier.appending(frames);
     this.#context.log.append(frames);

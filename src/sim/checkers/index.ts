@@ -19,6 +19,7 @@ import { members } from "./members.ts";
 import { catalogue, logMembers, ownLog, titleOf } from "./named-logs.ts";
 import { conditions, names } from "./cursors.ts";
 import { delivery, finishedWork, imports, rightCluster, surprises } from "./programs.ts";
+import { attempts, keyOrder, noLostJob, oneResult } from "./queues.ts";
 import { monotone, sessionOrder, staleBound } from "./sessions.ts";
 import { liveness, promptness, refusals, stability } from "./stability.ts";
 import { stamps } from "./stamps.ts";
@@ -128,6 +129,10 @@ export const ALL_CHECKS: readonly Check[] = [
   ownLog,
   catalogue,
   logMembers,
+  oneResult,
+  keyOrder,
+  attempts,
+  noLostJob,
 ];
 
 /** A part of a check that could not be carried out. */

@@ -5,7 +5,7 @@ import {
   toBatchRecord,
 } from "../../client/record.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
-import { nameOfRecord } from "../observations/read-log.ts";
+import { nameAt, nameOfRecord, ORIGIN_HEADER } from "../observations/read-log.ts";
 
 /**
  * In runs with keys, the fraction of records that have a key, and the fraction of those that are
@@ -65,12 +65,12 @@ function inputOf(name: string, drawn: DrawnKey | undefined, padding: number): Ap
 }
 
 /** Returns the name of a record that a program has read. */
-export function nameOfRead({ key, value, headers }: LogRecord): string {
+export function nameOfRead({ key, offset, value, headers }: LogRecord): string {
   const text = value ?? Buffer.from(headers.get("record") ?? "");
   const name = nameOfRecord({
     key: key === null ? undefined : Buffer.from(key),
     value: text,
     headers: [],
   });
-  return value === null ? `${name}!` : name;
+  return nameAt(offset, value === null ? `${name}!` : name, headers.has(ORIGIN_HEADER));
 }

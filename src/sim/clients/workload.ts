@@ -9,9 +9,11 @@ import { GROUP_NAME, GROUP_SOURCE, GroupResults, Processor, SOURCED_GROUP_NAME }
 import { LogKeeper } from "./log-keeper.ts";
 import { Operations } from "./operations.ts";
 import { Operator } from "./operator.ts";
+import { QueueWork } from "./queue-work.ts";
 import { Reader } from "./reader.ts";
 import { Follower, KeyClient, SessionClient } from "./readers.ts";
 import { SingleCalls } from "./single-calls.ts";
+import { JobWorker, QueueOperator } from "./workers.ts";
 import { NamedWriter, PlainWriter } from "./writers.ts";
 
 /** The fraction of the clients' messages that are delayed for seconds. */
@@ -38,11 +40,13 @@ export class Workload {
   readonly last: Appender;
   /** The workload of each named log, including deleted logs. */
   readonly named = new Map<SimLog, Workload>();
+  /** Undefined if the run has no queue. The workloads of all logs share it. */
+  readonly queue: QueueWork | undefined;
   /** The prefix of the clients' names, which makes records unique across all logs. */
   readonly #prefix: string;
   #working = 0;
 
-  constructor(simulation: Simulation, log = simulation.defaultLog) {
+  constructor(simulation: Simulation, log = simulation.defaultLog, queue?: QueueWork) {
     const isDefault = isDefaultLog(log);
     const operations = (this.operations = new Operations(simulation, log));
     const calls = (this.calls = new SingleCalls(simulation, log.id));
@@ -51,7 +55,9 @@ export class Workload {
     const clients = isDefault
       ? [...this.#createPrograms(pace), ...this.#createCareless(pace)]
       : this.#createFew(pace);
-    for (const client of clients) {
+    this.queue =
+      simulation.options.queues === true ? (queue ?? new QueueWork(operations)) : undefined;
+    for (const client of [...clients, ...this.#createQueuePrograms()]) {
       this.#working++;
       void client.run().then(() => this.#working--);
     }
@@ -74,7 +80,7 @@ export class Workload {
 
   #begin(log: SimLog): void {
     const { simulation, stopped } = this.operations;
-    const workload = new Workload(simulation, log);
+    const workload = new Workload(simulation, log, this.queue);
     const stop = () => workload.operations.stop();
     this.named.set(log, workload);
     if (stopped) stop();
@@ -128,6 +134,14 @@ export class Workload {
       ...[1, 2].map(() => new Processor(results, operations, fast)),
       ...[1, 2].map(() => new Printer("printer", operations, fast)),
     ];
+  }
+
+  /** Creates the workers and the operator of the queue, if this log shall store it. */
+  #createQueuePrograms(): readonly Worker[] {
+    const { operations, queue } = this;
+    if (queue?.watch(operations) !== true) return [];
+    const workers = [1, 2].map((n) => new JobWorker(`${this.#prefix}j${n}`, operations, queue));
+    return [...workers, new QueueOperator(`${this.#prefix}queue operator`, operations, queue)];
   }
 
   /** Creates the clients that make single calls to any node. */

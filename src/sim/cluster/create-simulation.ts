@@ -45,6 +45,7 @@ export function createSimulation(
     encryption: has("encryption"),
     names: has("names"),
     logs: has("logs"),
+    queues: has("queues"),
     ...planted,
   });
 }

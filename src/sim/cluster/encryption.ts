@@ -1,6 +1,7 @@
 import type { NodeId } from "../../common/brand.ts";
 import { crc32At } from "../../common/crc32.ts";
 import { readU64, viewOf } from "../../common/frame.ts";
+import type { LogId } from "../../common/log-id.ts";
 import { seededRandom } from "../../common/ports.ts";
 import {
   type CipherFunctions,
@@ -57,6 +58,12 @@ export class SimulatedEncryption {
         },
       },
     );
+  }
+
+  /** Returns a cipher with all keys, for an observer that decrypts the entries of one log. */
+  observerOf(logId: LogId): PayloadCipher {
+    const keys = KEYS.map(({ key }) => key);
+    return new PayloadCipher(keys, SIMPLE_CIPHER).forLog(logId);
   }
 
   #note(nodeId: NodeId, { key, nonce }: CipherParameters): void {

@@ -1,5 +1,6 @@
 import { LogIndex, type NodeId } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
+import type { FrameBlock } from "../../common/frame.ts";
 import { DEFAULT_LOG, isDefaultLog, type LogId, type LogRef } from "../../common/log-id.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import type { Effect, RaftStatus } from "../../raft/index.ts";
@@ -17,6 +18,8 @@ export interface LogWatcher {
   traced?(event: TraceEvent, host: SimHost): void;
   /** Called after each step of a node's Raft core. */
   stepped?(host: SimHost, effects: readonly Effect[], after: RaftStatus): void;
+  /** Called when a leader has created entries. Their bytes may change after the call. */
+  created?(frames: FrameBlock): void;
 }
 
 /** One log of a simulated cluster, as its events and the steps of its cores show it. */

@@ -403,6 +403,9 @@ export class Simulation {
       },
       traceDetails: true,
       observe: this.#observerOf(host),
+      observeEntries: (frames, log) => {
+        for (const watcher of this.#logOf(log).watchers) watcher.created?.(frames);
+      },
       halt,
     };
     return this.options.ports?.(nodeId, ports) ?? ports;

@@ -44,6 +44,7 @@ export const FEATURES = [
   "encryption",
   "remote storage",
   "logs",
+  "queues",
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 
@@ -105,6 +106,12 @@ export const FAULT_MIXES = {
     kinds: [...LOG_FAULTS, ...MEMBER_CHANGES, ...TRANSFERS, ...ALL],
     features: ["logs"],
     drawn: ["members"],
+  },
+  /** Workers do the jobs of a queue while they fail, and while leaders fail and hand over. */
+  queues: {
+    kinds: [...CLIENT_FAULTS, ...TRANSFERS, ...PROCESSES, ...NETWORK_FAULTS, ...MAINTENANCE_FAULTS],
+    features: ["queues"],
+    drawn: ["compaction", "encryption", "logs"],
   },
   /** Each of these faults targets one rare case that random faults hardly ever reach. */
   aimed: { kinds: [LATE_SYNC, OLD_DENIAL, SNAPSHOT_AGAIN, POWER_LOSS_AFTER_INSTALLATION] },

@@ -2,6 +2,7 @@ import type { NodeId } from "../../common/brand.ts";
 import type { LogId, NamedLog } from "../../common/log-id.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import type { Backlog, MisdirectedCall, ProgramsRecord } from "./programs-record.ts";
+import type { QueuesRecord } from "./queues-record.ts";
 
 /**
  * A client's operation with its times. They are milliseconds on one monotonic clock, which belongs
@@ -379,6 +380,8 @@ export interface RunRecord {
   readonly repeatedNonces?: readonly RepeatedNonce[] | undefined;
   /** The named logs, if the run recorded them. All other fields describe the default log. */
   readonly namedLogs?: NamedLogsRecord | undefined;
+  /** The queues of all logs, if the run had workers. */
+  readonly queues?: QueuesRecord | undefined;
   /** If true, the run is valid even without an acknowledged append. */
   readonly mayBeEmpty?: boolean | undefined;
   readonly timing?:

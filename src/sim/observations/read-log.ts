@@ -7,6 +7,10 @@ import { iterateFrames } from "../../wire/records/frame-records.ts";
 import type { ReadResponse } from "../../wire/messages/log-messages.ts";
 import { type BatchRecord, decodeRecordBatch } from "../../wire/records/record-batch.ts";
 import type { ReadEntry, ReadLog, ReadOperation } from "./history.ts";
+import type { SeenRecord } from "./queues-record.ts";
+
+/** The header in which a dead letter has the offset of its job. */
+export const ORIGIN_HEADER = "balsa-offset";
 
 /** A log is read up to this many times if its start moves during the read. */
 const MAX_ATTEMPTS = 5;
@@ -139,6 +143,28 @@ export function nameOfRecord({ key, value, headers }: BatchRecord): string {
   return `${name}@${Buffer.from(key).toString()}${value === undefined ? "!" : ""}`;
 }
 
+/**
+ * Returns the name of the record at `offset` of a log. A dead letter has the value of its job and
+ * may be written twice, so its name begins with its own offset.
+ */
+export function nameAt(offset: number, name: string, isDeadLetter: boolean): string {
+  return isDeadLetter ? `dead${offset}.${name}` : name;
+}
+
+export function seenRecord(record: BatchRecord, offset: number): SeenRecord {
+  const header = (name: string): string | undefined => {
+    const { value } = record.headers.findLast((one) => one.name === name) ?? {};
+    return value && Buffer.from(value).toString();
+  };
+  const [name, origin] = [nameOfRecord(record), header(ORIGIN_HEADER)];
+  const deadJob =
+    origin === undefined
+      ? undefined
+      : { offset: Number(origin), name, error: header("balsa-error") ?? "" };
+  const bytes = record.value?.length ?? 0;
+  return { offset, name: nameAt(offset, name, deadJob !== undefined), bytes, deadJob };
+}
+
 /** Returns the key that the name of a record contains, if any. */
 export function keyOf(name: string): string | undefined {
   const at = name.indexOf("@");
@@ -149,7 +175,8 @@ function* entriesOf(chunks: readonly Uint8Array[]): Iterable<ReadEntry> {
   for (const chunk of chunks)
     for (const frame of iterateFrames(chunk)) {
       const { index, term, chain, baseOffset, type, timestamp } = frame.header;
-      const values = type === "data" ? decodeRecordBatch(payloadOf(frame)).map(nameOfRecord) : [];
+      const records = type === "data" ? decodeRecordBatch(payloadOf(frame)) : [];
+      const values = records.map((record, i) => seenRecord(record, baseOffset + i).name);
       yield { index, term, chain, baseOffset, values, timestamp };
     }
 }

@@ -9,6 +9,7 @@ import type {
   ReadOperation,
   RunRecord,
 } from "../../../../src/sim/observations/history.ts";
+import { goodQueues } from "./good-queues.ts";
 import { TraceBuilder } from "./trace-builder.ts";
 
 /** A record whose lists a test may break. */
@@ -84,6 +85,7 @@ export function goodRun(): BreakableRun {
     delays: PROMPT,
     timing: { electionTimeoutMs: 100, electionsPerFault: 1 },
     namedLogs: namedLogs(),
+    queues: goodQueues(),
   };
 }
 

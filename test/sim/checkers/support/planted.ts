@@ -3,6 +3,7 @@ import { LIFE } from "./planted-life.ts";
 import { LOGS } from "./planted-logs.ts";
 import { MEMBERS } from "./planted-members.ts";
 import { PLANTED_PROGRAMS } from "./planted-programs.ts";
+import { PLANTED_QUEUES } from "./planted-queues.ts";
 import { STABILITY } from "./planted-stability.ts";
 import { broken, change, END, type Planted, withTrace } from "./planting.ts";
 
@@ -448,4 +449,5 @@ export const PLANTED: readonly Planted[] = [
   ...LOGS,
   ...LIFE,
   ...PLANTED_PROGRAMS,
+  ...PLANTED_QUEUES,
 ];

@@ -1,0 +1,98 @@
+import type { Mutant } from "../mutant.ts";
+
+const QUEUES = "runtime/replica/queues";
+const simulation = { faults: "queues" };
+
+/** What goes wrong when a leader deals jobs to workers. */
+export const QUEUE_BUGS: readonly Mutant[] = [
+  {
+    name: "late-outcome-counts",
+    title: "the leader accepts the outcome of a job that it has taken from the worker",
+    source: "an acknowledgement without a fencing token",
+    breaks: "A worker that was given up writes results while another one runs the job.",
+    edits: [
+      {
+        file: `${QUEUES}/round.ts`,
+        find: "const job = worker.held(this.#queue, outcome.id);",
+        replace: "const job = this.#queue.jobs.get(outcome.id.offset);",
+      },
+      {
+        file: `${QUEUES}/worker.ts`,
+        find: "if (this.held(queue, id) !== undefined) return true;",
+        replace: "if (queue.jobs.has(id.offset) && !committed.has(outcome)) return true;",
+      },
+    ],
+    simulation,
+  },
+  {
+    name: "waiting-job-frees-key",
+    title: "a job that waits for its next attempt does not hold back its key",
+    source: "a queue that keeps the order of a key only while no job fails",
+    breaks: "A later job of the key overtakes the one that has failed.",
+    edits: [
+      {
+        file: `${QUEUES}/round.ts`,
+        find: "if (isFirstOfKey(key, busyKeys) && isFree) this.#offer(job, places);",
+        replace: `if (isFree && job.failures > 0) this.#offer(job, places);
+      else if (isFirstOfKey(key, busyKeys) && isFree) this.#offer(job, places);`,
+      },
+    ],
+    simulation,
+  },
+  {
+    name: "held-jobs-come-again",
+    title: "a worker that joins again forgets the jobs that it has",
+    source: "a queue that delivers all unacknowledged jobs again after an election",
+    breaks: "A job runs twice under one attempt, even if the leader only hands over.",
+    edits: [
+      {
+        file: "client/worker.ts",
+        find: "const held = [...this.#held.values()]",
+        replace: "this.#held.clear();\n    const held = [...this.#held.values()]",
+      },
+    ],
+    simulation,
+  },
+  {
+    name: "neighbours-are-condemned",
+    title: "every job of a worker that disappears can die of that",
+    source: "a count of deliveries that does not ask which job killed the process",
+    breaks: "Good jobs become dead letters together with a poisonous one.",
+    edits: [
+      {
+        file: `${QUEUES}/round.ts`,
+        find: "delivered.has(offset)).length === 1;",
+        replace: "delivered.has(offset)).length >= 1;",
+      },
+    ],
+    simulation,
+  },
+  {
+    name: "dead-letter-not-awaited",
+    title: "a worker reports a dead job before its dead letter is written",
+    source: "a dead letter that is sent and forgotten",
+    breaks: "A crash at that moment loses the job.",
+    edits: [
+      {
+        file: "client/job-runner.ts",
+        find: "await deadLetters.append(job)",
+        replace: "await Promise.race([deadLetters.append(job), Promise.resolve(0)])",
+      },
+    ],
+    simulation,
+  },
+  {
+    name: "trimmed-jobs-are-skipped",
+    title: "a queue counts the records that retention has deleted as compacted",
+    source: "a consumer that silently continues at the start of the log",
+    breaks: "Jobs are lost, and neither a worker nor an operator learns of it.",
+    edits: [
+      {
+        file: `${QUEUES}/round.ts`,
+        find: "this.#lostTo = this.#next = Math.max(",
+        replace: "this.#next = Math.max(",
+      },
+    ],
+    simulation,
+  },
+];

@@ -1,0 +1,282 @@
+import { isDefaultLog } from "../../common/log-id.ts";
+import type { Closing } from "../../statemachine/queue-controls.ts";
+import type {
+  CommittedEntry,
+  JobRun,
+  QueueOrder,
+  QueuesRecord,
+} from "../observations/queues-record.ts";
+import { keyOf } from "../observations/read-log.ts";
+import { type Check, defineCheck } from "./check.ts";
+import { type JobHistory, type QueueHistory, queueHistories, type Turn } from "./job-histories.ts";
+
+/** One queue, with everything that a check needs to judge it. */
+interface Judged {
+  readonly queue: QueueHistory;
+  readonly record: QueuesRecord;
+  /** The calls of handlers with jobs of this queue. */
+  readonly runs: readonly JobRun[];
+  /** Reports a violation. The name of the queue is added to the message. */
+  readonly add: (message: string, offset?: number) => void;
+}
+
+function defineQueueCheck(
+  label: Pick<Check, "id" | "name" | "sentence">,
+  checkQueue: (judged: Judged) => void,
+): Check {
+  return defineCheck({
+    ...label,
+    skips: ({ queues }) => [queues === undefined && "the run had no queues"],
+    check({ queues: record }, found) {
+      if (record === undefined) return;
+      for (const queue of queueHistories(record)) {
+        const { id, logId } = queue;
+        const runs = record.runs.filter((run) => run.logId === logId && run.queueId === id);
+        const title = `queue ${id}${isDefaultLog({ id: logId }) ? "" : ` of the log ${logId}`}`;
+        const add = (message: string, offset?: number): void =>
+          found.add(`${title}: ${message}`, offset === undefined ? {} : { offset });
+        checkQueue({ queue, record, runs, add });
+      }
+    },
+  });
+}
+
+function runOf({ runs }: Judged, offset: number, turn: Turn | undefined): JobRun | undefined {
+  if (turn === undefined || turn.buries) return undefined;
+  return runs.find((run) => run.offset === offset && run.attempt === turn.attempt);
+}
+
+/** Returns the operator's requests of one kind that were made until `untilMs`. */
+function ordersOf({ queue, record }: Judged, kind: QueueOrder["kind"], untilMs: number) {
+  return record.orders.filter(
+    (order) => order.kind === kind && order.logId === queue.logId && order.invokedMs <= untilMs,
+  );
+}
+
+export const oneResult = defineQueueCheck(
+  {
+    name: "one-result",
+    id: "K39 one result",
+    sentence:
+      "A job has at most one entry of results, which holds what its last attempt returned. A " +
+      "finished job has that entry, unless its handler returned nothing.",
+  },
+  (judged) => {
+    const { add, queue } = judged;
+    for (const entry of queue.results) {
+      const { epoch = 0, sequence: offset = 0 } = entry.producer ?? {};
+      const job = queue.jobs.get(offset);
+      const turn = job?.turns.at(-1);
+      const what = `entry ${entry.index} has results of attempt ${epoch} of job ${offset}`;
+      if (job?.closed?.entry !== entry || entry.index > (queue.deleted?.index ?? Infinity))
+        add(`${what}, which was not open`, offset);
+      else if (turn?.ended !== entry || turn.attempt !== epoch || turn.buries)
+        add(`${what}, which was taken from its worker`, offset);
+    }
+    for (const { closed, offset, turns } of queue.jobs.values()) {
+      const returned = runOf(judged, offset, turns.at(-1))?.results.join(", ");
+      if (closed?.how !== "finished" || returned === undefined) continue;
+      const written = closed.entry.records.map(({ name }) => name).join(", ");
+      if (written !== returned)
+        add(`job ${offset} returned [${returned}], and the log has [${written}]`, offset);
+    }
+  },
+);
+
+export const keyOrder = defineQueueCheck(
+  {
+    name: "key-order",
+    id: "K40 key order",
+    sentence: "With order by key, a job is dealt only when all earlier jobs of its key are closed.",
+  },
+  ({ add, queue }) => {
+    if (!queue.byKey) return;
+    /** For each key, the job that stayed open for longest, with the index that closed it. */
+    const latest = new Map<string, { readonly offset: number; readonly index: number }>();
+    for (const { closed, offset, turns } of queue.jobs.values()) {
+      const key = keyOf(queue.source[offset]?.name ?? "");
+      if (key === undefined) continue;
+      const [earlier, dealt] = [latest.get(key), turns[0]?.given.index ?? Infinity];
+      if (earlier !== undefined && dealt < earlier.index)
+        add(`entry ${dealt} deals job ${offset} while ${earlier.offset} of ${key} is open`, offset);
+      const index = closed?.entry.index ?? Infinity;
+      if (index > (earlier?.index ?? 0)) latest.set(key, { offset, index });
+    }
+  },
+);
+
+export const attempts = defineQueueCheck(
+  {
+    name: "attempts",
+    id: "K41 attempts",
+    sentence:
+      "A handler runs at most once for each committed deal. A job is dead only after its own " +
+      "failures. Without faults each job runs once, even if the leadership is handed over.",
+  },
+  (judged) => {
+    for (const misfit of judged.queue.misfits) judged.add(misfit);
+    checkRuns(judged);
+    for (const job of judged.queue.jobs.values()) checkReleases(judged, job);
+    checkCalm(judged);
+  },
+);
+
+function checkRuns({ add, queue, runs }: Judged): void {
+  const seen = new Set<Turn>();
+  for (const { attempt, beganMs, name, offset, workerId } of runs) {
+    const what = `worker ${workerId} ran attempt ${attempt} of job ${offset} at ${beganMs} ms`;
+    const turn = queue.jobs.get(offset)?.turns.find((one) => one.attempt === attempt);
+    const inLog = queue.source[offset]?.name;
+    if (turn?.holder.id !== workerId || turn.given.timeMs > beganMs)
+      add(`${what}, and no committed entry had dealt it to that worker`, offset);
+    else if (seen.has(turn)) add(`${what} for the second time`, offset);
+    else if (name !== inLog) add(`${what} with ${name}, and the source has ${inLog}`, offset);
+    if (turn !== undefined) seen.add(turn);
+  }
+}
+
+/** Checks that a job is declared dead when it has used up its attempts, and only then. */
+function checkReleases(judged: Judged, { offset, releases }: JobHistory): void {
+  const { add, record } = judged;
+  const { jobTimeoutMs, maxAttempts } = record;
+  let count = { failed: 0, timedOut: 0, turns: 0 };
+  let wasDead = false;
+  for (const { entry, failures, step, turn } of releases) {
+    const isDead = step === "park" || step === "bury";
+    if (wasDead && !isDead) {
+      count = { failed: 0, timedOut: 0, turns: 0 };
+      if (!ordersOf(judged, "retry", entry.timeMs).some((order) => isMeant(order, offset)))
+        add(`entry ${entry.index} retries the dead job ${offset} without a request`, offset);
+    }
+    if (turn !== undefined && !turn.buries) {
+      count.turns++;
+      if (runOf(judged, offset, turn)?.end?.how === "threw") count.failed++;
+      else if (entry.timeMs - turn.given.timeMs >= jobTimeoutMs) count.timedOut++;
+    }
+    const own = count.failed + count.timedOut;
+    const diedAlone = isDead && count.turns >= maxAttempts && ranAlone(judged, turn, entry);
+    if (failures > own)
+      add(`entry ${entry.index} counts ${failures} failures of job ${offset}, not ${own}`, offset);
+    else if (isDead && !wasDead && own < maxAttempts && !diedAlone)
+      add(`job ${offset} is dead after ${own} failures in ${count.turns} attempts`, offset);
+    else if (!isDead && failures >= maxAttempts)
+      add(`job ${offset} gets another attempt after ${failures} failures`, offset);
+    wasDead = isDead;
+  }
+}
+
+/** Returns true if the worker ran no other job when the entry took this one from it. */
+function ranAlone(judged: Judged, turn: Turn | undefined, { index }: CommittedEntry): boolean {
+  const isBeside = (other: Turn, offset: number): boolean => {
+    if (other === turn || other.holder.id !== turn?.holder.id) return false;
+    if (other.given.index >= index || (other.ended?.index ?? index) < index) return false;
+    const run = runOf(judged, offset, other);
+    return run !== undefined && run.end === undefined;
+  };
+  const jobs = [...judged.queue.jobs.values()];
+  return turn !== undefined && !jobs.some((job) => job.turns.some((t) => isBeside(t, job.offset)));
+}
+
+function isMeant({ offsets }: QueueOrder, offset: number): boolean {
+  return offsets?.includes(offset) ?? true;
+}
+
+function checkCalm({ add, record: { calm }, runs }: Judged): void {
+  const done = new Set<number>();
+  for (const { beganMs, offset } of runs) {
+    if (calm === undefined || beganMs < calm.fromMs) continue;
+    if (done.has(offset)) add(`job ${offset} ran again at ${beganMs} ms, without a fault`, offset);
+    done.add(offset);
+  }
+}
+
+export const noLostJob = defineQueueCheck(
+  {
+    name: "no-lost-job",
+    id: "K42 no lost job",
+    sentence:
+      "A job is closed only if its handler returned, its dead letter is written, an operator " +
+      "dropped it, or its record was deleted. After the faults, workers close all jobs.",
+  },
+  (judged) => {
+    const { add, queue, record } = judged;
+    for (const job of queue.jobs.values()) {
+      const { closed, offset } = job;
+      if (closed === undefined) continue;
+      const { is, lacking } = CAUSES[closed.how];
+      if (!is(judged, job, closed.entry.timeMs))
+        add(`entry ${closed.entry.index} closes job ${offset} as ${lacking}`, offset);
+    }
+    const { deleted } = queue;
+    if (deleted !== undefined && ordersOf(judged, "delete", deleted.timeMs).length === 0)
+      add("it was deleted without a request");
+    if (record.calm?.logId !== queue.logId || deleted !== undefined) return;
+    const { errors, sourceEnd } = record.calm;
+    const open = [...queue.jobs.values()].find(({ closed }) => closed === undefined);
+    const left = open?.offset ?? queue.next;
+    if (left < sourceEnd) add(`job ${left} is not closed after the faults`, left);
+    for (const error of errors) add(`a worker ended after the faults with ${error}`);
+  },
+);
+
+/** The cause that a way of closing a job needs. */
+interface Cause {
+  /** Returns true if the cause existed at the time when the job was closed. */
+  readonly is: (judged: Judged, job: JobHistory, closedMs: number) => boolean;
+  readonly lacking: string;
+}
+
+const CAUSES: Readonly<Record<Closing, Cause>> = {
+  finished: {
+    lacking: "finished, and its last attempt has not returned",
+    is(judged, { closed, offset, turns }, closedMs) {
+      const turn = turns.at(-1);
+      const { how, timeMs = Infinity } = runOf(judged, offset, turn)?.end ?? {};
+      return how === "returned" && timeMs <= closedMs && turn?.ended === closed?.entry;
+    },
+  },
+  deadLetters: {
+    lacking: "a dead letter, and no log has its whole record with an error",
+    is({ queue, record }, { offset, turns }, closedMs) {
+      const { buries = false, holder } = turns.at(-1) ?? {};
+      const { bytes, name } = queue.source[offset] ?? {};
+      const entries = (buries && record.logs.get(holder?.deadLetters ?? "")) || [];
+      const letters = entries.flatMap(({ records, timeMs }) => (timeMs <= closedMs ? records : []));
+      return letters.some(
+        ({ bytes: length, deadJob: job }) =>
+          job?.offset === offset && job.name === name && length === bytes && job.error !== "",
+      );
+    },
+  },
+  dropped: {
+    lacking: "dropped, and no operator asked for that",
+    is(judged, { offset, releases }, closedMs) {
+      const isParked = releases.at(-1)?.step === "park";
+      const orders = ordersOf(judged, "drop", closedMs);
+      return orders.some(({ offsets }) => offsets?.includes(offset) ?? isParked);
+    },
+  },
+  lost: {
+    lacking: "lost, although its record exists or nobody accepted the loss",
+    is(judged, { offset }, closedMs) {
+      const isTrimmed = (judged.record.logs.get(judged.queue.sourceId) ?? []).some(
+        ({ control, timeMs }) =>
+          control?.control === "trim" && control.logStartOffset > offset && timeMs <= closedMs,
+      );
+      return isTrimmed && ordersOf(judged, "accept loss", closedMs).length > 0;
+    },
+  },
+  compacted: {
+    lacking: "compacted, and compaction cannot have removed its record",
+    is({ queue: { source, sourceId }, record }, { offset }, closedMs) {
+      const name = source[offset]?.name ?? "";
+      const key = keyOf(name);
+      const entries = record.logs.get(sourceId)?.filter(({ timeMs }) => timeMs <= closedMs) ?? [];
+      const isNewer = (one: (typeof source)[number]) =>
+        one.offset > offset && keyOf(one.name) === key;
+      const isReplaced = entries.some(({ records }) => records.some(isNewer));
+      const hasSnapshot = entries.some(({ control }) => control?.control === "snapshot");
+      return key !== undefined && hasSnapshot && (isReplaced || name.endsWith("!"));
+    },
+  },
+};

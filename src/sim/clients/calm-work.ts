@@ -1,0 +1,119 @@
+import type { Log } from "../../client/log.ts";
+import { LogError } from "../../common/errors.ts";
+import { isDefaultLog } from "../../common/log-id.ts";
+import { ClientProcess } from "../calls/client-process.ts";
+import type { Fault } from "../observations/history.ts";
+import type { CalmWork } from "../observations/queues-record.ts";
+import type { Appender } from "./appender.ts";
+import type { Operations } from "./operations.ts";
+import { QUEUE_NAME, type QueueWork } from "./queue-work.ts";
+import { WorkerCalls } from "./worker-calls.ts";
+
+/** The number of batches that are appended, so that there are jobs during the handover. */
+const NEW_BATCHES = 6;
+const APPEND_EVERY_MS = 15;
+/** The jobs of those batches take up to this long, and older jobs take no time. */
+const WORK_MS_MAX = 40;
+const LOOK_EVERY_MS = 200;
+/** The workers must close all jobs within this time. */
+export const CALM_WORK_MS = 20_000;
+
+/**
+ * The work after the faults. Two workers whose handlers always succeed do all jobs, including the
+ * parked ones. Meanwhile the leader of the queue's log hands over.
+ */
+export class CalmWorkers {
+  readonly #work: QueueWork;
+  readonly #home: Operations;
+  readonly #fromMs: number;
+  readonly #errors: string[] = [];
+  readonly #stop = new AbortController();
+  #sourceEnd: number;
+
+  constructor(work: QueueWork, home: Operations) {
+    this.#work = work;
+    this.#home = home;
+    this.#fromMs = home.nowMs;
+    this.#sourceEnd = work.source.acknowledgedEnd;
+  }
+
+  get record(): CalmWork {
+    const { id: logId } = this.#home.log;
+    return { logId, fromMs: this.#fromMs, sourceEnd: this.#sourceEnd, errors: this.#errors };
+  }
+
+  /** Resolves when all programs have ended. The handover is added to `faults`. */
+  async run(appender: Appender, faults: Fault[]): Promise<void> {
+    this.#work.order(this.#home, "accept loss");
+    this.#work.order(this.#home, "retry");
+    const operator = async (log: Log): Promise<void> => {
+      await this.#waitForJobs(log);
+      for (let batch = 1; batch <= NEW_BATCHES; batch++) {
+        await appender.appendOne();
+        if (batch === NEW_BATCHES / 2) this.#handOver(faults);
+        await this.#home.sleep(APPEND_EVERY_MS);
+      }
+      this.#sourceEnd = this.#work.source.acknowledgedEnd;
+      await this.#waitForJobs(log);
+    };
+    const workers = [1, 2].map(() => this.#program((log, host) => this.#worker(log, host)));
+    await this.#program(operator);
+    this.#stop.abort();
+    await Promise.all(workers);
+  }
+
+  #worker(log: Log, host: ClientProcess): Promise<void> {
+    const work = this.#work;
+    const firstNew = this.#sourceEnd;
+    const handler = new WorkerCalls(work, this.#home, host).handler(async ({ offset }) => {
+      if (offset >= firstNew) await host.sleep(work.fateOf(offset) * WORK_MS_MAX);
+    });
+    return log.queue(QUEUE_NAME, { ...work.options, from: "end" }).work(handler, {
+      concurrency: 64,
+      maxAttempts: work.maxAttempts,
+      onTrimmed: "skip-to-start",
+      signal: this.#stop.signal,
+    });
+  }
+
+  /** Retries parked jobs until all jobs are closed, or the time is up. */
+  async #waitForJobs({ admin }: Log): Promise<void> {
+    while (this.#home.nowMs < this.#fromMs + CALM_WORK_MS) {
+      await this.#home.sleep(LOOK_EVERY_MS);
+      const [queue] = await admin.queues();
+      if (queue === undefined) continue;
+      if (queue.oldestOffset >= this.#sourceEnd) return;
+      if (queue.parked === 0) continue;
+      await admin.retryJobs(QUEUE_NAME, "parked").catch((thrown: unknown) => {
+        if (LogError.from(thrown).code !== "OFFSET_TRIMMED") throw thrown;
+        return admin.dropJobs(QUEUE_NAME, "lost");
+      });
+    }
+  }
+
+  #handOver(faults: Fault[]): void {
+    const { log, nowMs, simulation } = this.#home;
+    const leader = simulation.running.find((host) => log.isLedBy(host));
+    const transfer = leader && log.on(leader)?.recoveredReplica?.transfer;
+    faults.push({ kind: "transfer", atMs: nowMs, untilMs: nowMs });
+    // The leader refuses if no other voter can take over.
+    void transfer?.request(undefined).then(
+      () => this.#work.report("queue.handedOver"),
+      () => undefined,
+    );
+  }
+
+  async #program(main: (log: Log, host: ClientProcess) => Promise<void>): Promise<void> {
+    const { log, simulation } = this.#home;
+    const host = new ClientProcess(simulation, simulation.fork());
+    try {
+      const client = await host.connect({ endpoints: simulation.members.map((one) => one.nodeId) });
+      await main(isDefaultLog(log) ? client : client.log(log.name), host);
+    } catch (thrown) {
+      const { code, message } = LogError.from(thrown);
+      this.#errors.push(`${code}: ${message}`);
+    } finally {
+      host.process.end();
+    }
+  }
+}

@@ -1,0 +1,135 @@
+import type { Admin } from "../../client/admin.ts";
+import type { Job } from "../../client/job.ts";
+import { type ErrorCode, LogError } from "../../common/errors.ts";
+import { isDefaultLog } from "../../common/log-id.ts";
+import { randomInteger } from "../../common/ports.ts";
+import type { Operations } from "./operations.ts";
+import { Program, type Run } from "./program.ts";
+import { JOB_TIMEOUT_MS, QUEUE_NAME, type QueueWork } from "./queue-work.ts";
+import { WorkerCalls } from "./worker-calls.ts";
+
+/** The worker is stopped within the first of these times, and is killed within the second. */
+const SIGNAL_WITHIN_MS = 30_000;
+const CRASH_WITHIN_MS = 30_000;
+
+/** The ways in which a job can go wrong, each with its fraction of all jobs. */
+const TROUBLES = [
+  ["is slow", 0.02],
+  ["throws once", 0.02],
+  ["throws", 0.008],
+  ["hangs once", 0.003],
+  ["hangs", 0.002],
+  ["kills", 0.004],
+  ["blocks", 0.002],
+] as const;
+
+function troubleOf(fate: number): (typeof TROUBLES)[number][0] | undefined {
+  let below = 0;
+  return TROUBLES.find(([, share]) => fate < (below += share))?.[0];
+}
+
+/** A program that uses the queue of the run. */
+abstract class QueueProgram extends Program {
+  protected readonly work: QueueWork;
+
+  constructor(name: string, operations: Operations, work: QueueWork) {
+    super(name, operations, () => PAUSE_MS_MAX);
+    this.work = work;
+  }
+}
+
+/** A worker with a handler that is slow, throws, hangs or kills its process at some of the jobs. */
+export class JobWorker extends QueueProgram {
+  protected async main(run: Run): Promise<void> {
+    const { operations, work } = this;
+    const { host, log } = run;
+    const stop = new AbortController();
+    host.process.scheduler.after(this.random.next() * SIGNAL_WITHIN_MS, () => stop.abort());
+    this.crashWithin(run, CRASH_WITHIN_MS);
+    const leaseMs = this.oneOf(600, 2000);
+    const onTrimmed = this.oneOf("error", "error", "skip-to-start");
+    if (onTrimmed !== "error") work.order(operations, "accept loss");
+    // A queue that follows a deleted one leaves out the old records, which saves much time.
+    const from = work.runs.length === 0 ? "start" : "end";
+    const handler = new WorkerCalls(work, operations, host).handler((job) =>
+      this.#behave(run, job, leaseMs),
+    );
+    await log.queue(QUEUE_NAME, { ...work.options, from }).work(handler, {
+      concurrency: this.oneOf(1, 4, 16),
+      maxAttempts: work.maxAttempts,
+      deadLetters: this.#drawDeadLetters(),
+      retryDelayMs: this.oneOf(0, 50, 400),
+      jobTimeoutMs: JOB_TIMEOUT_MS,
+      leaseMs,
+      onTrimmed,
+      signal: AbortSignal.any([stop.signal, operations.stopSignal]),
+    });
+    if (!operations.stopped) work.report("queue.workerStopped");
+  }
+
+  /** A deleted queue ends its workers with INVALID_ARGUMENT. No run restores the source. */
+  protected override isSurprise(code: ErrorCode): boolean {
+    if (code === "INVALID_ARGUMENT") return !this.work.orders.some(({ kind }) => kind === "delete");
+    return code === "OFFSET_BEYOND_END" || super.isSurprise(code);
+  }
+
+  /** Chooses a named log, which may be deleted at any time, or lets dead jobs be parked. */
+  #drawDeadLetters(): string | undefined {
+    const { log, simulation } = this.operations;
+    const { name } = (isDefaultLog(log) ? simulation.liveLogs[0] : log) ?? {};
+    return this.oneOf(name, name, undefined);
+  }
+
+  async #behave({ host }: Run, { attempt, offset }: Job, leaseMs: number): Promise<void> {
+    const trouble = troubleOf(this.work.fateOf(offset));
+    const has = (wanted: "throws" | "hangs"): boolean =>
+      trouble === wanted || (trouble === `${wanted} once` && attempt === 1);
+    host.handle();
+    if (trouble === undefined) return;
+    await host.sleep(randomInteger(this.random, 1, trouble === "is slow" ? 1500 : 20));
+    if (has("throws")) throw new Error(`job ${offset} has failed`);
+    if (trouble === "blocks" && attempt === 1) await host.stall(1.5 * leaseMs);
+    if (trouble === "kills") host.process.end();
+    if (trouble === "kills" || has("hangs")) await new Promise(() => undefined);
+  }
+}
+
+const PAUSE_MS_MAX = 3000;
+/** The fraction of the operator's visits that delete the queue. */
+const DELETE_SHARE = 0.02;
+
+/** Looks at the queue now and then, retries and drops jobs, and accepts losses. */
+export class QueueOperator extends QueueProgram {
+  protected async main(run: Run): Promise<void> {
+    for (await this.think(run); !this.operations.stopped; await this.think(run))
+      await this.#visit(run.log.admin).catch((thrown: unknown) => {
+        // The queue may not exist, and a job may have changed since the operator looked.
+        if (!(thrown instanceof LogError) || thrown.code !== "INVALID_ARGUMENT") throw thrown;
+      });
+  }
+
+  async #visit(admin: Admin): Promise<void> {
+    const { operations, random, work } = this;
+    const { jobs, trimmed } = await admin.describeQueue(QUEUE_NAME);
+    const parked = jobs.filter(({ state }) => state === "parked").map(({ offset }) => offset);
+    const some = jobs.slice(0, 2).map(({ offset }) => offset);
+    const draw = random.next();
+    if (draw < DELETE_SHARE) {
+      work.order(operations, "delete");
+      await admin.deleteQueue(QUEUE_NAME);
+      work.report("queue.deleted");
+    } else if (trimmed > 0) {
+      work.order(operations, "accept loss");
+      await admin.dropJobs(QUEUE_NAME, "lost");
+    } else if (draw < 0.5 && parked.length > 0) {
+      const offsets = this.oneOf(parked.slice(0, 1), undefined);
+      work.order(operations, "retry", offsets);
+      if ((await admin.retryJobs(QUEUE_NAME, offsets ?? "parked")) > 0)
+        work.report("queue.retried");
+    } else if (draw > 0.7 && some.length > 0) {
+      const offsets = this.oneOf(some, undefined);
+      work.order(operations, "drop", offsets);
+      if ((await admin.dropJobs(QUEUE_NAME, offsets ?? "parked")) > 0) work.report("queue.dropped");
+    }
+  }
+}

@@ -33,13 +33,7 @@ import {
 } from "./group-turn.ts";
 import type { Results } from "./member-stream.ts";
 import type { Mistakes, Names } from "./mistakes.ts";
-import {
-  type AppendInput,
-  type Codec,
-  encodeInputs,
-  type LogRecord,
-  plainValues,
-} from "./record.ts";
+import { type AppendInput, type Codec, encodeInputs, type LogRecord, plainOr } from "./record.ts";
 import { TailIterator } from "./tail.ts";
 import {
   type BatchesOptions,
@@ -576,15 +570,6 @@ function encodeResults<W>(
         `take fewer records with batches({ maxRecords: ${Math.ceil(records.length / 10)} })`,
     });
   }
-}
-
-/** Returns a codec that stores strings and bytes as they are, and uses `codec` for other values. */
-function plainOr(codec: Codec<unknown> = plainValues): Codec<unknown> {
-  const isPlain = (value: unknown) => typeof value === "string" || value instanceof Uint8Array;
-  return {
-    encode: (value) => (isPlain(value) ? plainValues.encode(value) : codec.encode(value)),
-    decode: (bytes) => codec.decode(bytes),
-  };
 }
 
 function undecodable(

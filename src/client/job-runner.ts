@@ -72,7 +72,7 @@ export class JobRunner<V> {
     if (returned === undefined || returned === null) return NO_RESULTS;
     if (!this.#settings.hasResults) {
       if (looksLikeResults(returned))
-        this.#warn("results", "ignores the returned records. Only a queue with a source has them.");
+        this.#warn("results", "ignores the returned records, because the queue has no source.");
       return NO_RESULTS;
     }
     if (!Array.isArray(returned))

@@ -25,13 +25,13 @@ export class Worker<V> {
   readonly #context: ClientContext;
   readonly #settings: WorkerSettings;
   readonly #runner: JobRunner<V>;
-  /** The jobs that the leader has neither closed nor taken, by {@link keyOf}. */
-  readonly #held = new Map<string, HeldJob>();
+  /** The jobs that the leader has neither closed nor taken, by offset. */
+  readonly #held = new Map<number, HeldJob>();
   /** The jobs that have arrived and not started. */
   readonly #arrived: HeldJob[] = [];
   #arrival: Deferred<void> | undefined;
-  /** The number of held jobs that have no outcome yet. */
-  #unfinished = 0;
+  /** The held jobs whose handlers have not ended. A dead job has no handler. */
+  readonly #running = new Set<HeldJob>();
   /** Ends when the worker ends, with the reason. */
   readonly #life = new Scope();
   /** Limits how long a stopped worker waits for the leader, once all its jobs have run. */
@@ -84,7 +84,7 @@ export class Worker<V> {
   #limitLastWait(): void {
     if (!this.#isStopping || this.#life.signal.aborted) return;
     this.#lastWait?.[Symbol.dispose]();
-    if (this.#unfinished > 0) return;
+    if (this.#running.size > 0) return;
     const { binding, policy, scheduler } = this.#context;
     this.#lastWait = new Scope().limit(scheduler, policy.maxElapsedMs, binding.congestion());
     this.#lastWait.signal.addEventListener("abort", () => {
@@ -153,10 +153,11 @@ export class Worker<V> {
       for (const { outcome } of this.#held.values()) if (outcome) stream.report(outcome);
     }
     for (const { id, lastError, record } of jobs) {
-      if (id === null || record === null || this.#held.has(keyOf(id))) continue;
+      // The leader answers for a job before it sends the same offset again.
+      if (id === null || record === null || this.#held.has(id.offset)) continue;
       const job = new HeldJob(id, record, lastError);
-      this.#held.set(keyOf(id), job);
-      this.#unfinished++;
+      this.#held.set(id.offset, job);
+      if (!id.dead) this.#running.add(job);
       this.#arrived.push(job);
     }
     if (jobs.length > 0) this.#arrival?.resolve();
@@ -165,12 +166,13 @@ export class Worker<V> {
 
   /** Forgets a job. One that is closed before it has run counts as taken. */
   #release(id: JobId, isTaken = false): void {
-    const job = this.#held.get(keyOf(id));
-    if (job === undefined) return;
-    this.#held.delete(keyOf(id));
+    const job = this.#held.get(id.offset);
+    // The answer may concern an earlier attempt, whose outcome was repeated.
+    if (job?.id.attempt !== id.attempt || job.id.dead !== id.dead) return;
+    this.#held.delete(id.offset);
     const { outcome } = job;
-    if (outcome === undefined) this.#unfinished--;
-    else if (!isTaken || outcome.error !== undefined) return;
+    this.#running.delete(job);
+    if (outcome !== undefined && (!isTaken || outcome.error !== undefined)) return;
     const message = `the job at offset ${id.offset} was taken from this worker`;
     const hint =
       "it ran for longer than jobTimeoutMs, the leader heard nothing from the worker for " +
@@ -202,12 +204,8 @@ export class Worker<V> {
     const outcome = await this.#runner.run(job);
     if (job.isTaken) return;
     job.outcome = outcome;
-    this.#unfinished--;
+    this.#running.delete(job);
     if (this.#stream?.isJoined === true) this.#stream.report(outcome);
     this.#limitLastWait();
   }
-}
-
-function keyOf({ offset, attempt, dead }: JobId): string {
-  return `${offset} ${attempt} ${dead}`;
 }

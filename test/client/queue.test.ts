@@ -143,6 +143,18 @@ describe("The results of a job", () => {
     expect(runs).toHaveLength(5);
   });
 
+  it("cause a warning in a queue without a source", async () => {
+    using emit = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+    const { cluster, start, values } = await startRig({ nodes: 1 });
+    await cluster.append({ value: "0" }, { log: "bills" });
+    start(bill, {}, { source: undefined });
+    await cluster.sleep(1000);
+    expect(await values("bills")).toEqual(["0"]);
+    expect(emit.mock.calls.map(([text]) => text)).toEqual([
+      "log bills: work() ignores the returned records, because the queue has no source.",
+    ]);
+  });
+
   it("arrive when they are together larger than a message", async () => {
     const { bills, cluster, failures, order, start } = await startRig({ nodes: 1 });
     await order(numbered(6));
@@ -268,10 +280,12 @@ describe("A dead job", () => {
     await written(1, "dead");
     await cluster.sleep(5000);
     expect(await values("dead")).toEqual(["1"]);
-    expect(failures.filter(({ offset }) => offset === 0).map(({ error }) => `${error}`)).toEqual([
-      "Error: no",
-      expect.stringMatching(/the dead letter cannot be written: the record has \d+ bytes/),
-    ]);
+    expect(failures.filter(({ offset }) => offset === 0).map(({ error }) => String(error))).toEqual(
+      [
+        "Error: no",
+        expect.stringMatching(/the dead letter cannot be written: the record has \d+ bytes/),
+      ],
+    );
   });
 
   it("is what a hanging job becomes, whose signal aborts at each time limit", async () => {

@@ -1,11 +1,13 @@
-import { execFile } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { codecs, connect } from "../../src/index.ts";
 import { ProcessCluster } from "../support/cluster.ts";
 import { readmeProgram } from "../support/readme-program.ts";
+import { eventually } from "../support/until.ts";
 
 const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -106,6 +108,28 @@ describe("The examples", () => {
       "svc/api http://b N",
       "del svc/api N",
     ]);
+  });
+
+  it("send mails from a queue until Ctrl-C, and keep the bad one as a dead letter", async () => {
+    const program = "docs/examples/11-mail-queue.mjs";
+    const env = { ...process.env, BALSA_ENDPOINTS: cluster.endpoints.join(",") };
+    const addresses = ["ann@example.com", "bob", "cy@example.com"];
+    await run(process.execPath, [program, "post", ...addresses], { cwd: ROOT, env });
+    const worker = spawn(process.execPath, [program, "work"], { cwd: ROOT, env });
+    onTestFinished(() => void worker.kill("SIGKILL"));
+    let printed = "";
+    for (const output of [worker.stdout, worker.stderr])
+      output.on("data", (text: Buffer) => (printed += text.toString()));
+    await using client = await connect({ endpoints: cluster.endpoints });
+    const letters = client.log("bad-mails");
+    await eventually("a dead letter", async () => (await letters.offsets()).highWatermark === 1);
+    for await (const letter of letters.tail({ to: "end", codec: codecs.json() }))
+      expect(letter).toMatchObject({ key: null, value: { to: "bob" } });
+    worker.kill("SIGINT");
+    expect(await once(worker, "close")).toEqual([0, null]);
+    expect(await readFile(`${ROOT}docs/guide/queues.md`, "utf8")).toContain(
+      `\`\`\`text\n${printed}\`\`\``,
+    );
   });
 
   it("add a member, hand over the leadership, and trim the log", async () => {

@@ -75,6 +75,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/client/logs.test.ts",
   "test/client/many-streams.test.ts",
   "test/client/paused-leader.test.ts",
+  "test/client/queue-faults.test.ts",
   "test/client/silent-node.test.ts",
   "test/cluster/backpressure.test.ts",
   "test/cluster/connection-faults.test.ts",

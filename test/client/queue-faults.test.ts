@@ -1,0 +1,262 @@
+import { describe, expect, it } from "vitest";
+import { LogError } from "../../src/common/errors.ts";
+import { codecs, type Job } from "../../src/index.ts";
+import { ClientProcess } from "../../src/sim/calls/client-process.ts";
+import { SmallCluster } from "../runtime/replica/maintenance/small-cluster.ts";
+import { bill, never, numbered, startRig } from "./queue-rig.ts";
+
+const billsOf = (count: number) => numbered(count).map((value) => `bill ${value}`);
+const keyed = (count: number, keys: number) =>
+  numbered(count).map((value, at) => ({ key: `k${at % keys}`, value }));
+
+describe("The jobs of a worker", () => {
+  it("go to another worker long before the lease ends if it is killed", async () => {
+    const { cluster, order, runs, start, written } = await startRig();
+    await order(numbered(3));
+    const killed = start(never, { concurrency: 3, leaseMs: 60_000 });
+    await cluster.until(() => runs.length === 3);
+    start(bill, { concurrency: 3 });
+    killed.crash();
+    await cluster.until(() => runs.length === 6, { timeoutMs: 1000 });
+    expect((await written(3)).toSorted()).toEqual(billsOf(3));
+    expect(runs.map(({ job }) => job.attempt)).toEqual([1, 1, 1, 2, 2, 2]);
+  });
+
+  it("go to another worker after the lease if it is silent, and count only there", async () => {
+    const { cluster, failures, order, runs, start, values, written } = await startRig();
+    await order(numbered(1));
+    const silent = start(() => cluster.sleep(1000).then(() => ["late"]), { leaseMs: 2000 });
+    await cluster.until(() => runs.length === 1);
+    silent.current.process.pause();
+    start(bill);
+    await cluster.sleep(1500);
+    expect(runs).toHaveLength(1);
+    await written(1);
+    silent.current.process.resume();
+    await cluster.sleep(3000);
+    expect(await values("bills")).toEqual(["bill 0"]);
+    expect(silent.state).toBe("running");
+    expect(failures.length).toBeLessThan(2);
+  });
+
+  it("are aborted when it returns from a cut that outlasted its lease", async () => {
+    const { cluster, order, runs, start, written } = await startRig();
+    await order(numbered(1));
+    const cut = start(never, { leaseMs: 1000 });
+    await cluster.until(() => runs.length === 1);
+    cut.current.link.isCut = () => true;
+    start(bill);
+    await written(1);
+    cut.current.link.isCut = () => false;
+    await cluster.until(() => runs[0]?.job.signal.aborted);
+  });
+
+  it("may take an hour", async () => {
+    const { cluster, order, runs, start, written } = await startRig({
+      nodes: 1,
+      maxSimulatedMs: 4_000_000,
+    });
+    await order(numbered(1));
+    start((job) => cluster.sleep(3_600_000).then(() => bill(job)));
+    await cluster.sleep(3_600_000);
+    expect(await written(1)).toEqual(["bill 0"]);
+    expect(runs).toHaveLength(1);
+  });
+
+  it("survive a job that kills each process, which alone becomes a dead letter", async () => {
+    const { cluster, order, start, values, written } = await startRig();
+    await order(numbered(40));
+    const options = { concurrency: 8, maxAttempts: 3, retryDelayMs: 50, deadLetters: "dead" };
+    const workers = numbered(4).map(() =>
+      start(async (job, worker) => {
+        await cluster.sleep(job.offset === 5 ? 10 : 200);
+        if (job.offset === 5) worker.crash();
+        return bill(job);
+      }, options),
+    );
+    await cluster.until(async () => {
+      for (const worker of workers) if (worker.state === "crashed") worker.restart();
+      return (await values("dead")).length > 0;
+    });
+    expect((await written(39)).toSorted()).toEqual(billsOf(40).toSpliced(5, 1).toSorted());
+    expect(await values("dead")).toEqual(["5"]);
+  });
+});
+
+describe("A change of leader", () => {
+  it.each(["handover", "kill", "partition"])("by a %s runs no job twice", async (how) => {
+    const { bills, cluster, failures, order, runs, start, written } = await startRig();
+    await order(keyed(300, 20));
+    const handler = (job: Job<string>) =>
+      cluster.sleep(cluster.random() * 400).then(() => bill(job));
+    for (const _ of numbered(3)) start(handler, { concurrency: 4 }, { order: "key" });
+    for (const count of [20, 100, 200]) {
+      await cluster.until(() => runs.length >= count);
+      const leader = await cluster.leader({ log: "bills" });
+      if (how === "handover")
+        await bills.admin.transferLeadership(cluster.nodes.find((node) => node !== leader));
+      else if (how === "kill") cluster.kill(leader);
+      else cluster.partition([leader]);
+      await cluster.until(() => runs.length >= count + 40);
+      if (how === "kill") await cluster.restart(leader);
+      cluster.heal();
+    }
+    expect((await written(300)).toSorted()).toEqual(billsOf(300).toSorted());
+    expect([runs.length, failures]).toEqual([300, []]);
+  });
+
+  it("does not keep a stopped worker from committing its last outcome", async () => {
+    const { cluster, order, runs, start, values } = await startRig();
+    await order(numbered(2));
+    const stop = new AbortController();
+    const worker = start((job) => cluster.sleep(200).then(() => bill(job)), {
+      signal: stop.signal,
+    });
+    await cluster.until(() => runs.length === 1);
+    stop.abort();
+    cluster.kill(await cluster.leader({ log: "bills" }));
+    expect(await worker.done).toBeUndefined();
+    expect(await values("bills")).toEqual(["bill 0"]);
+  });
+});
+
+describe("When the cluster stays away", () => {
+  it("a stopped worker resolves if it has no job, and all others reject", async () => {
+    const { cluster, order, runs, start } = await startRig();
+    await order(numbered(2));
+    const stop = new AbortController();
+    const hanging = start(never);
+    const unconfirmed = start(() => cluster.sleep(2000), { signal: stop.signal });
+    await cluster.until(() => runs.length === 2);
+    const idle = start(bill, { signal: stop.signal });
+    await cluster.sleep(200);
+    for (const node of cluster.nodes) cluster.kill(node);
+    await cluster.sleep(200);
+    stop.abort();
+    await cluster.until(() => idle.state === "done", { timeoutMs: 10_000 });
+    expect(await idle.done).toBeUndefined();
+    expect(await unconfirmed.done).toMatchObject({ code: "UNAVAILABLE", outcome: "unknown" });
+    expect(await hanging.done).toMatchObject({ message: expect.stringContaining("gave up") });
+    expect(runs.map(({ job }) => job.signal.aborted)).toEqual([true, true]);
+  });
+});
+
+describe("A queue with order by key", () => {
+  it.each([1, 2])("keeps the order and writes results once under faults (%i)", async (seed) => {
+    const { cluster, order, start, written } = await startRig({ seed });
+    await order(keyed(400, 12));
+    const handler = async (job: Job<string>) => {
+      await cluster.sleep(cluster.random() * 300);
+      if (cluster.random() < 0.1) throw new Error("bad luck");
+      return bill(job);
+    };
+    const options = { concurrency: 3, maxAttempts: 100, retryDelayMs: 20, leaseMs: 2000 };
+    for (const _ of numbered(4)) start(handler, options, { order: "key", window: 50 });
+    cluster.startFaults();
+    await cluster.sleep(30_000);
+    await cluster.stopFaults();
+    await written(400);
+    const bills = await cluster.read({ log: "bills" });
+    const byKey = <T extends { readonly key: unknown }>(records: readonly T[]) =>
+      records.toSorted((a, b) => String(a.key).localeCompare(String(b.key)));
+    expect(byKey(bills).map(({ value }) => value)).toEqual(
+      byKey(keyed(400, 12)).map(({ value }) => `bill ${value}`),
+    );
+  });
+
+  it("skips the waiting jobs that compaction has removed", async () => {
+    const { cluster, order, orders, runs, start, values } = await startRig();
+    await orders.admin.changeSettings({ cleanupPolicy: "compact" });
+    await order(keyed(30, 3));
+    const hanging = start(never, {}, { order: "key", window: 10 });
+    await cluster.until(() => runs.length === 1);
+    await orders.admin.roll();
+    await orders.admin.triggerSnapshot();
+    await cluster.until(async () => {
+      const read = cluster.nodes.map((node) => cluster.read({ log: "orders", node }));
+      return (await Promise.all(read)).every(({ length }) => length === 3);
+    });
+    hanging.crash();
+    start(bill, {}, { order: "key" });
+    await cluster.sleep(5000);
+    expect((await values("bills")).slice(-3).toSorted()).toEqual(billsOf(30).slice(27));
+  });
+});
+
+describe("A worker", () => {
+  /** Starts a worker with 8 places on 40 jobs of the default log, whose results go to `bills`. */
+  async function startWorker(handle: (job: Job<string>, own: ClientProcess) => unknown) {
+    const cluster = await SmallCluster.started(1, {}, { encryption: true });
+    const own = new ClientProcess(cluster.simulation, cluster.simulation.fork());
+    const client = await cluster.result(own.connect());
+    const bills = await cluster.result(client.logs.create("bills"));
+    await cluster.result(client.logs.create("dead"));
+    await cluster.result(client.producer().appendBatch(keyed(40, 10)));
+    const queue = bills.queue("billing", { source: "default", order: "key", codec: codecs.text });
+    const offsets: number[] = [];
+    const handler = (job: Job<string>) => {
+      offsets.push(job.offset);
+      return handle(job, own);
+    };
+    const options = { concurrency: 8, maxAttempts: 1, deadLetters: "dead" };
+    const working = queue.work(handler, options).catch((thrown) => LogError.from(thrown));
+    const finish = async () => {
+      await cluster.until("all jobs have run", () => new Set(offsets).size === 40);
+      await cluster.simulation.runFor(1000);
+      await cluster.result(queue.close());
+      expect([await working, offsets.length]).toEqual([undefined, 40]);
+    };
+    const read = async (log: string) => {
+      const records = [];
+      for await (const record of client.log(log).tail({ to: "end" })) records.push(record);
+      return records;
+    };
+    return { cluster, finish, offsets, own, read: (log: string) => cluster.result(read(log)) };
+  }
+
+  const slowBill = (job: Job<string>, own: ClientProcess) => own.sleep(500).then(() => bill(job));
+
+  it("runs no job twice when its connections are reset", async () => {
+    const { cluster, finish, offsets, read } = await startWorker(slowBill);
+    for (const count of [8, 16, 24, 32]) {
+      await cluster.until("more jobs run", () => offsets.length >= count);
+      for (const { nodeId } of cluster.simulation.hosts)
+        cluster.simulation.calls.divert(nodeId, () => undefined)();
+    }
+    await finish();
+    expect(await read("bills")).toHaveLength(40);
+  });
+
+  it("leaves a paused leader, and runs no job twice", async () => {
+    const { cluster, finish, offsets, read } = await startWorker(slowBill);
+    await cluster.until("jobs run", () => offsets.length >= 8);
+    const leader = cluster.simulation.hosts.find(({ node }) =>
+      node?.logs().some((log) => log.name === "bills" && log.status().raft?.role === "leader"),
+    );
+    leader?.process.pause();
+    await cluster.until("more jobs run", () => offsets.length > 8, 3000);
+    await finish();
+    leader?.process.resume();
+    expect(await read("bills")).toHaveLength(40);
+  });
+
+  it("keeps its lease while results take longer than that on a slow link", async () => {
+    const { finish, own, read } = await startWorker(() => [new Uint8Array(30_000)]);
+    own.link.bytesPerMs = 22;
+    await finish();
+    own.link.bytesPerMs = Infinity;
+    expect(await read("bills")).toHaveLength(40);
+  });
+
+  it("gets records and errors in plain text from encrypted logs", async () => {
+    const { finish, read } = await startWorker((job) =>
+      job.offset === 3 ? Promise.reject(new Error("a secret")) : bill(job),
+    );
+    await finish();
+    const values = (await read("bills")).map(({ value }) => Buffer.from(value ?? "").toString());
+    expect(values.toSorted()).toEqual(billsOf(40).toSpliced(3, 1).toSorted());
+    expect((await read("dead")).map(({ headers }) => headers.get("balsa-error"))).toEqual([
+      "a secret",
+    ]);
+  });
+});

@@ -35,6 +35,8 @@ export interface Flag<T = unknown> {
   readonly mayBeEmpty?: boolean;
   /** A positional that takes all remaining words, or a flag that may be given several times. */
   readonly many?: boolean;
+  /** A positional that must stand after `--`, because its words may look like flags of Balsa. */
+  readonly afterDashes?: boolean;
   /** Error message for a missing value, where the name alone does not explain it. */
   readonly missing?: string;
 }

@@ -1,6 +1,12 @@
 import type { Argv, CommandModule } from "yargs";
 import { packageVersion } from "../server/package-files.ts";
-import { argumentsOf, declareFlags, newParser, withCommandFirst } from "./arguments/arguments.ts";
+import {
+  argumentsOf,
+  beforeDashes,
+  declareFlags,
+  newParser,
+  withCommandFirst,
+} from "./arguments/arguments.ts";
 import { ClusterConnection } from "./connection/cluster-connection.ts";
 import { BALSA } from "./command-list.ts";
 import {
@@ -36,7 +42,7 @@ export async function runCommandLine(words: readonly string[]): Promise<number> 
     await run(line);
     return typeof process.exitCode === "number" ? process.exitCode : EXIT.ok;
   } catch (thrown) {
-    return printFailure(thrown, words, line.log);
+    return printFailure(thrown, beforeDashes(words), line.log);
   }
 }
 
@@ -120,8 +126,8 @@ function commandModule(
       // yargs lays out the help at every run, which for many flags takes longer than the action.
       else for (const flag of Object.keys(command.flags)) parser.hide(flag);
       // yargs takes a last word `help` for the flag. Here it is a value: `balsa append help`.
-      if (words.includes("help") && !words.includes("--help") && !words.includes("-h"))
-        parser.help(false);
+      const hasHelpFlag = beforeDashes(words).some((word) => word === "--help" || word === "-h");
+      if (words.includes("help") && !hasHelpFlag) parser.help(false);
       // This runs before the checks of yargs, whose messages have no hints.
       return parser.config(contextFlags(command, words)).middleware((argv) => {
         reordered = withCommandFirst(parser, path, words);
@@ -147,8 +153,9 @@ function describeCommand(
   summary: string,
   { positionals, details, examples }: Command,
 ): void {
-  const values = Object.entries(positionals).map(([name, { required, many }]) => {
+  const values = Object.entries(positionals).map(([name, { afterDashes, required, many }]) => {
     const text = many ? `${name}..` : name;
+    if (afterDashes) return `-- <${text}>`;
     return required ? `<${text}>` : `[${text}]`;
   });
   const text = details === undefined ? summary : `${summary}\n\n${details}`;

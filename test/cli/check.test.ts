@@ -72,7 +72,7 @@ function found(name: string, observed: Observed): string | readonly string[] | u
 
 /** The omitted checks need a program's state, a group with a problem, or an access file. */
 const OF_EVERY_CLUSTER = Object.keys(CHECKS).filter(
-  (name) => !["state", "groups", "access"].includes(name),
+  (name) => !["state", "groups", "queues", "access"].includes(name),
 );
 
 it("names each log with a stopped group once", () => {

@@ -91,6 +91,8 @@ describe("balsa queue work", () => {
   it("takes no job with a missing program, and stops when its program disappears", async () => {
     await logWith("missing", "a", "b");
     expect(await run("queue work q --log missing -- no-such-program")).toMatchObject({ code: 3 });
+    // Without the dashes, the worker would take the command's -e for its own flag.
+    expect(await run("queue work q --log missing sh -e")).toMatchObject({ code: 128 });
     expect(await stdoutOf("queue list --log missing --json")).toBe("[]\n");
     const script = join(node.directory, "once");
     writeFileSync(script, '#!/bin/sh\nrm "$0"\n', { mode: 0o755 });
@@ -117,7 +119,7 @@ describe("balsa queue work", () => {
   });
 
   it("ends a command's children at a second signal, a timeout, and its own death", async () => {
-    await logWith("hanging", "a");
+    await logWith("hanging", "k=a");
     const flags = "--log hanging --retry-delay 0ms";
     const stopped = startWorker(flags, `trap "" TERM; ${HANGS}`);
     const first = await childOf(stopped);
@@ -136,6 +138,7 @@ describe("balsa queue work", () => {
     const limited = startWorker(`${flags} --job-timeout 500ms --max-attempts 1 -e`, HANGS);
     await untilGone(await childOf(limited));
     expect(await limited.finished).toMatchObject({ code: 5 });
+    expect(await described("hanging")).toMatchObject({ jobs: [{ state: "parked", key: "k" }] });
     await stdoutOf("queue delete q --log hanging --yes");
   });
 });

@@ -127,6 +127,7 @@ export function argumentsOf(
   const hint = helpHint(path);
   const flags: Flags = { ...command.flags, ...commonFlags };
   const { _: values, "--": afterDashes = [], $0: _program, help: _help, ...given } = parsed.argv;
+  requireDashes(command, values.length - path.length, hint);
   if (parsed.error !== null) {
     const typed = parsed.error.message.replace(/^.*: /, "");
     const flag = Object.entries(flags).find(([long, { alias }]) => [long, alias].includes(typed));
@@ -178,8 +179,15 @@ export function argumentsOf(
   return { ...args, writeOut: args["json"] === true ? "json" : args["writeOut"] };
 }
 
+/** @throws Failure if a positional that belongs after `--` is among the `count` values before it */
+function requireDashes({ positionals }: Command, count: number, hint: string): void {
+  const all = Object.entries(positionals);
+  const at = all.findIndex(([, { afterDashes }]) => afterDashes);
+  if (at !== -1 && count > at) throw badUsage(`write -- before the <${all[at]?.[0]}>`, hint);
+}
+
 /** Returns the words before `--`, which are the only ones that can be flags. */
-function beforeDashes(words: readonly string[]): readonly string[] {
+export function beforeDashes(words: readonly string[]): readonly string[] {
   return words.includes("--") ? words.slice(0, words.indexOf("--")) : words;
 }
 

@@ -31,7 +31,12 @@ import { parseByte } from "../records/record-text.ts";
 
 const positionals = {
   queue: { required: true, describe: "Name of the queue; a new one is created" },
-  command: { required: true, many: true, describe: "After --: the program and its arguments" },
+  command: {
+    required: true,
+    many: true,
+    afterDashes: true,
+    describe: "The program and its arguments, after --",
+  },
 } as const;
 
 const flags = {

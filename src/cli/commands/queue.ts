@@ -1,4 +1,3 @@
-import type { OpenJob } from "../../client/index.ts";
 import { namingLog } from "../../common/log-hints.ts";
 import { printable } from "../../common/printable.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";
@@ -8,7 +7,8 @@ import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { counted, grouped } from "../output/numbers.ts";
 import { printObject, printRows } from "../output/output.ts";
 import { confirm, say } from "../output/terminal.ts";
-import { adviceOn, queueColumns, queueText } from "../queues/queue-text.ts";
+import { readKeys } from "../queues/job-keys.ts";
+import { adviceOn, notableJobs, queueColumns, queueText } from "../queues/queue-text.ts";
 
 const queue = { required: true, describe: "Name of the queue" } as const;
 const offset = { many: true, read: integer(), describe: "Offsets of jobs" } as const;
@@ -36,17 +36,25 @@ export const describe = defineCommand({
     "run for ten seconds. --json has all open jobs. Exit code 3 when the log has no such queue.",
   positionals: { queue },
   flags: { all: { type: "boolean", describe: "Show all open jobs" }, ...logFlags },
-  examples: [["queue describe send", "why does it not get on?"]],
+  examples: [["queue describe send", "which jobs hold it up?"]],
   async run(args) {
-    const found = await withLog(args, ({ admin }) => admin.describeQueue(args.queue));
-    const text = queueText(found, { all: args.all, log: chosenLog(args), nowMs: Date.now() });
-    await printObject(args.writeOut, { ...found, jobs: found.jobs.map(jobJson) }, text);
+    await withLog(args, async (log, client) => {
+      const found = await log.admin.describeQueue(args.queue);
+      const { source = log.name } = found;
+      const nowMs = Date.now();
+      const wanted = args.all ? found.jobs : notableJobs(found.jobs, nowMs);
+      const keys = source
+        ? await readKeys(client.log(source), wanted)
+        : new Map<number, Uint8Array>();
+      const jobs = found.jobs.map(({ key: sent, ...job }) => {
+        const key = sent ?? keys.get(job.offset);
+        return { ...job, key: key && bytesJson(key) };
+      });
+      const text = queueText(found, { all: args.all, keys, log: chosenLog(args), nowMs });
+      await printObject(args.writeOut, { ...found, jobs }, text);
+    });
   },
 });
-
-function jobJson({ key, ...job }: OpenJob): object {
-  return { ...job, key: key && bytesJson(key) };
-}
 
 export const retry = defineCommand({
   details:

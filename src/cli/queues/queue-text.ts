@@ -123,6 +123,8 @@ interface Showing {
   readonly all: boolean;
   /** The log that the advised commands must name. */
   readonly log: string | undefined;
+  /** The keys that the leader has not sent, by offset. */
+  readonly keys: ReadonlyMap<number, Uint8Array>;
   readonly nowMs: number;
 }
 
@@ -167,23 +169,27 @@ function summaryOf(queue: QueueDetails, log: string | undefined): (readonly [str
   return rows.flatMap(([label, text]) => (text === undefined ? [] : [[label, text] as const]));
 }
 
-function jobsText({ jobs, order, workers = [] }: QueueDetails, { all, nowMs }: Showing): string {
-  const needsAttention = ({ lastError, sinceTimestamp, state }: OpenJob): boolean =>
+/** Returns the jobs that are parked, and then those that have failed or have run for long. */
+export function notableJobs(jobs: readonly OpenJob[], nowMs: number): readonly OpenJob[] {
+  const isNotable = ({ lastError, sinceTimestamp, state }: OpenJob): boolean =>
     state === "parked" ||
     lastError !== undefined ||
     (state === "running" && nowMs - sinceTimestamp >= LONG_RUNNING_MS);
   const isParked = ({ state }: OpenJob): number => Number(state === "parked");
-  const chosen = all ? jobs : jobs.filter(needsAttention).sort((a, b) => isParked(b) - isParked(a));
+  return jobs.filter(isNotable).sort((a, b) => isParked(b) - isParked(a));
+}
+
+function jobsText({ jobs, workers = [] }: QueueDetails, { all, keys, nowMs }: Showing): string {
+  const chosen = all ? jobs : notableJobs(jobs, nowMs);
   if (chosen.length === 0) return "";
   const shown = all ? chosen : chosen.slice(0, JOBS_SHOWN);
   const names = new Map(workers.map(({ id, name }) => [id, name]));
-  const key: Column<OpenJob> = { header: "KEY", value: (job) => printable(job.key ?? "-") };
   const table = asTable(shown, [
     { header: "JOB", align: "right", value: ({ offset }) => offset },
     { header: "STATE", value: (job) => stateText(job, nowMs) },
     { header: "FOR", value: ({ sinceTimestamp }) => elapsedText(nowMs - sinceTimestamp) },
     { header: "ATTEMPT", align: "right", value: ({ attempt }) => attempt },
-    ...(order === "key" ? [key] : []),
+    { header: "KEY", value: ({ key, offset }) => printable(key ?? keys.get(offset) ?? "-") },
     { header: "WORKER", value: ({ workerId: id }) => (id && (names.get(id) || id)) ?? "-" },
     { header: "LAST ERROR", value: ({ lastError }) => lastError ?? "-" },
   ]);

@@ -1,0 +1,27 @@
+import type { Log, OpenJob } from "../../client/index.ts";
+
+/** The leader sends this much of a key too. */
+const KEY_BYTES = 100;
+/** Each key costs a read, so only the first jobs get theirs, and only if the nodes are quick. */
+const MAX_READS = 20;
+const PATIENCE_MS = 2000;
+
+/**
+ * Reads the keys that the leader has not sent, by offset. The leader has keys only while workers
+ * run a queue with order by key. A key that cannot be read is left out.
+ */
+export async function readKeys(
+  source: Log,
+  jobs: readonly OpenJob[],
+): Promise<ReadonlyMap<number, Uint8Array>> {
+  const keys = new Map<number, Uint8Array>();
+  const signal = AbortSignal.timeout(PATIENCE_MS);
+  const read = async ({ offset }: OpenJob): Promise<void> => {
+    const range = { from: { offset }, to: offset + 1 };
+    for await (const { key } of source.tail({ ...range, consistency: "local", signal }))
+      if (key !== null) keys.set(offset, Buffer.from(key).subarray(0, KEY_BYTES));
+  };
+  const lacking = jobs.filter(({ key }) => key === undefined).slice(0, MAX_READS);
+  await Promise.allSettled(lacking.map(read));
+  return keys;
+}

@@ -3,14 +3,11 @@ import type { LogIndex } from "../../common/brand.ts";
 import { FatalError, LogError } from "../../common/errors.ts";
 import {
   checkFrame,
-  FRAME_HEADER_BYTES,
-  frameLengthAt,
   headerChainAt,
   headerIndexAt,
   headerTermAt,
   viewOf,
 } from "../../common/frame.ts";
-import { MAX_PAYLOAD_BYTES } from "../../common/limits.ts";
 import type { LookupTrail } from "../lookup-trail.ts";
 import type { FaultyEntry, FrameRun } from "../types.ts";
 import type { IndexEntry } from "./index-entry.ts";
@@ -179,17 +176,12 @@ export class FrameReader {
     const start = await this.#startOf(segment, first, last, trail);
     if (segment.sealed && segment.storedBytes !== undefined)
       trail?.note("frame", "the file is compressed: a read inflates the blocks with its bytes");
-    const { position, term, chain } = start.indexEntry;
+    const { position, length, term, chain } = start.indexEntry;
     return this.#files.pool.use(this.#files.logPath(segment.stem), async (opened) => {
       const file = trail?.watch("frame", opened) ?? opened;
-      const available = start.end - position;
-      let bytes = Buffer.allocUnsafeSlow(Math.min(Math.max(maxBytes, MIN_READ_BYTES), available));
-      let filled = await file.read(bytes, position);
-      const wanted = wantedBytes(bytes.subarray(0, filled));
-      if (wanted > filled && wanted <= available) {
-        bytes = Buffer.allocUnsafeSlow(wanted);
-        filled = await file.read(bytes, position);
-      }
+      const wanted = Math.max(maxBytes, MIN_READ_BYTES, length);
+      const bytes = Buffer.allocUnsafeSlow(Math.min(wanted, start.end - position));
+      const filled = await file.read(bytes, position);
       return (
         intactRun(start, bytes.subarray(0, filled), maxBytes, last) ?? {
           index: first,
@@ -257,12 +249,6 @@ function intactRun(
     chunks: [bytes.subarray(0, at)],
     byteLength: at,
   };
-}
-
-/** Returns the length of the first frame from its unverified header, capped at the maximum. */
-function wantedBytes(bytes: Uint8Array): number {
-  if (bytes.length < FRAME_HEADER_BYTES) return 0;
-  return Math.min(frameLengthAt(viewOf(bytes), 0), FRAME_HEADER_BYTES + MAX_PAYLOAD_BYTES);
 }
 
 /** The error for a read that begins at a corrupt entry. */

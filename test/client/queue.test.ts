@@ -261,6 +261,20 @@ describe("A dead job", () => {
     expect([await written(2), attemptsOf(0)]).toEqual([billsOf(2), [1, 2]]);
   });
 
+  it("waits for the next worker if the last one stops before the dead letter", async () => {
+    const { order, start, written } = await startRig({ nodes: 1 });
+    await order(numbered(1));
+    const stop = new AbortController();
+    const options = { maxAttempts: 1, deadLetters: "dead" };
+    const fail = () => {
+      stop.abort();
+      throw new Error("no");
+    };
+    await start(fail, { ...options, signal: stop.signal }).done;
+    start(bill, options);
+    expect(await written(1, "dead")).toEqual(["0"]);
+  });
+
   it("is parked if the log of dead letters has been deleted", async () => {
     const { bills, client, cluster, order, start } = await startRig({ nodes: 1 });
     start(() => Promise.reject(new Error("no")), { maxAttempts: 1, deadLetters: "dead" });

@@ -164,8 +164,10 @@ class RoundPlanner {
     if (job.step === "park") return;
     if (job.delayMs > 0 && !this.#isDue(this.#situation.sinceMs(job) + job.delayMs, nowMs)) return;
     const canBury = ({ options }: Worker): boolean => options.deadLetters !== undefined;
-    if (job.step !== "bury" || workers.some(canBury)) places.give(job.offset, job.step);
-    else this.#release({ ...unchanged(job), step: "park" });
+    if (job.step !== "bury" || workers.some(canBury)) return places.give(job.offset, job.step);
+    // Without a worker the job waits, because the next worker may have a log for dead letters.
+    if (workers.some(({ isAvailable }) => isAvailable))
+      this.#release({ ...unchanged(job), step: "park" });
   }
 
   /** Opens new jobs until the workers or the window are full. Some may wait for their keys. */

@@ -167,8 +167,18 @@ function applyDeal(queue: QueueState, deal: Deal, sinceMs: number): void {
   if (deal.resume === true) queue.stopped = false;
 }
 
+/** The job has a `holder` from the start, because V8 is very slow to add a field to a copy. */
 function newJob(offset: number, sinceMs: number): OpenJob {
-  return { offset, step: "run", delayMs: 0, failures: 0, crashes: 0, attempt: 0, sinceMs };
+  return {
+    offset,
+    step: "run",
+    delayMs: 0,
+    failures: 0,
+    crashes: 0,
+    attempt: 0,
+    holder: undefined,
+    sinceMs,
+  };
 }
 
 /** Returns the attempt that a job has once it is dealt. Writing a dead letter is not an attempt. */

@@ -71,7 +71,8 @@ export class Replica implements ReplicaApi {
   readonly fileRepair: FileRepair;
   readonly fileServer: FileServer;
   readonly #context: ReplicaContext;
-  readonly #restored: RestoredState;
+  /** The changes are left out, because they can be many and only the applier needs them. */
+  readonly #restored: Omit<RestoredState, "changes">;
   readonly #cleaner: Cleaner;
   readonly #tier: RemoteTier;
   readonly #applier: Applier;
@@ -93,7 +94,8 @@ export class Replica implements ReplicaApi {
 
   private constructor(context: ReplicaContext, core: CoreLoop, restored: RestoredState) {
     this.#context = context;
-    this.#restored = restored;
+    const { changes, ...kept } = restored;
+    this.#restored = kept;
     this.#encryptionKeys = restored.state.encryptionKeys;
     this.core = core;
     this.leader = context.leader;
@@ -136,7 +138,7 @@ export class Replica implements ReplicaApi {
     this.#wasMember =
       this.#isMember() ||
       committed.some(({ membership }) => membersOf(membership).has(context.nodeId));
-    this.#applier.recovered(restored.changes);
+    this.#applier.recovered(changes);
   }
 
   /** Recovers the log. The replica sends nothing before `start`. */

@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
+import type { Frame } from "../../../common/frame.ts";
 import type { Scheduler } from "../../../common/ports.ts";
 import { Scope, within } from "../../../common/scope.ts";
 import type { Queue } from "../../../statemachine/queues.ts";
@@ -118,7 +119,8 @@ export class JobRecords implements KnownRecords {
    */
   read(wanted: readonly number[]): void {
     this.#open.shrink();
-    if (this.#aheadLoop.isIdle && !this.#ahead.isFull && this.readTo >= this.logStartOffset)
+    // Reading whenever there is any room would read the same bytes many times.
+    if (this.#aheadLoop.isIdle && !this.#ahead.isHalfFull && this.readTo >= this.logStartOffset)
       this.#aheadLoop.run(this.#readAhead());
     if (!this.#openLoop.isIdle) return;
     const { definition, jobs } = this.#queue;
@@ -136,10 +138,10 @@ export class JobRecords implements KnownRecords {
   async #readAhead(): Promise<void> {
     const from = this.readTo;
     if (!(await this.#waitFor(Offset(from)))) return;
-    const { end, records } = await this.#recordsFrom(from, AHEAD_READ_BYTES);
+    const { end, frames } = await this.#framesFrom(from, AHEAD_READ_BYTES);
     // The queue has skipped lost jobs meanwhile.
     if (this.readTo !== from) return;
-    for (const record of records) {
+    for (const record of recordsOf(frames, from)) {
       this.#ahead.add(copyOf(record));
       this.#noteKey(record);
       this.readTo = record.offset + 1;
@@ -157,8 +159,8 @@ export class JobRecords implements KnownRecords {
       if (found.isFull) break;
       if (offset >= end) {
         await this.#waitFor(Offset(offset));
-        const read = await this.#recordsFrom(offset, OPEN_READ_BYTES);
-        byOffset = new Map(read.records.map((record) => [record.offset, record]));
+        const read = await this.#framesFrom(offset, OPEN_READ_BYTES);
+        byOffset = new Map([...recordsOf(read.frames, offset)].map((one) => [one.offset, one]));
         end = read.end;
       }
       const record = byOffset.get(offset);
@@ -169,17 +171,17 @@ export class JobRecords implements KnownRecords {
     for (const offset of found.offsets()) this.#open.add(found.take(offset) as LogRecord);
   }
 
-  /** Returns all records from `from` up to `end`, which is higher. */
-  async #recordsFrom(from: number, maxBytes: number): Promise<Page> {
+  /** Returns the frames with all records from `from` up to `end`, which is higher. */
+  async #framesFrom(from: number, maxBytes: number): Promise<Page> {
     const { signal } = this.#life;
     const { nextOffset = 0, run } = await this.#reader().read(Offset(from), maxBytes, "local", {
       signal,
     });
     const frames = [...iterateFrames(Buffer.concat(run.chunks))];
-    const records = frames.flatMap(frameRecords).filter(({ offset }) => offset >= from);
-    const end = Math.max(nextOffset, (records.at(-1)?.offset ?? -1) + 1);
+    const { baseOffset = 0, recordCount = 0 } = frames.at(-1)?.header ?? {};
+    const end = Math.max(nextOffset, baseOffset + recordCount);
     if (end <= from) throw new LogError("UNAVAILABLE", `offset ${from} cannot be read yet`);
-    return { records, end };
+    return { frames, end };
   }
 
   /**
@@ -211,8 +213,14 @@ export class JobRecords implements KnownRecords {
 }
 
 interface Page {
-  readonly records: readonly LogRecord[];
+  readonly frames: readonly Frame[];
   readonly end: number;
+}
+
+/** Decodes one frame at a time, because the caller may not have room for all records. */
+function* recordsOf(frames: readonly Frame[], from: number): Iterable<LogRecord> {
+  for (const frame of frames)
+    for (const record of frameRecords(frame)) if (record.offset >= from) yield record;
 }
 
 /** Records by their offsets, in the order in which they were added. */
@@ -222,6 +230,10 @@ class KeptRecords {
 
   get isFull(): boolean {
     return this.#bytes >= KEPT_BYTES;
+  }
+
+  get isHalfFull(): boolean {
+    return this.#bytes >= KEPT_BYTES / 2;
   }
 
   offsets(): Iterable<number> {

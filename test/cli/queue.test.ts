@@ -102,6 +102,15 @@ describe("balsa queue work", () => {
     await stdoutOf("queue delete q --log missing --yes");
   });
 
+  it("ends when the reader of its output has gone, and fails no job for that", async () => {
+    await logWith("piped", "a", "b", "c");
+    const worker = startWorker("--log piped --max-attempts 2 -e", "cat");
+    worker.child.stdout?.destroy();
+    expect(await worker.finished).toMatchObject({ code: 0 });
+    expect(await described("piped")).toMatchObject({ lag: 3, parked: 0 });
+    await stdoutOf("queue delete q --log piped --yes");
+  });
+
   it("lets a command finish at the first signal", async () => {
     await logWith("gentle", "a", "b");
     const done = join(node.directory, "done");
@@ -131,9 +140,11 @@ describe("balsa queue work", () => {
     await untilGone(first);
     expect(await stopped.finished).toMatchObject({ code: 143 });
 
-    const killed = startWorker(flags, HANGS.replace("wait", "kill -9 $PPID; wait"));
-    await untilGone(await childOf(killed));
+    // The worker may die before it has told its guard the id of the process.
+    const file = join(node.directory, "pid");
+    const killed = startWorker(flags, `sleep 600 & echo $! > ${file}; kill -9 $PPID; wait`);
     expect((await killed.finished).stderr).toContain("the worker is gone");
+    await untilGone(Number(readFileSync(file, "utf8")));
 
     const limited = startWorker(`${flags} --job-timeout 500ms --max-attempts 1 -e`, HANGS);
     await untilGone(await childOf(limited));

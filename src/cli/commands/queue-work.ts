@@ -78,7 +78,7 @@ const flags = {
   "worker-name": { describe: "The name in `balsa queue describe` (default: host and process id)" },
   "job-json": {
     type: "boolean",
-    describe: "Write the whole job to stdin, as `balsa tail -w ndjson` prints a record",
+    describe: "Write the whole record to stdin, as `balsa tail -w ndjson` prints it",
   },
   "until-empty": {
     alias: "e",

@@ -9,7 +9,7 @@ interface InputOptions {
   readonly queue: string;
   /** The name of the log whose records are the jobs. */
   readonly log: string;
-  /** If true, stdin has the whole job as JSON, and not only its value. */
+  /** If true, stdin has the whole record as JSON, and not only its value. */
   readonly asJson: boolean;
 }
 
@@ -41,7 +41,7 @@ export function jobInputOf(
     JOB_TOMBSTONE: value === null ? "1" : undefined,
   };
   if (!asJson) return { env, stdin: value ?? new Uint8Array(0) };
-  return { env, stdin: Buffer.from(`${JSON.stringify({ ...recordJson(job), attempt })}\n`) };
+  return { env, stdin: Buffer.from(`${JSON.stringify(recordJson(job))}\n`) };
 }
 
 /** A key that is cut or converted could be mistaken for another one, so it is left out. */

@@ -1,8 +1,8 @@
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import type { Socket } from "node:net";
-import type { Readable } from "node:stream";
+import type { Readable, Writable } from "node:stream";
 import { stripVTControlCharacters } from "node:util";
 import { MAX_BATCH_BYTES } from "../../common/limits.ts";
 import { bytesText } from "../../runtime/config/quantity.ts";
@@ -12,8 +12,8 @@ import { endGroup, RUN_VARIABLE } from "./end-group.ts";
 
 /** The error of a job is taken from this much of the end of stderr. */
 const STDERR_BYTES = 64 << 10;
-/** A process that the command has left behind may keep stderr open, so the wait has a limit. */
-const LAST_STDERR_MS = 200;
+/** A process that the command has left behind may keep its output open, so the wait is short. */
+const LAST_OUTPUT_MS = 200;
 
 /** What a command receives for one job. */
 export interface JobInput {
@@ -23,7 +23,7 @@ export interface JobInput {
 
 export interface ProcessOptions {
   readonly command: readonly [program: string, ...args: string[]];
-  /** If false, the command writes to the worker's own stdout. */
+  /** If false, the command's stdout is copied to that of the worker. */
   readonly keepsStdout: boolean;
   /** Receives the error if the command cannot be started, which is not the fault of the job. */
   readonly cannotStart: (error: Error) => void;
@@ -99,11 +99,10 @@ export class JobProcesses implements AsyncDisposable {
   async #run(id: string, { env: given, stdin }: JobInput, end: AbortController): Promise<Buffer> {
     const { cannotStart, command, keepsStdout } = this.#options;
     const [program, ...args] = command;
-    const stdio = ["pipe", keepsStdout ? "pipe" : "inherit", "pipe"] as const;
     const env = { ...given, [RUN_VARIABLE]: id };
-    let child: ChildProcess;
+    let child: ChildProcessWithoutNullStreams;
     try {
-      child = spawn(program, args, { env, stdio: [...stdio], detached: true });
+      child = spawn(program, args, { env, detached: true });
       if (child.pid === undefined) await once(child, "spawn");
     } catch (thrown) {
       const failure = invalidValue("<command>", `it cannot start: ${(thrown as Error).message}`);
@@ -113,43 +112,59 @@ export class JobProcesses implements AsyncDisposable {
     const group = child.pid as number;
     this.#tellGuard(`started ${id} ${group}`);
     // A command need not read its input.
-    child.stdin?.on("error", () => {}).end(stdin);
+    child.stdin.on("error", () => {}).end(stdin);
     try {
       const ended = once(end.signal, "abort").then(() => Promise.reject(end.signal.reason));
-      return await Promise.race([outputOf(child, end), ended]);
+      return await Promise.race([outputOf(child, keepsStdout, end), ended]);
     } catch (thrown) {
       // No process of this attempt may still run beside the next one.
       await endGroup(group);
       throw thrown;
     } finally {
-      child.stdin?.destroy();
-      child.stdout?.destroy();
-      (child.stderr as Socket).unref();
+      child.stdin.destroy();
+      for (const output of [child.stdout, child.stderr]) (output as Socket).unref();
     }
   }
 }
 
 /** Waits until the command has exited and its output is complete. */
-async function outputOf(child: ChildProcess, end: AbortController): Promise<Buffer> {
-  const stdout = child.stdout === null ? Buffer.alloc(0) : collect(child.stdout, end);
-  const stderr = child.stderr as Readable;
+async function outputOf(
+  child: ChildProcessWithoutNullStreams,
+  keepsStdout: boolean,
+  end: AbortController,
+): Promise<Buffer> {
+  const { stderr, stdout } = child;
+  const results = keepsStdout ? collect(stdout, end) : Buffer.alloc(0);
+  // If the command wrote to the worker's stdout itself, a closed pipe would fail every job.
+  if (!keepsStdout) forward(stdout, process.stdout);
+  forward(stderr, process.stderr);
   let lastBytes = Buffer.alloc(0);
-  stderr.on("error", () => {});
   stderr.on("data", (chunk: Buffer) => {
     lastBytes = Buffer.concat([lastBytes, chunk]).subarray(-STDERR_BYTES);
-    if (!process.stderr.write(chunk)) {
-      // The command waits for a slow terminal, so that its output does not fill the memory.
-      stderr.pause();
-      process.stderr.write("", () => stderr.resume());
-    }
   });
   const [code, signal] = (await once(child, "exit")) as [number | null, string | null];
-  if (code === 0) return stdout;
-  if (!stderr.closed)
-    await once(stderr, "close", { signal: AbortSignal.timeout(LAST_STDERR_MS) }).catch(() => {});
+  await Promise.all([lastOutputOf(stdout), lastOutputOf(stderr)]);
+  if (code === 0) return results;
   const how = code === null ? `ended by ${signal}` : `exit code ${code}`;
   const line = lastUsefulLine(lastBytes.toString());
   throw new Error(line === undefined ? how : `${how}: ${line}`);
+}
+
+/** Copies a stream. The command waits for a slow reader, so that its output fills no memory. */
+function forward(from: Readable, to: Writable): void {
+  from.on("error", () => {});
+  from.on("data", (chunk: Buffer) => {
+    from.pause();
+    to.write(chunk, () => from.resume());
+  });
+}
+
+/** Waits for the rest of what a command has printed before it exited. */
+async function lastOutputOf(stream: Readable): Promise<void> {
+  do {
+    if (stream.closed) return;
+    await once(stream, "close", { signal: AbortSignal.timeout(LAST_OUTPUT_MS) }).catch(() => {});
+  } while (stream.isPaused());
 }
 
 /** Collects a stream. It ends the run if that has more bytes than the results of a job may have. */

@@ -64,7 +64,7 @@ describe("the input of a command", () => {
   it("marks a tombstone, and has any key in JSON", () => {
     const { env, stdin } = inputOf({ key: Uint8Array.of(255), value: null }, true);
     expect(env["JOB_TOMBSTONE"]).toBe("1");
-    expect(JSON.parse(String(stdin))).toMatchObject({ key: { base64: "/w==" }, attempt: 2 });
+    expect(JSON.parse(String(stdin))).toMatchObject({ key: { base64: "/w==" }, value: null });
   });
 });
 

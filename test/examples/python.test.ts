@@ -1,18 +1,22 @@
-import { execFile } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { afterAll, beforeAll, describe, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { connect } from "../../src/index.ts";
+import { ProcessCluster } from "../support/cluster.ts";
 import { checkExample } from "../support/example-program.ts";
 import { USER_ENVIRONMENT } from "../support/environment.ts";
+import { eventually, PATIENT } from "../support/until.ts";
 
 const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
 /** The example runs as it does for a reader, in a new Python environment with its one package. */
-describe("The Python example", () => {
+describe("A Python example", () => {
   let directory: string;
 
   beforeAll(async () => {
@@ -37,4 +41,34 @@ describe("The Python example", () => {
       env: { PYTHONPATH: `${ROOT}proto` },
       value: "hello from Python",
     }));
+
+  it("works off a queue and parks a bad job, while the leader is killed", async () => {
+    await using cluster = await ProcessCluster.start("1MiB");
+    await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    const words = [`${ROOT}docs/examples/4-worker.py`, ...cluster.endpoints];
+    const env = { ...process.env, PYTHONPATH: `${ROOT}proto` };
+    const worker = spawn(`${directory}/bin/python`, words, { env });
+    let output = "";
+    for (const stream of [worker.stdout, worker.stderr])
+      stream.on("data", (text) => (output += text));
+    const reaches = (finished: number) =>
+      eventually(`${finished} finished jobs and a parked one`, async () => {
+        expect(worker.exitCode, output).toBeNull();
+        const [queue] = await client.admin.queues();
+        return queue?.totals.finished === finished && queue.parked === 1;
+      });
+    try {
+      await client.producer().appendBatch(["3", "four", "5"]);
+      await reaches(2);
+      await cluster.killHard(await cluster.leader());
+      await client.producer().append("6");
+      await reaches(3);
+    } finally {
+      worker.kill("SIGKILL");
+    }
+    await once(worker, "close");
+    expect(output).toBe("3 squared is 9\n5 squared is 25\n6 squared is 36\n");
+    const { jobs } = await client.admin.describeQueue("squares");
+    expect(jobs).toMatchObject([{ attempt: 2, lastError: expect.stringContaining("four") }]);
+  });
 });

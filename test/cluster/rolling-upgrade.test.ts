@@ -1,3 +1,4 @@
+import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/index.ts";
@@ -60,6 +61,30 @@ async function loadOn(cluster: ProcessCluster, library: Library, log = "default"
   return { log, clients };
 }
 
+/** Works off a queue until a job arrives, and returns the offset of that job. */
+async function firstJobIn(log: present.Log): Promise<number | undefined> {
+  const stop = new AbortController();
+  const offsets: number[] = [];
+  const handler = ({ offset }: present.Job): void => {
+    offsets.push(offset);
+    stop.abort();
+  };
+  await log.queue("first").work(handler, { signal: stop.signal });
+  return offsets[0];
+}
+
+/** A worker is told that old nodes have no queues, and a backup does not need their list. */
+async function expectNoQueues(cluster: ProcessCluster, hasNamedLogs: boolean): Promise<void> {
+  await using client = await present.connect({ endpoints: [...cluster.endpoints] });
+  for (const log of hasNamedLogs ? [client, client.log("bills")] : [client])
+    await expect(firstJobIn(log)).rejects.toMatchObject({
+      hint: expect.stringContaining("balsa upgrade"),
+    });
+  if (!hasNamedLogs) return;
+  const folder = join(cluster.dataDirectories.get("n1") ?? "", "..", "backups");
+  expect(await cluster.balsa("backup", "create", folder)).toContain("3 logs");
+}
+
 describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersion }) => {
   it("is upgraded node by node under load, can go back, and reaches the next version", async () => {
     // If this clone lacks the commit, `.ci/run` says so and skips this file.
@@ -79,6 +104,7 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     expect(await seenBy(present, cluster)).toEqual(seen);
     await using client = await present.connect({ endpoints: [...cluster.endpoints] });
     await expect(client.admin.changeSettings(INDEXED)).rejects.toThrow("too old for key.index");
+    await expectNoQueues(cluster, hasNamedLogs);
 
     const restart = async (nodeId: string, program?: string): Promise<void> => {
       await cluster.stopNode(nodeId);
@@ -106,7 +132,14 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     await expect(client.admin.changeSettings(INDEXED)).rejects.toThrow("run `balsa upgrade`");
     if (hasNamedLogs)
       await expect(client.logs.create("keyed", INDEXED)).rejects.toThrow("run `balsa upgrade`");
+    const queueLogs = hasNamedLogs ? [client, client.log("bills")] : [client];
+    for (const log of queueLogs)
+      await expect(firstJobIn(log)).rejects.toMatchObject({
+        code: "INVALID_ARGUMENT",
+        hint: expect.stringContaining("balsa upgrade"),
+      });
     expect(await client.admin.upgrade()).toEqual({ clusterVersion: CLUSTER_VERSION });
+    for (const log of queueLogs) expect(await firstJobIn(log)).toBe(0);
     await eventually("every log on every node has reached the newest version", async () =>
       (await versions()).every((version) => version === CLUSTER_VERSION),
     );

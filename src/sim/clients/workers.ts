@@ -12,15 +12,21 @@ import { WorkerCalls } from "./worker-calls.ts";
 const SIGNAL_WITHIN_MS = 30_000;
 const CRASH_WITHIN_MS = 30_000;
 
+/**
+ * Ordinary jobs end at multiples of this time. So most faults meet running jobs, and the outcomes
+ * share their entries, which makes a run much cheaper.
+ */
+const TICK_MS = 250;
+
 /** The ways in which a job can go wrong, each with its fraction of all jobs. */
 const TROUBLES = [
   ["is slow", 0.02],
-  ["throws once", 0.02],
-  ["throws", 0.008],
-  ["hangs once", 0.003],
-  ["hangs", 0.002],
-  ["kills", 0.004],
-  ["blocks", 0.002],
+  ["throws once", 0.03],
+  ["throws", 0.015],
+  ["hangs once", 0.004],
+  ["hangs", 0.003],
+  ["kills", 0.008],
+  ["blocks", 0.004],
 ] as const;
 
 function troubleOf(fate: number): (typeof TROUBLES)[number][0] | undefined {
@@ -55,7 +61,7 @@ export class JobWorker extends QueueProgram {
       this.#behave(run, job, leaseMs),
     );
     await log.queue(QUEUE_NAME, { ...work.options, from }).work(handler, {
-      concurrency: this.oneOf(1, 4, 16),
+      concurrency: this.oneOf(1, 4, 8),
       maxAttempts: work.maxAttempts,
       deadLetters: this.#drawDeadLetters(),
       retryDelayMs: this.oneOf(0, 50, 400),
@@ -85,7 +91,7 @@ export class JobWorker extends QueueProgram {
     const has = (wanted: "throws" | "hangs"): boolean =>
       trouble === wanted || (trouble === `${wanted} once` && attempt === 1);
     host.handle();
-    if (trouble === undefined) return;
+    if (trouble === undefined) return host.sleep(TICK_MS - (host.process.nowMs % TICK_MS));
     await host.sleep(randomInteger(this.random, 1, trouble === "is slow" ? 1500 : 20));
     if (has("throws")) throw new Error(`job ${offset} has failed`);
     if (trouble === "blocks" && attempt === 1) await host.stall(1.5 * leaseMs);

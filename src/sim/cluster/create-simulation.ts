@@ -14,10 +14,11 @@ const SPARE_HOSTS = 4;
 /** The fraction of simulations that have as many features as a cluster can have at once. */
 const ALL_FEATURES_SHARE = 1 / 3;
 /**
- * The fraction of the remaining simulations that have named logs, the most expensive feature. In
- * total, half of all runs have them.
+ * The fraction of the remaining simulations that have each of the expensive features. In total,
+ * half of all runs have named logs, and half have a queue.
  */
-const LOGS_SHARE = 1 / 4;
+const EXPENSIVE_SHARE = 1 / 4;
+const EXPENSIVE: readonly Feature[] = ["logs", "queues"];
 
 /**
  * Creates the cluster of a run, with the features of its fault mix and the sizes drawn from its
@@ -54,6 +55,7 @@ function drawFeatures(random: Random, from: readonly Feature[]): readonly Featur
   const all = random.next() < ALL_FEATURES_SHARE;
   // Compaction and remote storage exclude each other, because a compacted log stays on the nodes.
   const excluded: Feature = random.next() < 0.5 ? "compaction" : "remote storage";
-  const isDrawn = (feature: Feature) => random.next() < (feature === "logs" ? LOGS_SHARE : 0.6);
+  const isDrawn = (feature: Feature) =>
+    random.next() < (EXPENSIVE.includes(feature) ? EXPENSIVE_SHARE : 0.6);
   return from.filter((feature) => feature !== excluded && (all || isDrawn(feature)));
 }

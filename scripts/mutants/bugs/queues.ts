@@ -25,6 +25,20 @@ export const QUEUE_BUGS: readonly Mutant[] = [
     simulation,
   },
   {
+    name: "repeated-outcome-lacks-results",
+    title: "a worker that joins again repeats its outcomes without their results",
+    source: "an acknowledgement that is separate from the write of the results",
+    breaks: "A job is finished, and its results are never written.",
+    edits: [
+      {
+        file: "client/worker.ts",
+        find: "if (outcome) stream.report(outcome);",
+        replace: "if (outcome) stream.report({ ...outcome, results: new Uint8Array(0) });",
+      },
+    ],
+    simulation,
+  },
+  {
     name: "waiting-job-frees-key",
     title: "a job that waits for its next attempt does not hold back its key",
     source: "a queue that keeps the order of a key only while no job fails",

@@ -273,7 +273,10 @@ export class TailIterator<V> implements Tail<V> {
   }
 
   get #done(): boolean {
-    return this.#end !== undefined && (this.#position ?? 0) >= this.#end;
+    const position = this.#position ?? 0;
+    // Only a node's first message tells whether a history may skip deleted records.
+    if (this.#isHistory && !this.#begun && position > 0) return false;
+    return this.#end !== undefined && position >= this.#end;
   }
 
   /**
@@ -317,8 +320,8 @@ export class TailIterator<V> implements Tail<V> {
     const start = this.#position ?? 0;
     if (keyIndexed !== true || !this.#isHistory || start === 0) return;
     if (onTrimmed !== "skip-to-start") throw lostBeginning(start, SKIP_TO_START);
-    this.#skipped = start;
-    await onSkipped?.(start);
+    this.#skipped = Math.min(start, this.#end ?? start);
+    await onSkipped?.(this.#skipped);
   }
 
   /** Reads from one node. Calls `served` when the node advances the tail or has no more records. */

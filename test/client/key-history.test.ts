@@ -77,6 +77,15 @@ describe("The history of a key", () => {
     expect((await load(client, "a", { from: { offset: 2 } })).values).toEqual(["2"]);
   });
 
+  it("says so too if all offsets before its end are deleted", async () => {
+    const client = await trimmed(true);
+    for (const to of [1, 2])
+      await expect(load(client, "a", { to })).rejects.toMatchObject({ code: "OFFSET_TRIMMED" });
+    const onSkipped = vi.fn<(offsets: number) => void>();
+    const rest = await load(client, "a", { to: 1, onTrimmed: "skip-to-start", onSkipped });
+    expect([rest.values, onSkipped.mock.calls]).toEqual([[], [[1]]]);
+  });
+
   it("begins at the start of a trimmed log without key.index", async () => {
     expect((await load(await trimmed(false), "a")).values).toEqual(["2"]);
   });

@@ -12,6 +12,7 @@ import { splitBatch } from "../../../wire/records/record-batch.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 import type { AppendAck, Expectation } from "./append-api.ts";
 import { CommittedKeys, type KeyIndexes } from "./committed-keys.ts";
+import type { ProducerFences } from "./producer-fences.ts";
 import { StampedKeys } from "./stamped-keys.ts";
 
 /**
@@ -29,13 +30,15 @@ export type DeferredAnswer = () => AppendAck | LogError;
 export class Admission {
   readonly #context: ReplicaContext;
   readonly #index: CommittedKeys;
+  readonly #fences: ProducerFences;
   #cursors = new CursorTable();
   /** Undefined until the first append with a condition on a key arrives. */
   #keys: StampedKeys | undefined;
 
-  constructor(context: ReplicaContext, indexes: KeyIndexes) {
+  constructor(context: ReplicaContext, indexes: KeyIndexes, fences: ProducerFences) {
     this.#context = context;
     this.#index = new CommittedKeys(context, indexes);
+    this.#fences = fences;
   }
 
   /** The named producers and groups as they will be when all stamped entries are applied. */
@@ -71,7 +74,7 @@ export class Admission {
 
   /** Begins a group of appends that will be stamped together, after all entries stamped so far. */
   group(): AppendChecks {
-    return new AppendChecks(this.#context, this.#cursors, () => this.#stampedKeys());
+    return new AppendChecks(this.#context, this.#cursors, () => this.#stampedKeys(), this.#fences);
   }
 
   /**
@@ -80,6 +83,11 @@ export class Admission {
    */
   load(appends: readonly ProposedEntry[], at: number): Promise<void> | undefined {
     return this.#index.load(appends, at, (key) => this.#stampedKeys().asksIndex(key));
+  }
+
+  /** Called when the appends that waited for {@link load} are decided. */
+  unload(): void {
+    this.#index.unload();
   }
 
   #stampedKeys(): StampedKeys {
@@ -105,14 +113,21 @@ export class AppendChecks {
   readonly #context: ReplicaContext;
   readonly #cursors: CursorTable;
   readonly #keys: () => StampedKeys;
+  readonly #fences: ProducerFences;
   readonly #next = new Map<number, number>();
   /** The offset that the first record of the group will get. */
   readonly #baseOffset: number;
 
-  constructor(context: ReplicaContext, cursors: CursorTable, keys: () => StampedKeys) {
+  constructor(
+    context: ReplicaContext,
+    cursors: CursorTable,
+    keys: () => StampedKeys,
+    fences: ProducerFences,
+  ) {
     this.#context = context;
     this.#cursors = cursors;
     this.#keys = keys;
+    this.#fences = fences;
     this.#baseOffset = context.log.tail.nextOffset;
   }
 
@@ -122,14 +137,14 @@ export class AppendChecks {
    * @returns undefined if the append enters the log, and otherwise its answer
    */
   admit(append: ProposedEntry, records: number): DeferredAnswer | undefined {
-    const { expect, payload, producer, recordCount } = append;
+    const { expect, producer, recordCount } = append;
     const isNamed = producer !== undefined && producer.id >= FIRST_NAMED_ID;
     // Duplicates are detected first, so that a repeated append does not fail a condition because of
     // its own first copy.
     const answer =
       (isNamed ? this.#known(producer, recordCount) : undefined) ??
       (isNamed ? this.#beyondEnd(producer, records) : undefined) ??
-      (expect && (this.#unexpected(expect, records) ?? this.#unexpectedKey(expect, payload)));
+      (expect && (this.#unexpected(expect, records) ?? this.#unexpectedKey(expect, append)));
     if (answer !== undefined) return answer;
     if (isNamed) {
       const { kind = "producer" } = this.#cursors.get(producer.id) ?? {};
@@ -182,12 +197,19 @@ export class AppendChecks {
       });
   }
 
-  #unexpectedKey({ lastKeyOffset }: Expectation, payload: Uint8Array): DeferredAnswer | undefined {
+  #unexpectedKey(
+    { lastKeyOffset }: Expectation,
+    { payload, producer }: ProposedEntry,
+  ): DeferredAnswer | undefined {
     if (lastKeyOffset === undefined) return undefined;
     const key = splitBatch(payload)[0]?.key;
     if (key === undefined) return () => NO_KEY;
     const newest = this.#keys().newest(key);
-    if (newest instanceof LogError) return () => newest;
+    if (newest instanceof LogError) {
+      // The producer will send this append again, so its later appends must not overtake it.
+      if (newest.retryable && producer !== undefined) this.#fences.close(producer.id);
+      return () => newest;
+    }
     // A deleted key counts as missing. The offset of its tombstone also meets the condition.
     const actual = newest === undefined || newest.isTombstone ? null : newest.offset;
     if (lastKeyOffset === actual || lastKeyOffset === newest?.offset) return undefined;

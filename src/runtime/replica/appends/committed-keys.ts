@@ -84,6 +84,11 @@ export class CommittedKeys {
       loadAll().finally(cancel).then(resolve, reject);
     });
   }
+
+  /** Releases the loaded blocks, which count towards no budget. */
+  unload(): void {
+    this.#search = undefined;
+  }
 }
 
 const NOT_LOADED = new LogError("UNAVAILABLE", "the leader could not read its key index in time", {

@@ -72,7 +72,7 @@ export class ProposalQueue {
   /** @param gate confirms that this node still leads */
   constructor(context: ReplicaContext, gate: ReadGate, indexes: KeyIndexes) {
     this.#context = context;
-    this.#admission = new Admission(context, indexes);
+    this.#admission = new Admission(context, indexes, this.#fences);
     this.#beginning = new LogBeginning(context, {
       propose: (entries, settle) => this.#proposeOwn(entries, settle),
       retry: () => this.#tryOpen(),
@@ -369,18 +369,19 @@ export class ProposalQueue {
     };
     const taken = this.#queue.takeGathered(isEncrypted ? ENCRYPTED_AT_ONCE : undefined);
     for (const [at, append] of taken.entries()) {
-      // A newer connection of the same producer may have been opened since the append was gathered.
-      const fenced = this.#fences.check(append.producer);
-      if (fenced !== undefined) {
-        this.#context.metrics.proposals.failed(1, fenced.code);
-        append.settle?.(fenced);
-        continue;
-      }
       // A condition on a key sees only stamped records, so the earlier appends are stamped first.
       if (append.expect?.lastKeyOffset !== undefined) {
         proposeGroup();
         const loading = this.#open ? this.#admission.load(taken, at) : undefined;
         if (loading !== undefined) return this.#flushAfter(loading, taken.slice(at));
+      }
+      // Since the append was gathered, its producer may have opened a newer connection, or one of
+      // its appends may have been refused, also in the group that was just proposed.
+      const fenced = this.#fences.check(append.producer);
+      if (fenced !== undefined) {
+        this.#context.metrics.proposals.failed(1, fenced.code);
+        append.settle?.(fenced);
+        continue;
       }
       const answer = needsAdmission(append)
         ? (admission ??= this.#admission.group()).admit(append, records)
@@ -406,6 +407,7 @@ export class ProposalQueue {
     const resume = () => {
       this.#isLoading = false;
       this.#flush();
+      if (!this.#isLoading) this.#admission.unload();
     };
     loading.then(() => scheduler.defer(resume), fail);
   }

@@ -1,0 +1,66 @@
+import { describe, expect, it } from "vitest";
+import { LogError } from "../../../../src/common/errors.ts";
+import type { LogNode } from "../../../../src/runtime/node.ts";
+import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
+import { put } from "../history/indexed-cluster.ts";
+import { SmallCluster } from "../maintenance/small-cluster.ts";
+
+interface Sent {
+  readonly key: string;
+  readonly bytes?: number;
+  readonly lastKeyOffset?: null;
+}
+
+async function start(): Promise<{ cluster: SmallCluster; leader: LogNode }> {
+  const cluster = await SmallCluster.started(1, { keyIndex: true }, { maxUncommittedBytes: 4096 });
+  const leader = await cluster.leader();
+  await cluster.simulation.runFor(500);
+  return { cluster, leader };
+}
+
+/** Sends appends as one stream does. Returns the offset or the error code of each. */
+function stream(leader: LogNode, appends: readonly Sent[]): Promise<(number | string)[]> {
+  const { proposals } = leader.defaultLog.replica();
+  proposals.openProducer(7, 1);
+  const send = ({ key, bytes = 1, lastKeyOffset }: Sent, sequence: number) => {
+    const record = { key: Buffer.from(key), value: Buffer.alloc(bytes), headers: [] };
+    const batch = {
+      payload: encodeRecordBatch([record]),
+      recordCount: 1,
+      producer: { id: 7, epoch: 1, sequence },
+      expect: { lastKeyOffset },
+    };
+    return new Promise<number | string>((resolve) =>
+      proposals.append(batch, (result) =>
+        resolve(result instanceof LogError ? result.code : result.offset),
+      ),
+    );
+  };
+  return Promise.all(appends.map(send));
+}
+
+describe("the appends of one producer, with a condition on a key", () => {
+  it("do not overtake an append for which the leader had no room", async () => {
+    const { cluster, leader } = await start();
+    await cluster.result(put(leader, ["first"], null));
+    const sent = stream(leader, [
+      { key: "a", bytes: 3000 },
+      { key: "b", bytes: 3000 },
+      { key: "b", lastKeyOffset: null },
+    ]);
+    expect(await cluster.result(sent)).toEqual([1, "BACKPRESSURE", "PRODUCER_FENCED"]);
+  });
+
+  it("do not overtake an append whose condition the index cannot decide yet", async () => {
+    const { cluster, leader } = await start();
+    const sent = stream(leader, [{ key: "a" }, { key: "b", lastKeyOffset: null }, { key: "b" }]);
+    expect(await cluster.result(sent)).toEqual([0, "UNAVAILABLE", "PRODUCER_FENCED"]);
+  });
+
+  it("go on after a false condition", async () => {
+    const { cluster, leader } = await start();
+    await cluster.result(put(leader, ["a"], null));
+    const sent = stream(leader, [{ key: "a", lastKeyOffset: null }, { key: "b" }]);
+    expect(await cluster.result(sent)).toEqual(["EXPECTATION_FAILED", 1]);
+  });
+});

@@ -1,4 +1,5 @@
 import { LogError } from "../common/errors.ts";
+import { MIN_LEASE_MS } from "../common/limits.ts";
 import type { Cancel } from "../common/ports.ts";
 import { deferred } from "../common/promises.ts";
 import type { Channel, ClientListener, ClientStream } from "../wire/call-network.ts";
@@ -55,7 +56,9 @@ export class WorkStream {
     };
     this.#call = channel.duplex("Work", listener, false);
     this.#write({ ...HEARTBEAT, ...first });
-    this.#beat(Math.min(HEARTBEAT_MS, first.join.leaseMs / 4));
+    // The leader notices the end of a job's time limit only when it hears from the worker.
+    const { jobTimeoutMs, leaseMs } = first.join;
+    this.#beat(Math.min(HEARTBEAT_MS, leaseMs / 4, Math.max(jobTimeoutMs, MIN_LEASE_MS) / 4));
   }
 
   /** Resolves with the reason when the stream ends, however it ends. */

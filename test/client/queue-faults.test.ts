@@ -1,9 +1,10 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
 import { codecs, type Job } from "../../src/index.ts";
+import { LocalLog } from "../../src/runtime/local-log.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import { SmallCluster } from "../runtime/replica/maintenance/small-cluster.ts";
-import { bill, never, numbered, startRig } from "./queue-rig.ts";
+import { bill, type Handler, never, numbered, startRig } from "./queue-rig.ts";
 
 const billsOf = (count: number) => numbered(count).map((value) => `bill ${value}`);
 const keyed = (count: number, keys: number) =>
@@ -80,6 +81,46 @@ describe("The jobs of a worker", () => {
     });
     expect((await written(39)).toSorted()).toEqual(billsOf(40).toSpliced(5, 1).toSorted());
     expect(await values("dead")).toEqual(["5"]);
+  });
+
+  it("do not run out of time because another job blocks their process", async () => {
+    const { cluster, order, start, values, written } = await startRig({ nodes: 1 });
+    await order(numbered(3));
+    const options = { concurrency: 3, maxAttempts: 2, jobTimeoutMs: 500, leaseMs: 4000 };
+    const handler: Handler = async (job, worker) => {
+      await cluster.sleep(job.offset === 0 ? 10 : 100);
+      if (job.offset !== 0) return bill(job);
+      worker.current.process.pause();
+      start(handler, { ...options, deadLetters: "dead" });
+      return never();
+    };
+    start(handler, { ...options, deadLetters: "dead" });
+    await written(1, "dead");
+    await cluster.sleep(2000);
+    expect([await values("dead"), await values("bills")]).toEqual([["0"], ["bill 1", "bill 2"]]);
+  });
+});
+
+describe("A leader that has not recovered the source yet", () => {
+  it("keeps its workers, and hands the leadership over if that takes long", async () => {
+    const { cluster, order, runs, start, written } = await startRig();
+    await order(numbered(1));
+    start((job) => (job.offset === 0 ? never() : bill(job)), { concurrency: 2 });
+    await cluster.until(() => runs.length === 1);
+    const leader = await cluster.leader({ log: "bills" });
+    const spy = vi.spyOn(LocalLog.prototype, "replica");
+    onTestFinished(() => spy.mockRestore());
+    spy.mockImplementation(function (this: LocalLog) {
+      const isRecovering = this.name === "orders" && this.nodeId === leader;
+      if (!isRecovering && this.recoveredReplica !== undefined) return this.recoveredReplica;
+      throw new LogError("UNAVAILABLE", "the log is being recovered");
+    });
+    await cluster.sleep(17_000);
+    expect(await cluster.leader({ log: "bills" })).not.toBe(leader);
+    spy.mockRestore();
+    await order(["1"]);
+    expect(await written(1)).toEqual(["bill 1"]);
+    expect(runs).toHaveLength(2);
   });
 });
 

@@ -41,11 +41,15 @@ export class Crew {
     this.#name = name;
     this.#texts = new QueueTexts(context, queue.definition.hash);
     this.#changed = changed;
-    // Each worker of an earlier leader gets one lease to come back.
-    for (const [id, jobs] of jobsByWorker(queue)) {
+  }
+
+  /** Gives each worker that holds jobs and has not joined here one lease to come back. */
+  awaitHolders(nowMs: number): void {
+    for (const [id, jobs] of jobsByWorker(this.#queue)) {
+      if (this.#workers.has(id)) continue;
       const options = { ...ABSENT, ...jobs[0]?.holder };
       const held = this.#deliveries(jobs.map(idOf));
-      this.#workers.set(id, new Worker(id, options, held, context.clock.nowMs()));
+      this.#workers.set(id, new Worker(id, options, held, nowMs));
     }
   }
 
@@ -74,7 +78,7 @@ export class Crew {
         worker ??= this.#connect(id, joining);
         worker.heard(outcomes, clock.nowMs());
         if (stops) worker.stopping ??= { reason: undefined };
-        if (isNews) this.#changed();
+        if (isNews || worker.hasOverdueJob) this.#changed();
       },
       drained: this.#changed,
       leave: (mayReturn) => {

@@ -44,6 +44,7 @@ export class Dealer {
   #records: JobRecords | undefined;
   /** The outcomes that the latest round has recorded, until they are answered. */
   #committed = NO_OUTCOMES;
+  #hasBegun = false;
   #isBusy = false;
   #isWoken = false;
   #hasEnded = false;
@@ -114,6 +115,9 @@ export class Dealer {
     if (state.appliedIndex < this.#awaitedIndex) return this.#wakeAfter(REFUSED_PAUSE_MS);
     if (state.queues.get(this.#queue.id) === undefined) return this.end(deletedQueue(this.#name));
     const nowMs = clock.nowMs();
+    // The holders are known only here, because a deal of an earlier dealer may have been under way.
+    if (!this.#hasBegun) this.crew.awaitHolders(nowMs);
+    this.#hasBegun = true;
     const leaseLookMs = this.crew.checkLeases(nowMs);
     this.#followSource();
     this.crew.answer(this.#committed);
@@ -185,7 +189,10 @@ export class Dealer {
     try {
       this.#records.follow();
     } catch (thrown) {
-      this.crew.stopAll(LogError.from(thrown));
+      const error = LogError.from(thrown);
+      // The source is still being recovered. Its reads fail too, and are repeated.
+      if (error.code === "UNAVAILABLE") return;
+      this.crew.stopAll(error);
       this.#stopReading();
     }
   }

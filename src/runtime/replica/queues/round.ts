@@ -34,7 +34,7 @@ export interface Round {
   readonly deal: Deal | undefined;
   /** The outcomes that these entries record. */
   readonly outcomes: ReadonlySet<Outcome>;
-  /** The time at which a delay or a time limit ends next. */
+  /** The time at which a delay ends next. */
   readonly dueMs: number;
 }
 
@@ -114,7 +114,7 @@ class RoundPlanner {
 
   /** Takes away the jobs of a lost worker, those that ran too long, and those without a record. */
   #takeBack(worker: Worker, jobs: readonly OpenJob[]): void {
-    const { nowMs, records } = this.#situation;
+    const { records } = this.#situation;
     const { delivered, holder, isLost, options } = worker;
     const ranAlone = jobs.filter(({ offset }) => delivered.has(offset)).length === 1;
     for (const job of jobs) {
@@ -122,7 +122,7 @@ class RoundPlanner {
       if (delivery === undefined) {
         if (isLost || records?.isGone(job.offset) === true) this.#release(unchanged(job));
       } else if (isLost) this.#release(afterCrash(job, holder, ranAlone));
-      else if (job.step !== "bury" && this.#isDue(delivery.sinceMs + options.jobTimeoutMs, nowMs))
+      else if (worker.isOverdue(delivery))
         this.#release(afterFailure(job, timedOut(options.jobTimeoutMs), options));
     }
   }

@@ -38,6 +38,7 @@ export class Worker {
   /** Whether its lease was over at the latest call of `checkLease`. */
   isLost = false;
   #lease: Lease;
+  #heardMs = Number.NEGATIVE_INFINITY;
   #outcomeBytes = 0;
 
   constructor(id: number, options: WorkerOptions, held: readonly Delivery[], nowMs: number) {
@@ -55,11 +56,25 @@ export class Worker {
 
   heard(outcomes: readonly Outcome[], nowMs: number): void {
     this.#lease.renew(nowMs);
+    this.#heardMs = nowMs;
     for (const outcome of outcomes) {
       this.outcomes.push(outcome);
       this.#outcomeBytes += bytesOf(outcome);
     }
     if (this.#outcomeBytes >= MAX_OUTCOME_BYTES) this.stream?.pause();
+  }
+
+  /**
+   * Returns whether a job has run out of time. That needs a message from after the time limit,
+   * because a silent worker may be blocked by another job, and its lease decides that case.
+   */
+  isOverdue({ id, sinceMs }: Delivery): boolean {
+    return !id.dead && this.#heardMs >= sinceMs + this.options.jobTimeoutMs;
+  }
+
+  get hasOverdueJob(): boolean {
+    for (const delivery of this.delivered.values()) if (this.isOverdue(delivery)) return true;
+    return false;
   }
 
   disconnected(mayReturn: boolean, nowMs: number): void {

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { LogError } from "../../../../src/common/errors.ts";
 import { encodeStateImage } from "../../../../src/statemachine/log-state.ts";
 import type { Replica } from "../../../../src/runtime/replica/replica.ts";
 import { SmallCluster } from "../maintenance/small-cluster.ts";
@@ -84,10 +85,28 @@ describe("The leader of a queue", () => {
     const held = [{ offset: 0, attempt: 1, dead: false }];
     const after = await RawWorker.join(cluster, { ...options, ...before.joined, held });
     await settle(15_000);
+    after.heartbeat();
+    await settle();
     expect(after.taken).toEqual([]);
     const again = await RawWorker.join(cluster, { ...options, ...before.joined, held });
     await settle(6000);
+    again.heartbeat();
+    await settle();
     expect(again.taken).toEqual(held);
+  });
+
+  it("frees the jobs of a deal that was under way while a corrupt entry stopped it", async () => {
+    const { cluster, settle } = await withJobs("a");
+    const { nodeId, defaultLog } = await cluster.leader();
+    const { leader, proposals, state } = defaultLog.replica() as Replica;
+    const gone = new RawWorker(cluster, nodeId, { leaseMs: 1000 });
+    const isDealing = () => state.queues.lastId > 0 && proposals.pending > 0;
+    await cluster.until("a deal is under way", isDealing);
+    leader.stopped(new LogError("UNAVAILABLE", "an entry is corrupt"));
+    leader.stopped(undefined);
+    const other = await RawWorker.join(cluster);
+    await settle(1500);
+    expect([gone.seen, other.seen]).toEqual([[], ["0#2"]]);
   });
 
   it("refuses the outcome of a worker whose lease was over", async () => {
@@ -128,6 +147,8 @@ describe("The leader of a queue", () => {
       deadLettersId,
     });
     await settle(1000);
+    worker.heartbeat();
+    await settle();
     expect(worker.seen).toEqual(["0#1", "0#1!"]);
     const late = { id: worker.jobs[0]?.id ?? null, results: new Uint8Array(0) };
     worker.stream.write({ join: null, outcomes: [late], stop: false });

@@ -71,6 +71,10 @@ export class RawWorker {
     return this.jobs.map(({ id }) => `${id?.offset}#${id?.attempt}${id?.dead ? "!" : ""}`);
   }
 
+  heartbeat(): void {
+    this.stream.write({ join: null, outcomes: [], stop: false });
+  }
+
   /** Reports the latest delivery of the job at `offset`. */
   report(offset: number, error?: string, results: Uint8Array = new Uint8Array(0)): void {
     const id = this.jobs.findLast((job) => job.id?.offset === offset)?.id ?? null;

@@ -171,8 +171,11 @@ export class JobRecords implements KnownRecords {
     for (const offset of found.offsets()) this.#open.add(found.take(offset) as LogRecord);
   }
 
-  /** Returns the frames with all records from `from` up to `end`, which is higher. */
-  async #framesFrom(from: number, maxBytes: number): Promise<Page> {
+  /**
+   * Returns the frames with all records from `from` up to `end`, which is higher.
+   * @param passedIndex the last entry that earlier reads from this offset have returned
+   */
+  async #framesFrom(from: number, maxBytes: number, passedIndex = 0): Promise<Page> {
     const { signal } = this.#life;
     const { nextOffset = 0, run } = await this.#reader().read(Offset(from), maxBytes, "local", {
       signal,
@@ -180,8 +183,10 @@ export class JobRecords implements KnownRecords {
     const frames = [...iterateFrames(Buffer.concat(run.chunks))];
     const { baseOffset = 0, recordCount = 0 } = frames.at(-1)?.header ?? {};
     const end = Math.max(nextOffset, baseOffset + recordCount);
-    if (end <= from) throw new LogError("UNAVAILABLE", `offset ${from} cannot be read yet`);
-    return { frames, end };
+    if (end > from) return { frames, end };
+    // A read may return only entries without records. The next one continues after them.
+    if (run.last.index > passedIndex) return this.#framesFrom(from, maxBytes, run.last.index);
+    throw new LogError("UNAVAILABLE", `offset ${from} cannot be read yet`);
   }
 
   /**

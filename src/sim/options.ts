@@ -33,6 +33,8 @@ export interface SimulationOptions {
   readonly maintenance?: boolean | undefined;
   /** The number of different keys. If omitted, records have no keys. */
   readonly keys?: number | undefined;
+  /** If set, the log has `key.index` all the time, or a program switches it on and off. */
+  readonly keyIndex?: "always" | "switched" | undefined;
   /** If true, nodes compress cold files. */
   readonly compression?: boolean | undefined;
   /** If true, nodes encrypt records. */
@@ -143,6 +145,15 @@ export function drawRemoteStorage(random: Random, sizes: SimulationOptions): Sim
     localRetentionMs: oneOf(undefined, 3000),
   } as const satisfies Partial<LogSettings>;
   return { ...sizes, maintenance: true, remoteStorage: true, segmentBytes, settings };
+}
+
+/** Adds keys and `key.index` to a log, unless it is compacted. */
+export function drawKeyIndex(random: Random, options: SimulationOptions): SimulationOptions {
+  if (options.keys !== undefined) return options;
+  const oneOf = chooser(random);
+  const keyIndex = oneOf("always", "always", "switched");
+  const settings = { ...options.settings, keyIndex: keyIndex === "always" };
+  return { ...options, keyIndex, keys: oneOf(4, 16, 64), settings };
 }
 
 /**

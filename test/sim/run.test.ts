@@ -237,7 +237,7 @@ const OLD_BUGS: readonly {
 ];
 
 /** Leaves out the features that are newer than those seeds, because they change the whole run. */
-const AS_THEN: Planted = { queues: false };
+const AS_THEN: Planted = { queues: false, keyIndex: undefined };
 
 function run(seed: number, faults = DEFAULT_RUN.faults, planted?: Planted): Promise<RunResult> {
   return runSimulation({ ...DEFAULT_RUN, seed, faults }, planted);

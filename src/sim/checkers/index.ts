@@ -13,6 +13,7 @@ import {
   stateMachineSafety,
 } from "./figure-3.ts";
 import { withoutFinalLog } from "./final-log.ts";
+import { history } from "./histories.ts";
 import { oneLeader } from "./leaders.ts";
 import { newestOfKey, realTime } from "./real-time.ts";
 import { members } from "./members.ts";
@@ -120,6 +121,7 @@ export const ALL_CHECKS: readonly Check[] = [
   names,
   conditions,
   newestOfKey,
+  history,
   refusals,
   delivery,
   imports,

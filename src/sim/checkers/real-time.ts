@@ -142,8 +142,9 @@ export const newestOfKey = defineCheck({
 });
 
 /** One record with a key. */
-interface KeyChange {
+export interface KeyChange {
   readonly operation: AppendOperation;
+  readonly value: string;
   /**
    * Infinity if the offset is unknown because the append was not acknowledged and its records are
    * not in the log. It was either never written or compacted away.
@@ -152,7 +153,7 @@ interface KeyChange {
   readonly deletes: boolean;
 }
 
-function changesByKey(record: RunRecord): ReadonlyMap<string, KeyChange[]> {
+export function changesByKey(record: RunRecord): ReadonlyMap<string, KeyChange[]> {
   const { appends } = record;
   const inLog = finalLog(record)?.offsets(appends);
   const changes = new Map<string, KeyChange[]>();
@@ -163,7 +164,8 @@ function changesByKey(record: RunRecord): ReadonlyMap<string, KeyChange[]> {
     for (const [i, key] of (operation.keys ?? []).entries()) {
       if (key === undefined) continue;
       const offset = first + i;
-      const change = { operation, offset, deletes: operation.deletes?.[i] === true };
+      const value = operation.values[i] ?? "";
+      const change = { operation, value, offset, deletes: operation.deletes?.[i] === true };
       const known = changes.get(key);
       if (known === undefined) changes.set(key, [change]);
       else known.push(change);
@@ -176,7 +178,7 @@ function changesByKey(record: RunRecord): ReadonlyMap<string, KeyChange[]> {
  * Checks that the key did not change between the record that the append's condition names and the
  * append itself.
  */
-function checkCondition(
+export function checkCondition(
   { lastKeyOffset, offset: place, settledMs = Infinity, values }: AppendOperation,
   changes: readonly KeyChange[],
   logStart: number,

@@ -47,12 +47,13 @@ export class Operator extends Program {
 
   #drawSettings(): Partial<LogSettings> {
     const { random } = this;
-    const { keys, segmentBytes } = this.operations.simulation.options;
+    const { keyIndex, keys, segmentBytes } = this.operations.simulation.options;
     const draw = random.next();
     if (draw < 0.3) return { segmentBytes: segmentBytes << randomInteger(random, 0, 2) };
     if (draw < 0.6) return { retentionBytes: segmentBytes * randomInteger(random, 1, 8) };
     if (draw < 0.75) return { snapshotMaxRecordBytes: 1024 * randomInteger(random, 1, 8) };
-    if (keys === undefined) return { retentionMs: randomInteger(random, 1500, 8000) };
+    if (keys === undefined || keyIndex !== undefined)
+      return { retentionMs: randomInteger(random, 1500, 8000) };
     const cleanupPolicy = random.next() < 0.5 ? "compact,delete" : "compact";
     if (cleanupPolicy === "compact,delete") return { cleanupPolicy };
     return { cleanupPolicy, retentionBytes: null, retentionMs: null };

@@ -30,11 +30,12 @@ export class Follower extends Program {
       maxBytes: MAX_BYTES,
       signal: operations.stopSignal,
     });
+    const { keyIndex, keys } = operations.simulation.options;
     const delivery: Delivery = {
       client: this.name,
       from: this.#next,
       records: [],
-      skipped: operations.keys === undefined ? 0 : undefined,
+      skipped: keys === undefined || keyIndex !== undefined ? 0 : undefined,
     };
     operations.programs.deliveries.push(delivery);
     for await (const record of tail) {

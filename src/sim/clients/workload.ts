@@ -6,6 +6,7 @@ import type { Simulation } from "../cluster/simulation.ts";
 import { Appender, Session } from "./appender.ts";
 import { Importer, Printer } from "./commands.ts";
 import { GROUP_NAME, GROUP_SOURCE, GroupResults, Processor, SOURCED_GROUP_NAME } from "./groups.ts";
+import { HistoryClient, IndexSwitch } from "./histories.ts";
 import { LogKeeper } from "./log-keeper.ts";
 import { Operations } from "./operations.ts";
 import { Operator } from "./operator.ts";
@@ -57,7 +58,8 @@ export class Workload {
       : this.#createFew(pace);
     this.queue =
       simulation.options.queues === true ? (queue ?? new QueueWork(operations)) : undefined;
-    for (const client of [...clients, ...this.#createQueuePrograms()]) {
+    const others = [...this.#createQueuePrograms(), ...this.#createForKeyIndex(pace)];
+    for (const client of [...clients, ...others]) {
       this.#working++;
       void client.run().then(() => this.#working--);
     }
@@ -142,6 +144,20 @@ export class Workload {
     if (queue?.watch(operations) !== true) return [];
     const workers = [1, 2].map((n) => new JobWorker(`${this.#prefix}j${n}`, operations, queue));
     return [...workers, new QueueOperator(`${this.#prefix}queue operator`, operations, queue)];
+  }
+
+  #createForKeyIndex(pace: Pace): readonly Worker[] {
+    const { operations } = this;
+    const { keyIndex } = operations.simulation.options;
+    if (keyIndex === undefined) return [];
+    const slower = () => 2 * pace.maxPauseMs;
+    const isDefault = isDefaultLog(operations.log);
+    const readers = (isDefault ? ["h1", "h2", "h3"] : ["h1"]).map(
+      (name) => new HistoryClient(`${this.#prefix}${name}`, operations, () => pace.maxPauseMs),
+    );
+    if (keyIndex === "switched")
+      return [...readers, new IndexSwitch(`${this.#prefix}switch`, operations, slower)];
+    return isDefault ? [...readers, new KeyClient("k1", operations, slower)] : readers;
   }
 
   /** Creates the clients that make single calls to any node. */

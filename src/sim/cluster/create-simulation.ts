@@ -1,6 +1,7 @@
 import { type Random, seededRandom } from "../../common/ports.ts";
 import { type Feature, parseMix } from "../faults/mixes.ts";
 import {
+  drawKeyIndex,
   drawMaintenance,
   drawRemoteStorage,
   drawSimulationOptions,
@@ -39,8 +40,10 @@ export function createSimulation(
         always: kinds[0]?.maintenance === true,
         compacted: has("compaction"),
       });
+  // The index comes with keys and settings, which must not mix with those that a test has chosen.
+  const isIndexed = has("key index") && !("keyIndex" in planted || "settings" in planted);
   return new Simulation(seed, {
-    ...drawn,
+    ...(isIndexed ? drawKeyIndex(random, drawn) : drawn),
     ...(has("members") && { nodes: nodes + SPARE_HOSTS, founders: nodes }),
     compression: has("compression"),
     encryption: has("encryption"),

@@ -2,6 +2,7 @@ import { CLIENT_FAULTS } from "./client-faults.ts";
 import { CORRUPTION_FAULTS, SNAPSHOT_CORRUPTION } from "./corruption-faults.ts";
 import { DISK_FAULTS, FULL_DISK_FAULTS, LATE_SYNC, STUCK_DISK_FAULTS } from "./disk-faults.ts";
 import { FORGETTING_FAULTS, OLD_BACKUP } from "./forgetful-disks.ts";
+import { KEY_INDEX_FAULTS } from "./key-index-faults.ts";
 import { LOG_FAULTS } from "./log-faults.ts";
 import {
   MAINTENANCE_FAULTS,
@@ -33,6 +34,7 @@ const EVERY_KIND = [
   ...CLOCK_FAULTS,
   ...REMOTE_STORE_FAULTS,
   ...LOG_FAULTS,
+  ...KEY_INDEX_FAULTS,
 ];
 
 /** The features that a simulated cluster may use besides appends and reads. */
@@ -45,6 +47,7 @@ export const FEATURES = [
   "remote storage",
   "logs",
   "queues",
+  "key index",
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 
@@ -86,6 +89,12 @@ export const FAULT_MIXES = {
    * The faults of `all`, with named producers that crash and continue, and with consumer groups.
    */
   names: { kinds: ALL, features: ["names"] },
+  /** The faults of `all`, while clients read histories. Logs that are compacted have no index. */
+  "key-index": {
+    kinds: [...KEY_INDEX_FAULTS, ...REMOTE_STORE_FAULTS, ...ALL],
+    features: ["key index"],
+    drawn: ["compression", "encryption", "remote storage"],
+  },
   /** Programs, their links and their addresses fail, in addition to the process faults. */
   clients: { kinds: [...CLIENT_FAULTS, ...PROCESS_FAULTS], features: ["names"] },
   /** Leadership is transferred while the faults of `default` occur. */
@@ -139,5 +148,6 @@ export function parseMix(text: string): Mix {
   const features: Feature[] = [];
   if (kinds.some(({ changesMembers }) => changesMembers === true)) features.push("members");
   if (kinds.some(({ logs }) => logs === true)) features.push("logs");
+  if (kinds.some(({ keyIndex }) => keyIndex === true)) features.push("key index");
   return { kinds, features };
 }

@@ -30,6 +30,8 @@ export interface FaultKind {
   readonly changesMembers?: true;
   /** If true, the fault needs a simulation with named logs. */
   readonly logs?: true;
+  /** If true, the fault needs a simulation with `key.index`. */
+  readonly keyIndex?: true;
   readonly inject: (injection: FaultInjection) => void;
 }
 
@@ -83,6 +85,7 @@ export class Nemesis {
       (kind) =>
         (kind.maintenance !== true || maintenance === true) &&
         (kind.remoteStorage !== true || remoteStorage === true) &&
+        (kind.keyIndex !== true || simulation.options.keyIndex !== undefined) &&
         (kind.logs !== true || logs === true) &&
         (kind.changesMembers !== true || founders !== undefined),
     );

@@ -7,6 +7,8 @@ export interface ProgramsRecord {
    */
   readonly printed: number[];
   readonly surprises: Surprise[];
+  /** Undefined if no program has read the history of a key. */
+  histories?: HistoryRead[];
 }
 
 /** The records that one loop over a tail got, in order. */
@@ -19,6 +21,21 @@ export interface Delivery {
    * the log may be compacted.
    */
   skipped: number | undefined;
+}
+
+/** The records that a tail of one key got on its way to the end of the log. */
+export interface HistoryRead {
+  readonly client: string;
+  readonly key: string;
+  readonly invokedMs: number;
+  readonly from: number;
+  readonly records: Delivery["records"];
+  /** The offset at which the tail ended. Undefined if it failed before. */
+  end?: number | undefined;
+  /** The position in `appends` of an append that expected the last of these records. */
+  appendAt?: number;
+  /** True if that append failed because of its condition. */
+  conflict?: boolean;
 }
 
 /** The input of one import, which may have been run several times. */

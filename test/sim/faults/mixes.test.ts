@@ -33,7 +33,8 @@ describe("a mix of faults", () => {
     const drawn = Array.from({ length: 2000 }, (_, seed) => {
       const { options } = createSimulation({ ...DEFAULT_RUN, seed, faults: "everything" });
       const { logs, founders, names, compression, encryption, keys, remoteStorage } = options;
-      return [logs, founders, names, compression, encryption, keys, remoteStorage]
+      const compaction = options.keyIndex === undefined && keys;
+      return [logs, founders, names, compression, encryption, compaction, remoteStorage]
         .map((feature) => (feature === undefined || feature === false ? "-" : "x"))
         .join("");
     });

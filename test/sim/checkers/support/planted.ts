@@ -2,6 +2,7 @@ import { type BreakableRun, goodRun, PROMPT } from "./good-run.ts";
 import { LIFE } from "./planted-life.ts";
 import { LOGS } from "./planted-logs.ts";
 import { MEMBERS } from "./planted-members.ts";
+import { PLANTED_HISTORIES } from "./planted-histories.ts";
 import { PLANTED_PROGRAMS } from "./planted-programs.ts";
 import { PLANTED_QUEUES } from "./planted-queues.ts";
 import { STABILITY } from "./planted-stability.ts";
@@ -450,4 +451,5 @@ export const PLANTED: readonly Planted[] = [
   ...LIFE,
   ...PLANTED_PROGRAMS,
   ...PLANTED_QUEUES,
+  ...PLANTED_HISTORIES,
 ];

@@ -45,6 +45,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/cli/group.test.ts",
   "test/cli/help.test.ts",
   "test/cli/import.test.ts",
+  "test/cli/key-history.test.ts",
   "test/cli/kv-watch.test.ts",
   "test/cli/kv.test.ts",
   "test/cli/lesson.test.ts",

@@ -122,9 +122,9 @@ export const BALSA: CommandGroup = {
     kv: {
       summary: "The log as a map from keys to values",
       details:
-        "It needs a log that is compacted by key: `balsa config set cleanup.policy=compact`.\n" +
-        "That deletes all records of a key except the newest, for good. Until a compaction has\n" +
-        "done so, `balsa tail -k KEY` shows the history of a key.",
+        "`balsa config set key.index=true` keeps all records, and allows every command but ls.\n" +
+        "`balsa config set cleanup.policy=compact` allows ls too, but deletes all records of a\n" +
+        "key except the newest, for good. `balsa tail -k KEY` shows the records that a key has.",
       commands: {
         get: {
           summary: "Print the value of a key",

@@ -119,8 +119,9 @@ export function withConditionHint(
   if (!isAboutKey || error.hint !== undefined) return error;
   return changed(error, error.message, {
     hint:
-      "ifOffset and expect.lastKeyOffset need a record with a key, in a log with key.index=true " +
-      "or compaction; expect: { nextOffset } works in every log",
+      "a condition on a key needs a record with a key, and a log with compaction or " +
+      "`balsa config set key.index=true`, which deletes nothing; expect: { nextOffset } works in " +
+      "every log",
   });
 }
 

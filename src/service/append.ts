@@ -206,7 +206,9 @@ class AppendStream {
       return;
     }
     let recordCount: number;
+    let expect: Expectation | undefined;
     try {
+      expect = expectationOf(append);
       recordCount = checkBatch(batch, claimed, sequence);
     } catch (thrown) {
       // An invalid batch will never be written, so the stream can continue with later appends.
@@ -223,7 +225,6 @@ class AppendStream {
     const { proposals } = log.replica();
     const producer = { id: producerId, epoch: producerEpoch, sequence };
     const span = continueSpan?.(traceparent, log.name);
-    const expect = expectationOf(append);
     const waiting = { sequence, recordCount, bytes: length, span };
     proposals.append({ payload: batch, recordCount, producer, expect, span }, (result) =>
       this.#answer(waiting, result),
@@ -393,11 +394,17 @@ function checkBatch(batch: Uint8Array, recordCount: number, sequence: number): n
   );
 }
 
+/** @throws LogError INVALID_ARGUMENT if one condition would have to be ignored */
 function expectationOf({
   expectLastKeyOffset,
   expectNextOffset,
   expectNoKey,
 }: Partial<StreamedAppend>): Expectation | undefined {
+  // A program may fill in 0 for the offset of a key that does not exist.
+  if (expectNoKey === true && (expectLastKeyOffset ?? 0) !== 0)
+    throw new LogError("INVALID_ARGUMENT", "expect_no_key contradicts expect_last_key_offset", {
+      hint: "set only one of them",
+    });
   const lastKeyOffset = expectNoKey === true ? null : (expectLastKeyOffset as Offset | undefined);
   const nextOffset = expectNextOffset as Offset | undefined;
   if (nextOffset === undefined && lastKeyOffset === undefined) return undefined;

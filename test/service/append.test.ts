@@ -36,6 +36,14 @@ describe("Append", () => {
     expect(header?.producer).toEqual({ id: 77, epoch: 2, sequence: 9 });
   });
 
+  it("refuses two conditions on a key that contradict each other", async () => {
+    await using cluster = await startFakeCluster(1);
+    using log = new RawLogClient(cluster.addressOf("n1"));
+    const both = { expectNoKey: true, expectLastKeyOffset: 7 };
+    const error = errorOf(await log.call("Append", appendRequest(batchOf("a"), 1, both)));
+    expect(error.message).toContain("expect_no_key contradicts");
+  });
+
   it("refuses an earlier epoch of the same producer", async () => {
     await using cluster = await startFakeCluster(1);
     using log = new RawLogClient(cluster.addressOf("n1"));

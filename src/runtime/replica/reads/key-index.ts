@@ -245,7 +245,8 @@ function notCompacted(hasKeyIndex: boolean): LogError {
     : "`balsa config set key.index=true` finds the records of one key and deletes nothing; " +
       "`balsa config set cleanup.policy=compact` makes the log a map that can also be listed, " +
       "but deletes all records of a key except the newest, for good";
-  return new LogError("INVALID_ARGUMENT", "the log is not compacted by key", { hint });
+  const message = `the log is not compacted by key${hasKeyIndex ? "" : ", and has no key.index"}`;
+  return new LogError("INVALID_ARGUMENT", message, { hint });
 }
 
 function tooManyKeys(limit: "own" | "shared", maxKeys: number): LogError {

@@ -248,7 +248,10 @@ describe("the key index", () => {
     const waiting = log.newest("a");
     log.state.settings = { ...log.state.settings, cleanupPolicy: "delete" };
     log.index.applied();
-    const refusal = { code: "INVALID_ARGUMENT", message: "the log is not compacted by key" };
+    const refusal = {
+      code: "INVALID_ARGUMENT",
+      message: "the log is not compacted by key, and has no key.index",
+    };
     await expect(waiting).rejects.toMatchObject(refusal);
     await expect(log.newest("a")).rejects.toMatchObject(refusal);
     expect(log.index.covers(Offset(1))).toBe(true);

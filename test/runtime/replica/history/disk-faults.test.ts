@@ -1,7 +1,10 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
+import { randomInteger } from "../../../../src/common/ports.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
+import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { randomFates } from "../../../../src/sim/disk/fate.ts";
+import { testKey } from "../../../support/encryption.ts";
 import { IndexedCluster, outcomeOf, put } from "./indexed-cluster.ts";
 
 const KEY_FILES = /\/keys\//;
@@ -38,6 +41,36 @@ describe("the key index on a faulty disk", () => {
       const ends = [0, ...ranges.slice(0, -1).map(([, , end]) => Number(end))];
       expect(ranges.map(([, from]) => Number(from))).toEqual(ends);
     }
+  });
+
+  it.each([1, 2, 3])("is right after random changes and faults (seed %i)", async (seed) => {
+    const settings = seed % 2 === 0 ? { remoteStorageEnable: true, localRetentionBytes: 4096 } : {};
+    const cluster = await IndexedCluster.with(seed, settings, seed % 3 === 0 ? [testKey(1)] : []);
+    const { simulation } = cluster;
+    const random = simulation.fork();
+    const below = (limit: number) => randomInteger(random, 0, limit - 1);
+    for (let round = 0; round < 24; round++) {
+      await cluster.fill(below(20), 1 + below(9));
+      const host = simulation.hosts[below(3)] as SimHost;
+      const log = await cluster.leadingLog();
+      const action = below(5);
+      if (action === 0) await cluster.change({ keyIndex: below(3) > 0 });
+      else if (action === 1) {
+        const offset = Offset(below(log.status().highWatermark + 1));
+        await cluster.result(log.replica().maintenance.trim(offset));
+      } else if (action > 2) {
+        simulation.crash(host, randomFates(random));
+        const path = cluster.keyFiles(host).find(() => below(3) === 0);
+        const bytes = path === undefined ? 0 : host.disk.readFile(path).length;
+        if (path !== undefined && bytes > 0) host.disk.flip(path, below(bytes));
+        await cluster.fill(below(30));
+        await cluster.restarted(host);
+      }
+    }
+    await cluster.change({ keyIndex: true });
+    await cluster.expectRight();
+    await simulation.runFor(15_000);
+    expect(cluster.openLogs.flatMap((log) => log.problems())).toEqual([]);
   });
 
   it("answers from memory while it cannot write, and reports that as a problem", async () => {

@@ -21,7 +21,7 @@ interface Shared {
   readonly fetched: string[];
 }
 
-/** Three nodes with `key.index`, which may have encryption keys and have a remote store. */
+/** Three nodes with `key.index`, compression and a remote store. They may have encryption keys. */
 export class IndexedCluster extends SmallCluster {
   readonly shared: Shared;
 
@@ -31,6 +31,7 @@ export class IndexedCluster extends SmallCluster {
       seed,
       { keyIndex: true, ...settings },
       {
+        compression: true,
         ports: (nodeId, ports) => {
           const store = (shared.store as SimRemoteStore).of(nodeId);
           const get: typeof store.get = (name, ...rest) => {

@@ -14,6 +14,7 @@ describe("a log with key.index", () => {
     await cluster.append("k1", undefined);
     const leader = await cluster.leader();
     await cluster.result(put(leader, ["k2", "k2", "", "k3", "k2", "k2"]));
+    await cluster.until("a segment is compressed", () => cluster.traced("segment.compressed") > 0);
     await cluster.expectRight();
     expect(cluster.keyFiles(cluster.host("n1")).length).toBeGreaterThan(0);
     expect(cluster.keyFiles(cluster.host("n1")).length).toBeLessThan(8);

@@ -334,7 +334,10 @@ export interface JoinQueue {
    * The delay after a job's first failure. It doubles with each failure. If unset, it is 1000 ms.
    */
   readonly retryDelayMs?: number | undefined;
-  /** A job that runs for this long has failed, and is taken away. 0 means two hours. */
+  /**
+   * A job that runs for this long has failed, and is taken away at the worker's next message. 0
+   * means two hours.
+   */
   readonly jobTimeoutMs: number;
   /** The id of the log to which this worker appends dead jobs. If it is unset, they are parked. */
   readonly deadLettersId?: string | undefined;

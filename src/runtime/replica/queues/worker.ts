@@ -14,6 +14,8 @@ const RECONNECT_MS = 250;
 const MAX_OUTCOME_BYTES = 1 << 20;
 /** The memory counted for an outcome besides its results. */
 const OUTCOME_OVERHEAD_BYTES = 256;
+/** JSON needs at most this many bytes for one character of an error. */
+const ESCAPED_BYTES = 6;
 
 /** A job that a worker has received, with the time at which it did. */
 export interface Delivery {
@@ -133,6 +135,7 @@ function isSame(one: JobId | undefined, other: JobId): boolean {
   return one?.attempt === other.attempt && one.dead === other.dead;
 }
 
-export function bytesOf({ results }: Outcome): number {
-  return OUTCOME_OVERHEAD_BYTES + (results?.payload.length ?? 0);
+/** Returns at least the bytes that an outcome adds to the entries of a round. */
+export function bytesOf({ error = "", results }: Outcome): number {
+  return OUTCOME_OVERHEAD_BYTES + ESCAPED_BYTES * error.length + (results?.payload.length ?? 0);
 }

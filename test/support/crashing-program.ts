@@ -21,6 +21,11 @@ export class CrashingProgram implements AsyncDisposable {
     this.#child = this.#start();
   }
 
+  /** Whether the program has ended by itself. */
+  get hasEnded(): boolean {
+    return this.#child.exitCode !== null;
+  }
+
   /** Restarts the program if it has exited with an error, as a supervisor would. */
   revive(): void {
     if ((this.#child.exitCode ?? 0) !== 0) this.#child = this.#start();

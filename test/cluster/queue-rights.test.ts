@@ -1,0 +1,193 @@
+import { createHash } from "node:crypto";
+import { once } from "node:events";
+import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { filesOf, LocalCluster, runBalsa } from "../../scripts/local-cluster/local-cluster.ts";
+import { deferred } from "../../src/common/promises.ts";
+import { type Client, codecs, connect } from "../../src/index.ts";
+import { eventually } from "../support/until.ts";
+
+const DENIED = { code: "PERMISSION_DENIED" };
+const FULL = ["read:orders", "read:bills", "append:bills"];
+const OF_ORDERS = { source: "orders", order: "key", codec: codecs.text } as const;
+
+let cluster: LocalCluster;
+let directory: string;
+let admin: Client;
+/** The rights and the expiry of each token. The name of a token is also its secret. */
+const tokens: Record<string, object> = {};
+
+function writeAccess(): void {
+  const clients = { admin: ["admin", "read:*", "append:*"] };
+  writeFileSync(join(directory, "access.yaml"), JSON.stringify({ clients, tokens }));
+}
+
+function grant(name: string, rights: readonly string[], more: object = {}): void {
+  tokens[name] = { rights, sha256: createHash("sha256").update(name).digest("hex"), ...more };
+}
+
+function connectWith(token: string): Promise<Client> {
+  const { ca } = filesOf(join(directory, "certs"), "admin");
+  return connect({ endpoints: cluster.endpoints, tls: { ca }, token });
+}
+
+beforeAll(async () => {
+  directory = mkdtempSync(join(tmpdir(), "balsa-queue-rights-"));
+  const certificates = join(directory, "certs");
+  for (const name of ["full", "loses-source", "loses-queue", "expires"]) grant(name, FULL);
+  grant("loses-other", [...FULL, "read:other"]);
+  grant("no-source", ["read:bills", "append:bills"]);
+  grant("no-append", ["read:orders", "read:bills"]);
+  grant("auditor", ["inspect:*"]);
+  writeAccess();
+  await runBalsa("certs", "create", "n1", "--client", "admin", "--dir", certificates);
+  const settings = {
+    "access.file": JSON.stringify(join(directory, "access.yaml")),
+    "encryption.key.command": `echo ${"5a".repeat(32)}`,
+  };
+  cluster = await LocalCluster.create({ directory, certificates, settings, size: 1 });
+  cluster.startAll();
+  await cluster.waitForLeader();
+  admin = await connect({ endpoints: cluster.endpoints, tls: filesOf(certificates, "admin") });
+  for (const name of ["bills", "bad"]) await admin.logs.create(name);
+  await (await admin.logs.create("orders")).producer().append({ key: "secret key", value: "one" });
+});
+
+afterAll(async () => {
+  await admin?.close();
+  await cluster?.remove();
+});
+
+/** Fails the only job once, and resolves when it is parked. */
+async function park(token: string, name: string, deadLetters?: string): Promise<void> {
+  await using client = await connectWith(token);
+  const stop = new AbortController();
+  const options = { maxAttempts: 1, deadLetters, signal: stop.signal, onFailure: () => undefined };
+  const working = client
+    .log("bills")
+    .queue(name, OF_ORDERS)
+    .work(() => Promise.reject(new Error("secret error")), options);
+  const parked = eventually("the job is parked", async () =>
+    (await admin.log("bills").admin.queues()).some((one) => one.name === name && one.parked === 1),
+  );
+  await Promise.race([working, parked]);
+  stop.abort();
+  await working;
+}
+
+describe("A worker over TLS", () => {
+  it.each(["no-source", "no-append", "auditor"])("writes no result as %s", async (token) => {
+    await using client = await connectWith(token);
+    const working = client
+      .log("bills")
+      .queue(token, OF_ORDERS)
+      .work(() => ["bill"]);
+    await expect(working).rejects.toMatchObject(DENIED);
+    expect((await admin.log("bills").offsets()).highWatermark).toBe(0);
+  });
+
+  it("parks a dead job if it may not append to the dead letters", async () => {
+    grant("no-letters", [...FULL, "inspect:bad"]);
+    writeAccess();
+    await eventually("the token is known", () =>
+      connectWith("no-letters").then(
+        (one) => one.close().then(() => true),
+        () => false,
+      ),
+    );
+    await park("no-letters", "no-letters", "bad");
+    const [job] = (await admin.log("bills").admin.describeQueue("no-letters")).jobs;
+    expect(job?.lastError).toMatch(/secret error.*right append/);
+  });
+
+  it("ends when it loses a right that it needs, and otherwise keeps its job", async () => {
+    const finish = deferred<void>();
+    const stop = new AbortController();
+    const started: string[] = [];
+    const work = async (token: string) => {
+      await using client = await connectWith(token);
+      await client
+        .log("bills")
+        .queue(token, OF_ORDERS)
+        .work(
+          async ({ signal }) => {
+            started.push(token);
+            await Promise.race([finish.promise, once(signal, "abort")]);
+          },
+          { signal: stop.signal },
+        );
+    };
+    const losers = Promise.allSettled(["loses-source", "loses-queue", "expires"].map(work));
+    const survivor = work("loses-other");
+    await eventually("each has a job", () => started.length === 4);
+    grant("loses-source", ["read:bills", "append:bills"]);
+    grant("loses-queue", ["read:orders", "append:bills"]);
+    grant("expires", FULL, { expires: "2020-01-01" });
+    grant("loses-other", FULL);
+    writeAccess();
+    expect(await losers).toMatchObject([
+      { reason: DENIED },
+      { reason: DENIED },
+      { reason: DENIED },
+    ]);
+    stop.abort();
+    finish.resolve();
+    await survivor;
+    expect(started).toHaveLength(4);
+    const { totals } = await admin.log("bills").admin.describeQueue("loses-other");
+    expect(totals).toMatchObject({ finished: 1, failedAttempts: 0 });
+  });
+});
+
+describe("A queue with a parked job", () => {
+  beforeAll(() => park("full", "secret queue"));
+
+  it("shows its source, keys and errors only to a caller that may read the source", async () => {
+    await using auditor = await connectWith("auditor");
+    await using stranger = await connectWith("no-source");
+    await using worker = await connectWith("full");
+    // The leader knows the keys only while a worker is connected.
+    const stop = new AbortController();
+    const working = worker
+      .log("bills")
+      .queue("secret queue", OF_ORDERS)
+      .work(() => undefined, { signal: stop.signal });
+    const describedTo = (client: Client) => client.log("bills").admin.describeQueue("secret queue");
+    await eventually("the key is known", async () => (await describedTo(auditor)).jobs[0]?.key);
+    expect(await describedTo(auditor)).toMatchObject({
+      source: "orders",
+      jobs: [{ lastError: expect.stringContaining("secret error") }],
+    });
+    const { jobs, source } = await describedTo(stranger);
+    expect([source, jobs[0]?.state, jobs[0]?.key, jobs[0]?.lastError]).toEqual([
+      "",
+      "parked",
+      undefined,
+      undefined,
+    ]);
+    stop.abort();
+    await working;
+  });
+
+  it("is changed only by a caller with the right admin", async () => {
+    await using client = await connectWith("full");
+    const { admin: calls } = client.log("bills");
+    await expect(calls.retryJobs("secret queue", "parked")).rejects.toMatchObject(DENIED);
+    await expect(calls.dropJobs("secret queue", "parked")).rejects.toMatchObject(DENIED);
+    await expect(calls.deleteQueue("secret queue")).rejects.toMatchObject(DENIED);
+  });
+
+  it("has no readable name, key or error in any file of an encrypted node", async () => {
+    // A checkpoint has the table of queues, and the node writes one when it ends a segment.
+    await admin.log("bills").admin.roll({ withoutRecords: true });
+    const files = () =>
+      readdirSync(directory, { recursive: true, withFileTypes: true })
+        .filter((entry) => entry.isFile())
+        .map(({ name, parentPath }) => join(parentPath, name));
+    const having = (text: string) => files().filter((file) => readFileSync(file).includes(text));
+    await eventually("a checkpoint with queues", () => having('"queues"').length > 0);
+    expect(having("secret ")).toEqual([]);
+  });
+});

@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { QUEUE_ID_BASE } from "../../src/common/frame.ts";
 import { MAX_RECORD_BYTES } from "../../src/common/limits.ts";
 import { type Client, connect } from "../../src/index.ts";
@@ -239,7 +239,11 @@ describe("A stock worker that leaves", () => {
     const large = (await client.logs.create("large")).producer();
     for (let count = 0; count < 60; count++) await large.append(Buffer.alloc(1_000_000));
     const options = { sourceId: await idOf("large"), places: 1000, leaseMs: 3_600_000 };
-    join({ ...options, jobTimeoutMs: 1000 }).call.pause();
+    const deaf = join({ ...options, jobTimeoutMs: 1000 });
+    deaf.call.pause();
+    // It keeps its lease, so only the time limit can free its jobs.
+    const heartbeats = setInterval(() => deaf.send({}), 100);
+    onTestFinished(() => clearInterval(heartbeats));
     await eventually("it has jobs", async () =>
       (await client.admin.queues())[0]?.running ? true : false,
     );

@@ -237,24 +237,26 @@ describe("A stock worker that leaves", () => {
 
   it("does not stop other workers if it never reads its stream", async () => {
     const large = (await client.logs.create("large")).producer();
-    for (let count = 0; count < 60; count++) await large.append(Buffer.alloc(1_000_000));
+    // Several jobs are dealt at once, so the stream fills up while some are not sent yet.
+    const batch = Array(10).fill(Buffer.alloc(90_000));
+    for (let count = 0; count < 40; count++) await large.appendBatch(batch);
     const options = { sourceId: await idOf("large"), places: 1000, leaseMs: 3_600_000 };
-    const deaf = join({ ...options, jobTimeoutMs: 1000 });
+    const deaf = join({ ...options, jobTimeoutMs: 1000, maxAttempts: 1000 });
     deaf.call.pause();
     // It keeps its lease, so only the time limit can free its jobs.
     const heartbeats = setInterval(() => deaf.send({}), 100);
     onTestFinished(() => clearInterval(heartbeats));
-    await eventually("it has jobs", async () =>
-      (await client.admin.queues())[0]?.running ? true : false,
+    await eventually("its first jobs have run out of time", async () =>
+      (await client.admin.queues()).some(({ totals }) => totals.failedAttempts > 0),
     );
     const stop = new AbortController();
     const done = new Set<number>();
     await client
       .queue(queue, { source: "large" })
-      .work(({ offset }) => void (done.add(offset).size === 60 && stop.abort()), {
+      .work(({ offset }) => void (done.add(offset).size === 400 && stop.abort()), {
         concurrency: 4,
         signal: stop.signal,
       });
-    expect(await client.admin.describeQueue(queue)).toMatchObject({ totals: { finished: 60 } });
+    expect(await client.admin.describeQueue(queue)).toMatchObject({ totals: { finished: 400 } });
   });
 });

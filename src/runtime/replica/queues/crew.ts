@@ -78,7 +78,7 @@ export class Crew {
         worker ??= this.#connect(id, joining);
         worker.heard(outcomes, clock.nowMs());
         if (stops) worker.stopping ??= { reason: undefined };
-        if (isNews || worker.hasOverdueJob) this.#changed();
+        if (isNews || worker.hasOverdueJob || stream.isCongested) this.#changed();
       },
       drained: this.#changed,
       leave: (mayReturn) => {

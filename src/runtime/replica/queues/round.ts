@@ -112,7 +112,7 @@ class RoundPlanner {
       this.#letterEnds.set(log, Math.max(this.#letterEnds.get(log) ?? 0, letterOffset + 1));
   }
 
-  /** Takes away the jobs of a lost worker, those that ran too long, and those without a record. */
+  /** Takes away the jobs of a lost worker, those that ran too long, and those it cannot get. */
   #takeBack(worker: Worker, jobs: readonly OpenJob[]): void {
     const { records } = this.#situation;
     const { delivered, holder, isLost, options } = worker;
@@ -120,7 +120,9 @@ class RoundPlanner {
     for (const job of jobs) {
       const delivery = delivered.get(job.offset);
       if (delivery === undefined) {
-        if (isLost || records?.isGone(job.offset) === true) this.#release(unchanged(job));
+        const isStuck = worker.isStuck(this.#situation.sinceMs(job));
+        if (isLost || isStuck || records?.isGone(job.offset) === true)
+          this.#release(unchanged(job));
       } else if (isLost) this.#release(afterCrash(job, holder, ranAlone));
       else if (worker.isOverdue(delivery))
         this.#release(afterFailure(job, timedOut(options.jobTimeoutMs), options));

@@ -74,6 +74,13 @@ export class Worker {
     return !id.dead && this.#heardMs >= sinceMs + this.options.jobTimeoutMs;
   }
 
+  /** Returns whether a job, dealt at `sinceMs`, has waited too long for room in the stream. */
+  isStuck(sinceMs: number): boolean {
+    return (
+      this.stream?.isCongested === true && this.#heardMs >= sinceMs + this.options.jobTimeoutMs
+    );
+  }
+
   get hasOverdueJob(): boolean {
     for (const delivery of this.delivered.values()) if (this.isOverdue(delivery)) return true;
     return false;

@@ -178,7 +178,8 @@ export function* writeHistory(record: RunRecord, of?: LogId): Iterable<string> {
     ...record.namedLogs,
     logs: named.map(({ deletedMs, id, name }) => ({ id, name, deletedMs })),
   };
-  yield line("run", { nodes, mayBeEmpty, ...judged, limits, namedLogs });
+  const queues = record.queues && { ...record.queues, logs: [...record.queues.logs] };
+  yield line("run", { nodes, mayBeEmpty, ...judged, limits, namedLogs, queues });
   for (const append of record.appends) yield line("append", append);
   for (const read of record.reads) yield line("read", read);
   for (const { entries, ...log } of record.logs) {

@@ -22,8 +22,10 @@ function readHistory(all: Iterable<string>, logId?: string): RunRecord {
     return { ...log, entries: own.map(({ nodeId: _, ...entry }) => entry) };
   });
   const named = run["namedLogs"] as RunRecord["namedLogs"];
+  const { queues } = run;
   return {
     ...run,
+    queues: queues && { ...queues, logs: new Map(queues.logs) },
     namedLogs: named && {
       ...named,
       logs: named.logs.map((log) => ({ ...log, record: readHistory(lines, log.id) })),

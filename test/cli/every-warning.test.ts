@@ -72,6 +72,7 @@ const FAULTS: Decisions = {
   diskSlow: "slow-disk",
   diskStalled: "stuck-disk lasting-stuck-disk",
   fileCorrupt: "checkpoint-rot compacted-rot manifest-rot missing-snapshot",
+  keyIndex: "key-index-rot",
   remoteDelayed: "store-trouble",
 };
 

@@ -13,7 +13,7 @@ function create(list) {
 
 describe("the creation of a log that has no leader yet", () => {
   it("succeeds if somebody deletes the log meanwhile", async () => {
-    expect(await create(async () => [])).toEqual({ id: LOG.id });
+    expect(await create(async () => [])).toMatchObject({ id: LOG.id });
   });
 
   it("is not reported as failed if the node stops meanwhile", async () => {

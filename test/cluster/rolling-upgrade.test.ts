@@ -73,7 +73,7 @@ async function firstJobIn(log: present.Log): Promise<number | undefined> {
   return offsets[0];
 }
 
-/** A worker is told that old nodes have no queues, and a backup does not need their list. */
+/** A worker learns that old nodes have no queues, and a backup does not need their list. */
 async function expectNoQueues(cluster: ProcessCluster, hasNamedLogs: boolean): Promise<void> {
   await using client = await present.connect({ endpoints: [...cluster.endpoints] });
   for (const log of hasNamedLogs ? [client, client.log("bills")] : [client])

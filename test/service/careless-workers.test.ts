@@ -105,7 +105,7 @@ describe("A stock worker that joins", () => {
     expect(await client.admin.queues()).toEqual([]);
   });
 
-  it("is told that its source or its first offset does not exist", async () => {
+  it("learns that its source or its first offset does not exist", async () => {
     const unknown = join({ sourceId: `1-${"0".repeat(16)}` });
     expect(await unknown.ended).toMatchObject({ code: "LOG_NOT_FOUND" });
     expect(await join({ firstOffset: 4 }).ended).toMatchObject({ code: "OFFSET_BEYOND_END" });

@@ -47,16 +47,16 @@ export class IndexTasks {
   readonly #adding: Lane = {
     tasks: [{ run: () => this.#save(), retryMs: RETRY_MS }, this.#building],
   };
-  readonly #upkeep: Lane = {
+  readonly #maintenance: Lane = {
     tasks: [
       { run: () => this.#deleteTrimmed(), retryMs: RETRY_MS },
       { run: () => this.#copy(), retryMs: SLOW_RETRY_MS },
       { run: () => this.#merge(), retryMs: SLOW_RETRY_MS },
     ],
   };
-  readonly #lanes = [this.#adding, this.#upkeep];
-  /** What the work of `#upkeep` depended on when it was last woken. */
-  #upkeepInputs: readonly unknown[] = [];
+  readonly #lanes = [this.#adding, this.#maintenance];
+  /** What the work of `#maintenance` depended on when it was last woken. */
+  #maintenanceInputs: readonly unknown[] = [];
 
   /** @param advanced called when the index may have reached a higher offset */
   constructor(context: IndexContext, advanced: () => void) {
@@ -112,8 +112,9 @@ export class IndexTasks {
     const uploadedTo = state.remote?.segments.at(-1)?.nextOffset ?? 0;
     const inputs = [keys.files, reader.logStartOffset, this.#builder.hasUsedAll, leader.term];
     const all = [...inputs, state.remote?.segments, keys.end >= uploadedTo];
-    if (all.some((input, at) => input !== this.#upkeepInputs[at])) this.#wake(this.#upkeep);
-    this.#upkeepInputs = all;
+    if (all.some((input, at) => input !== this.#maintenanceInputs[at]))
+      this.#wake(this.#maintenance);
+    this.#maintenanceInputs = all;
   }
 
   async #run(lane: Lane): Promise<void> {

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Client, connect } from "../../src/index.ts";
 import { SingleNode } from "./single-node.ts";
@@ -133,8 +134,25 @@ describe("A history that may have lost its beginning", () => {
     expect([await get("key=a"), await get("key=a&from=1")]).toEqual([410, ["2"]]);
     const stderr = expect.stringContaining("--on-trimmed skip-to-start");
     expect(await balsa("tail -k a -e")).toEqual({ code: 3, stdout: "", stderr });
+    const inAnHour = Date.now() + 3_600_000;
+    expect(await balsa(`tail -k a -u @${inAnHour}`)).toEqual({ code: 3, stdout: "", stderr });
     const rest = await balsa("tail -k a -e --on-trimmed skip-to-start");
     expect(rest).toMatchObject({ code: 0, stdout: "2\n" });
+  });
+});
+
+describe("balsa tail with a key and a future end time", () => {
+  it("prints old and new records once, and ends at a later record of any key", async () => {
+    const { log, post } = await newLog();
+    await post("key=a", "old");
+    await post("key=b", "other");
+    const endMs = Date.now() + 4000;
+    const tail = node.run(["tail", "-k", "a", "-u", `@${endMs}`, "--log", log.name]);
+    await post("key=a", "new");
+    await sleep(endMs + 10 - Date.now());
+    await post("key=b", "late");
+    const { code, stdout } = await tail.finished;
+    expect([code, stdout.toString()]).toEqual([0, "old\nnew\n"]);
   });
 });
 

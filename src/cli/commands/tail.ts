@@ -1,4 +1,4 @@
-import type { Log, LogRecord } from "../../client/index.ts";
+import type { Log, LogRecord, TailOptions } from "../../client/index.ts";
 import { commandLogOf } from "../arguments/log-flag.ts";
 import { addressOfNode } from "../connection/cluster-client.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
@@ -197,21 +197,22 @@ async function* recordsFrom(
   // If the end time has passed, no more records can be appended before it, so the tail need not
   // wait.
   const exits = exitAtEnd || endMs <= Date.now();
-  const records = log.tail({
+  const options: TailOptions = {
     from,
     to: exits ? "end" : endOffset,
     consistency: fromNode === undefined ? "linearizable" : "local",
-    // With an end time, the nodes must not filter by key, or they might omit the record that ends
-    // the tail.
-    ...(until?.timestamp === undefined ? { key, keyPrefix } : {}),
     onTrimmed,
     onSkipped: reportSkipped,
-  });
+  };
+  const batches =
+    until?.timestamp === undefined
+      ? log.tail({ ...options, key, keyPrefix }).batches()
+      : batchesUntilTime(log, options, key);
   const reported =
     typeof from === "object" && "offset" in from ? reportIfBeyond(log, from.offset) : undefined;
   const isAfter = (record: LogRecord) =>
     record.timestamp >= endMs || record.offset >= (endOffset ?? Number.POSITIVE_INFINITY);
-  for await (const batch of records.batches()) {
+  for await (const batch of batches) {
     const end = until === undefined ? -1 : batch.findIndex(isAfter);
     const before = end === -1 ? batch : batch.slice(0, end);
     const wanted = keys === undefined ? before : before.filter(keys.has);
@@ -220,6 +221,23 @@ async function* recordsFrom(
     if (left <= 0 || end !== -1) return;
   }
   await reported;
+}
+
+/**
+ * Reads for a tail that ends at a time. The nodes must not select new records by key, or they might
+ * omit the record that ends the tail. They do select the key's existing records, because only such
+ * a tail reports a history that has lost its beginning.
+ */
+async function* batchesUntilTime(
+  log: Log,
+  options: TailOptions,
+  key: string | undefined,
+): AsyncGenerator<readonly LogRecord[]> {
+  if (key === undefined) return yield* log.tail(options).batches();
+  const history = log.tail({ ...options, key, to: "end" });
+  yield* history.batches();
+  if (options.to === "end") return;
+  yield* log.tail({ ...options, from: { offset: history.position ?? 0 } }).batches();
 }
 
 function reportSkipped(offsets: number): void {

@@ -155,6 +155,14 @@ describe("balsa queue work", () => {
 });
 
 describe("an operator", () => {
+  it("sees the keys of many parked jobs without a warning", async () => {
+    await logWith("many", ...Array.from({ length: 12 }, (_, at) => `key-${at}=x`));
+    await run("queue work q --log many --max-attempts 1 --until-empty -- false");
+    const { stderr, stdout } = await run("queue describe q --log many");
+    await stdoutOf("log delete many --yes");
+    expect([stderr, stdout]).toEqual(["", expect.stringContaining("key-11")]);
+  });
+
   const FLAGS = "--log mails --order key --window 2 --max-attempts 1";
   const queueRows = async () =>
     (await run("check -w simple")).stdout.split("\n").filter((row) => row.startsWith("queues"));

@@ -15,8 +15,9 @@ export async function readKeys(
   jobs: readonly OpenJob[],
 ): Promise<ReadonlyMap<number, Uint8Array>> {
   const keys = new Map<number, Uint8Array>();
-  const signal = AbortSignal.timeout(PATIENCE_MS);
   const read = async ({ offset }: OpenJob): Promise<void> => {
+    // Node 20 warns of a leak if more than ten reads share a signal.
+    const signal = AbortSignal.timeout(PATIENCE_MS);
     const range = { from: { offset }, to: offset + 1 };
     for await (const { key } of source.tail({ ...range, consistency: "local", signal }))
       if (key !== null) keys.set(offset, Buffer.from(key).subarray(0, KEY_BYTES));

@@ -144,11 +144,17 @@ export function queueText(queue: QueueDetails, showing: Showing): string {
 
 function summaryOf(queue: QueueDetails, log: string | undefined): (readonly [string, string])[] {
   const { jobs, parked, running, totals, waiting, window, workers } = queue;
-  const open = Object.entries({ running, waiting, parked });
+  const open = [
+    `${grouped(running)} running`,
+    `${grouped(waiting)} waiting`,
+    `${grouped(parked)} parked`,
+  ];
   const closed = [
     `${grouped(totals.finished)} finished`,
     counted(totals.deadLetters, "dead letter"),
-    ...(["dropped", "lost", "compacted"] as const).map((how) => `${grouped(totals[how])} ${how}`),
+    `${grouped(totals.dropped)} dropped`,
+    `${grouped(totals.lost)} lost`,
+    `${grouped(totals.compacted)} compacted`,
   ];
   const isFull = jobs.length >= window;
   const rows: (readonly [string, string | undefined])[] = [
@@ -156,7 +162,7 @@ function summaryOf(queue: QueueDetails, log: string | undefined): (readonly [str
     ["source", queue.source === undefined ? undefined : sourceText(queue)],
     ["order", queue.order === "key" ? "by key" : "any"],
     ["lag", lagText(queue)],
-    ["open", open.map(([state, count]) => `${grouped(count)} ${state}`).join(", ")],
+    ["open", open.join(", ")],
     ["window", isFull ? `${grouped(window)}, full: ${fillersText(jobs)}` : grouped(window)],
     ["closed", closed.join(", ")],
     ["failed", counted(totals.failedAttempts, "attempt")],

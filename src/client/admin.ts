@@ -1,5 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import { nearest } from "../common/nearest.ts";
 import { sleep } from "../common/scope.ts";
 import type {
   ChangeMemberRequest,
@@ -482,8 +483,7 @@ export function toWireChanges(changes: Partial<LogSettings>): ChangeSettingsRequ
   const wire: Record<string, number | string | boolean> = {};
   const unlimited: string[] = [];
   for (const [key, value] of Object.entries(changes)) {
-    if (!KEYS.has(key))
-      throw invalid(`there is no setting ${key}`, `settings: ${[...KEYS].join(", ")}`);
+    if (!KEYS.has(key)) throw unknownSetting(key);
     if (value === null) {
       const name = UNLIMITED_SETTINGS.get(key);
       if (name === undefined) throw invalid(`${key} cannot be unlimited`);
@@ -494,6 +494,13 @@ export function toWireChanges(changes: Partial<LogSettings>): ChangeSettingsRequ
     else if (value !== undefined) wire[key] = checkedType(key, value);
   }
   return { changes: wire, unlimited };
+}
+
+function unknownSetting(key: string): LogError {
+  // The command line writes `retention.ms` for `retentionMs`.
+  const guess = nearest(key.replaceAll(".", ""), [...KEYS]);
+  const meant = guess === undefined ? "" : `did you mean ${guess}? `;
+  return invalid(`there is no setting ${key}`, `${meant}settings: ${[...KEYS].join(", ")}`);
 }
 
 function checked(key: string, value: number): number {

@@ -107,6 +107,7 @@ function firstLine(thrown: unknown): string {
   try {
     const { message } = Object(thrown) as { readonly message?: unknown };
     text = typeof message === "string" && message.trim() !== "" ? message : String(thrown);
+    if (/^\[object \w+\]$/.test(text)) text = errorFields(Object(thrown));
   } catch {
     // An object without a prototype cannot be converted to a string.
   }
@@ -116,4 +117,14 @@ function firstLine(thrown: unknown): string {
     .split(/[\r\n]/);
   // The conversion replaces half of a surrogate pair, which a protobuf string must not have.
   return line === "" ? `the handler threw ${kindOf(thrown)}` : Buffer.from(line).toString();
+}
+
+/** Errors are stored in the log, so other fields are left out: they may hold secrets. */
+const ERROR_FIELDS = ["code", "status", "statusCode", "statusText", "error", "reason"];
+
+/** Describes a thrown object without a message, such as `{ status: 500 }`. */
+function errorFields(thrown: Record<string, unknown>): string {
+  return ERROR_FIELDS.filter((name) => ["string", "number"].includes(typeof thrown[name]))
+    .map((name) => `${name}: ${String(thrown[name])}`)
+    .join(", ");
 }

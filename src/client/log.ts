@@ -22,6 +22,9 @@ import type { Codec } from "./record.ts";
 import { type Tail, TailIterator } from "./tail.ts";
 import { CHANGE_CALL, KeyValueView, type View, VIEW_OPTIONS, type ViewOptions } from "./view.ts";
 
+const WITHOUT_KEY =
+  'reads the records of all keys, because "key" has no value. To read all, leave "key" out.';
+
 export interface LogOffsets {
   /** The first offset that can be read. */
   readonly logStartOffset: number;
@@ -113,6 +116,8 @@ export class LogHandle implements Log {
 
   tail<V = Uint8Array>(options: TailOptions<V> = {}): Tail<V> {
     this.#check("tail()", options, TAIL_OPTIONS);
+    if (lacksItsKey(options))
+      this.#context.mistakes?.report("tail()", "empty key", () => WITHOUT_KEY);
     return new TailIterator<V>(this.#context, options);
   }
 
@@ -165,4 +170,10 @@ export class LogHandle implements Log {
     refuseOtherLog(options, this.name);
     this.#context.mistakes?.checkOptions(call, options, names);
   }
+}
+
+/** A caller that also names `keyPrefix` passes optional filters on, so it expects empty ones. */
+function lacksItsKey(options: Pick<TailOptions, "key">): boolean {
+  const given: object = Object(options);
+  return "key" in given && (given.key ?? null) === null && !("keyPrefix" in given);
 }

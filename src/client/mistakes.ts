@@ -262,6 +262,7 @@ const ELSEWHERE: readonly (readonly [words: RegExp, advice: string])[] = [
   [/^(timeoutMs|signal)$/, "It is an option of single calls, as in connect(to, { timeoutMs })."],
   [/^codec$/, "It is an option of producer(), tail(), view(), group() and queue()."],
   [/^log$/, "client.log(name) chooses the log."],
+  [/^(untilEmpty|drain|burst)$/i, "A worker runs until its signal aborts."],
   [/^dryRun$/i, "Only the changes of members have a dry run."],
 ];
 

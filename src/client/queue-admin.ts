@@ -1,6 +1,7 @@
 // This file has the calls with which an operator looks at the queues of a log and changes them.
 import { reasonOf } from "../common/error-reasons.ts";
 import { LogError } from "../common/errors.ts";
+import { unknownQueue } from "../common/log-errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
 import { nearest } from "../common/nearest.ts";
 import {
@@ -153,12 +154,5 @@ function offsetsIn(jobs: unknown, words: readonly string[]): readonly number[] {
 function notKnown(what: string): LogError {
   return new LogError("NO_QUORUM", `no majority confirms ${what}`, {
     hint: "a majority of the nodes must be up: `balsa status`",
-  });
-}
-
-function unknownQueue(name: string, guess: string | undefined): LogError {
-  const meant = guess === undefined ? "" : `did you mean ${JSON.stringify(guess)}? `;
-  return new LogError("INVALID_ARGUMENT", `there is no queue ${JSON.stringify(name)}`, {
-    hint: `${meant}\`balsa queue list\` shows the queues`,
   });
 }

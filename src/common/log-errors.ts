@@ -41,3 +41,11 @@ export function unknownLog(name: string, guess?: string): LogError {
     hint: `${meant}\`balsa log list\` shows the logs, \`balsa log create ${name}\` makes one`,
   });
 }
+
+/** @param guess the name of a similar queue */
+export function unknownQueue(name: string, guess?: string): LogError {
+  const meant = guess === undefined ? "" : `did you mean ${JSON.stringify(guess)}? `;
+  return new LogError("INVALID_ARGUMENT", `there is no queue ${JSON.stringify(name)}`, {
+    hint: `${meant}\`balsa queue list\` shows the queues`,
+  });
+}

@@ -63,7 +63,7 @@ describe("kv", () => {
     const first = (await kv("put", "lock", "mine", "-i", "none", "-w", "simple")).trim();
     const { code, stderr } = await single.balsa(["kv", "put", "lock", "yours", "-i", "none"]);
     expect(code).toBe(4);
-    expect(stderr).toContain(`the value of the key is that of offset ${first}`);
+    expect(stderr).toContain(`the newest record of the key has offset ${first}`);
     await kv("del", "lock", "-i", first);
     await kv("put", "lock", "yours", "-i", "none");
   });

@@ -38,6 +38,25 @@ async function first<T>(items: AsyncIterable<T>): Promise<T> {
 const FAILED = { code: "EXPECTATION_FAILED" };
 const counter = () => ({ apply: () => 1, snapshot: () => new Uint8Array(), restore: () => {} });
 
+describe("A tail whose key has no value", () => {
+  it("warns that it reads all keys, unless it has a prefix", async () => {
+    const { client } = await start();
+    expect(await warningsOf(() => client.tail({ key: undefined, keyPrefix: "a" }))).toEqual([]);
+    expect(await warningsOf(() => client.tail({ key: js(null) }))).toEqual([
+      expect.stringContaining('tail() reads the records of all keys, because "key" has no value'),
+    ]);
+  });
+});
+
+describe("A setting that is spelt as on the command line", () => {
+  it("is refused with its name in a program", async () => {
+    const { client } = await start();
+    await expect(client.logs.create("bank", js({ "key.index": true }))).rejects.toMatchObject({
+      hint: expect.stringContaining("did you mean keyIndex?"),
+    });
+  });
+});
+
 describe("A condition", () => {
   it("is enforced when given as ifOffset of an append with a key", async () => {
     const { client, cluster } = await start(true);

@@ -215,6 +215,8 @@ describe("A dead job", () => {
       { message: "m" },
       new TypeError(),
       "\ud800",
+      { status: 500, code: "BUSY", token: "secret" },
+      { token: "secret" },
     ];
     await order(numbered(thrown.length));
     start(({ offset }) => Promise.reject(thrown[offset]), { maxAttempts: 1, deadLetters: "dead" });
@@ -227,6 +229,8 @@ describe("A dead job", () => {
       "m",
       "TypeError",
       "\uFFFD",
+      "code: BUSY, status: 500",
+      "the handler threw an Object",
     ]);
   });
 

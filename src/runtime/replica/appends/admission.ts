@@ -214,7 +214,9 @@ export class AppendChecks {
     const actual = newest === undefined || newest.isTombstone ? null : newest.offset;
     if (lastKeyOffset === actual || lastKeyOffset === newest?.offset) return undefined;
     const found =
-      actual === null ? "there is no such key" : `the value of the key is that of offset ${actual}`;
+      actual === null
+        ? "there is no such key"
+        : `the newest record of the key has offset ${actual}`;
     return () =>
       new LogError("EXPECTATION_FAILED", found, {
         actualOffset: actual,

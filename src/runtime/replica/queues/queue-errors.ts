@@ -4,12 +4,6 @@ import type { QueueDefinition } from "../../../statemachine/queue-controls.ts";
 import type { QueueTable } from "../../../statemachine/queues.ts";
 import type { WantedQueue } from "./queues-api.ts";
 
-export function unknownQueue(name: string): LogError {
-  return new LogError("INVALID_ARGUMENT", `there is no queue "${name}"`, {
-    hint: "`balsa queue list` shows the queues",
-  });
-}
-
 export function deletedQueue(name: string): LogError {
   return new LogError("INVALID_ARGUMENT", `the queue "${name}" was deleted`, {
     hint: "a worker that starts again creates a new queue, which does all jobs again",

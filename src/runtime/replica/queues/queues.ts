@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
+import { unknownQueue } from "../../../common/log-errors.ts";
 import { DEFAULT_QUEUE_WINDOW } from "../../../common/limits.ts";
 import { MAX_NAME_BYTES } from "../../../statemachine/cursors.ts";
 import { type Queue, stateOf, trimmedCount } from "../../../statemachine/queues.ts";
@@ -9,7 +10,7 @@ import type { LeadershipTransfer } from "../members/transfer.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { Dealer } from "./dealer.ts";
-import { deletedQueue, noRoom, otherOptions, replacedQueue, unknownQueue } from "./queue-errors.ts";
+import { deletedQueue, noRoom, otherOptions, replacedQueue } from "./queue-errors.ts";
 import { QueueTexts } from "./queue-texts.ts";
 import type {
   JoiningWorker,

@@ -19,7 +19,10 @@ const open = await opener();
 const client = await whenReady(async () => {
   const opened = await open(addresses, Buffer.alloc(100, "a"));
   await opened.append();
-  return opened;
+  const { jobLog } = opened;
+  if (system !== "nats" || jobLog === undefined) return opened;
+  // The creation of a further stream can still time out. NATS accepts the same request again.
+  return { ...opened, jobLog: (keyIndex: boolean) => whenReady(() => jobLog(keyIndex)) };
 });
 const figures: (number | null)[] = [];
 for (const { measure } of PATHS.find((path) => path.name === name)?.readings ?? [])

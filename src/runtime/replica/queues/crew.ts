@@ -3,14 +3,13 @@ import { MAX_QUEUE_WORKERS, WORKER_DEFAULTS } from "../../../common/limits.ts";
 import { randomInteger } from "../../../common/ports.ts";
 import type { Deal } from "../../../statemachine/queue-controls.ts";
 import { type OpenJob, type Queue, trimmedCount } from "../../../statemachine/queues.ts";
-import type { JobId } from "../../../wire/messages/log-messages.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { JobRecords } from "./job-records.ts";
 import { cutBackQueue, tooManyWorkers, trimmedQueue } from "./queue-errors.ts";
 import { QueueTexts } from "./queue-texts.ts";
 import type { JoiningWorker, Outcome, WorkerPlace } from "./queues-api.ts";
 import { jobsByWorker, skipsTrimmed } from "./round.ts";
-import { type Delivery, idOf, Worker } from "./worker.ts";
+import { earlierDeliveries, idOf, Worker } from "./worker.ts";
 
 /** The options of a worker that has not come back after an election. It gets no new jobs. */
 const ABSENT = {
@@ -30,8 +29,6 @@ export class Crew {
   /** The workers by id, beginning with the one that has waited longest for a job. */
   readonly #workers = new Map<number, Worker>();
   readonly #sinceMs = new WeakMap<OpenJob, number>();
-  /** The time since which this leader knows that a job runs. The job's time limit begins then. */
-  readonly #runningMs = new WeakMap<OpenJob, number>();
   #endedBy: LogError | undefined;
 
   /** @param changed is called when a worker has done something that may lead to a deal */
@@ -48,7 +45,7 @@ export class Crew {
     for (const [id, jobs] of jobsByWorker(this.#queue)) {
       if (this.#workers.has(id)) continue;
       const options = { ...ABSENT, ...jobs[0]?.holder };
-      const held = this.#deliveries(jobs.map(idOf));
+      const held = earlierDeliveries(jobs.map(idOf), undefined, nowMs);
       this.#workers.set(id, new Worker(id, options, held, nowMs));
     }
   }
@@ -90,24 +87,13 @@ export class Crew {
 
   /** Replaces all that was known about the worker. It repeats the outcomes that are unanswered. */
   #connect(id: number, { held, options, stream }: JoiningWorker): Worker {
-    this.#workers.get(id)?.stream?.end(REPLACED);
-    const worker = new Worker(id, options, this.#deliveries(held), this.#context.clock.nowMs());
+    const nowMs = this.#context.clock.nowMs();
+    const before = this.#workers.get(id);
+    before?.stream?.end(REPLACED);
+    const worker = new Worker(id, options, earlierDeliveries(held, before, nowMs), nowMs);
     worker.stream = stream;
     this.#workers.set(id, worker);
     return worker;
-  }
-
-  /**
-   * The time limit of a job from an earlier leader begins again. That leader's clock may have been
-   * behind this one, and a limit that ends too early would count as a failure of the job.
-   */
-  #deliveries(ids: readonly JobId[]): Delivery[] {
-    return ids.map((id) => {
-      const job = this.#queue.jobs.get(id.offset);
-      const sinceMs = (job && this.#runningMs.get(job)) ?? this.#context.clock.nowMs();
-      if (job !== undefined) this.#runningMs.set(job, sinceMs);
-      return { id, sinceMs, isEarlier: true };
-    });
   }
 
   /**
@@ -146,7 +132,6 @@ export class Crew {
       }
       const id = idOf(job);
       delivered.set(job.offset, { id, sinceMs: nowMs });
-      this.#runningMs.set(job, nowMs);
       stream.send({ id, record, lastError: this.#texts.open(job.error ?? "") ?? "" });
     }
     records.read(unread);

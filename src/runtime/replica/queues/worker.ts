@@ -134,6 +134,24 @@ export class Worker {
   }
 }
 
+/**
+ * Returns the deliveries of jobs that came on an earlier stream. Their time limits continue, but
+ * the limit of a job from an earlier leader begins again. That leader's clock may have been behind
+ * this one, and a limit that ends too early would count as a failure of the job.
+ * @param before what this leader has known about the same worker, if anything
+ */
+export function earlierDeliveries(
+  ids: readonly JobId[],
+  before: Worker | undefined,
+  nowMs: number,
+): Delivery[] {
+  return ids.map((id) => {
+    const known = before?.delivered.get(id.offset);
+    const sinceMs = known !== undefined && isSame(known.id, id) ? known.sinceMs : nowMs;
+    return { id, sinceMs, isEarlier: true };
+  });
+}
+
 export function idOf({ attempt, offset, step }: OpenJob): JobId {
   return { offset, attempt, dead: step === "bury" };
 }

@@ -25,6 +25,12 @@ export const MAX_MESSAGE_BYTES = MAX_BATCH_BYTES + (1 << 20);
  * ones.
  */
 export const MAX_GROUP_BYTES = 8 << 20;
+/** The size of the journal, which all logs of a node share. */
+export const JOURNAL_BYTES = 16 << 20;
+/** A larger group goes straight to its segment, because two copies cost more than two syncs. */
+export const MAX_JOURNALED_GROUP_BYTES = 32 << 10;
+/** The frames of one log that only the journal has. They move to their segment with one write. */
+export const MAX_JOURNALED_LOG_BYTES = 1 << 20;
 /** The limit for uncommitted bytes. Above it, the leader answers appends with BACKPRESSURE. */
 export const MAX_UNCOMMITTED_BYTES = 64 << 20;
 /** The number of unacknowledged AppendEntries messages to one follower. */

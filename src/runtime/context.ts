@@ -52,6 +52,8 @@ export interface NodeOptions extends BudgetOptions {
   readonly compressionType?: CompressionType | undefined;
   /** The uncompressed size of each block of a compressed file. If omitted, the default applies. */
   readonly compressionBlockBytes?: number | undefined;
+  /** The size of the journal, a multiple of 8 KiB. If omitted, the default applies. */
+  readonly journalBytes?: number | undefined;
   /** The limits for low disk space, and the size of `RESERVE`. If omitted, the defaults apply. */
   readonly space?: SpaceMarks | undefined;
   /**

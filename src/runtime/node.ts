@@ -105,9 +105,7 @@ export class LogNode implements NodeApi {
     const { context, validation } = this.#default;
     this.#context = context;
     const directories = new NamedDirectories(budgets.sharedDisk, options.dataDirectory, directory, {
-      ...logOptions(options, ports, budgets),
-      // Journals are lazy, because most of many logs may receive no records for a long time.
-      isJournalLazy: true,
+      ...logOptions(options, budgets),
       diskForgot: (reason) => this.#diskForgot(reason),
     });
     this.#named = new NamedLogs(host, this.#default, directories);
@@ -152,7 +150,7 @@ export class LogNode implements NodeApi {
       nodeId,
       random,
       space,
-      ...logOptions(options, ports, budgets),
+      ...logOptions(options, budgets),
     });
     const node = new LogNode(options, ports, budgets, directory);
     try {
@@ -402,6 +400,7 @@ export class LogNode implements NodeApi {
   #stop(error: LogError): void {
     this.#bootstrap.stop();
     this.#space.stop();
+    this.#directory.journal.writer?.stop();
     this.#members.stop();
     this.#eraser.stop();
     this.#default.stop(error);
@@ -409,14 +408,9 @@ export class LogNode implements NodeApi {
   }
 }
 
-function logOptions(
-  options: NodeOptions,
-  { scheduler }: NodePorts,
-  { storage }: NodeBudgets,
-): LogOptions {
+function logOptions(options: NodeOptions, { storage }: NodeBudgets): LogOptions {
   return {
     budgets: storage,
-    scheduler,
     cacheBytes: Math.min(2 * options.maxAppendEntriesBytes, MAX_TAIL_CACHE_BYTES),
   };
 }

@@ -25,6 +25,8 @@ export interface SimulationOptions {
    * timeout.
    */
   readonly heartbeatIntervalMs?: number;
+  /** The size of each journal, a multiple of 8 KiB. The default is 1 MiB. */
+  readonly journalBytes?: number;
   /** The speed of the scrubbers. If omitted, they do not run. */
   readonly scrubBytesPerSecond?: number;
   /** Settings of the log that differ from the defaults. */
@@ -71,6 +73,11 @@ export const TOMBSTONES_STAY_MS = 86_400_000;
  */
 export function lowBytes({ maxUncommittedBytes }: SimulationOptions): number {
   return 2 * maxUncommittedBytes + (64 << 10);
+}
+
+/** The journal is much smaller than a real one, so that it wraps in every run. */
+export function journalBytes(options: SimulationOptions): number {
+  return options.journalBytes ?? 1 << 20;
 }
 
 function chooser(random: Random) {
@@ -188,6 +195,7 @@ export function nodeOptions(
     scrubBytesPerSecond: options.scrubBytesPerSecond,
     // The limit is so low that files are closed and reopened all the time.
     namedLogFiles: 3,
+    journalBytes: journalBytes(options),
     compressionType: options.compression === true ? "deflate" : "none",
     compressionBlockBytes: COMPRESSION_BLOCK_BYTES,
     space: { lowBytes: lowBytes(options), reserveBytes: RESERVE_BYTES },

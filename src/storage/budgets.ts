@@ -1,6 +1,5 @@
 import { Budget } from "../common/budget.ts";
 import { Sequencer } from "../common/promises.ts";
-import { Semaphore } from "../common/semaphore.ts";
 import { FilePool } from "./disk/file-pool.ts";
 import type { FileSystem } from "./disk/file-system.ts";
 import { KeyBlockCache } from "./keys/key-search.ts";
@@ -23,10 +22,6 @@ export class StorageBudgets {
   readonly indexEntries = new Budget(MAX_CACHED_INDEX_BYTES);
   /** Reading a segment's whole index needs much memory, so only one such read runs at a time. */
   readonly surveys = new Sequencer();
-  /**
-   * Creating a journal syncs a megabyte, so many creations at once would delay all other disk work.
-   */
-  readonly newJournals = new Semaphore(1);
 
   constructor(fileSystem: FileSystem) {
     this.segmentFiles = new FilePool(fileSystem);

@@ -7,6 +7,7 @@ import { IDENTITY_FORMAT, initialChain, openIdentity } from "./disk/identity.ts"
 import { IDENTITY_FILE, isOurs, join, LOG_DIRECTORY } from "./disk/layout.ts";
 import { type PairedRecord, readRecordPair, winnerOf } from "./disk/paired-record.ts";
 import { DEFAULT_SPACE_MARKS, DirectorySpace, type SpaceMarks } from "./disk/reserve.ts";
+import { StoredJournal } from "./journal/stored-journal.ts";
 import { isUsed, type LogDirectory, type LogOptions, openLogDirectory } from "./log-directory.ts";
 import type { DiskIdentity } from "./types.ts";
 
@@ -109,7 +110,8 @@ async function openRecords(
       withNewDisk(identity.current, random, "its hard state was lost, and with it term and vote"),
     );
   const watch = new DirectorySpace(fileSystem, directory, space);
-  const records = { identity, hardStatePair, unused, space: watch, notes };
+  const storedJournal = new StoredJournal(fileSystem, directory);
+  const records = { identity, hardStatePair, unused, space: watch, notes, storedJournal };
   return { ...(await openLogDirectory(fileSystem, directory, records, options)), identity };
 }
 

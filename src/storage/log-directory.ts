@@ -1,9 +1,10 @@
 import { assert } from "../common/assert.ts";
 import { Term } from "../common/brand.ts";
 import type { DiskProgress } from "../common/disk-mark.ts";
-import type { Scheduler } from "../common/ports.ts";
+import { DEFAULT_LOG } from "../common/log-id.ts";
 import type { StorageBudgets } from "./budgets.ts";
 import type { FileSystem } from "./disk/file-system.ts";
+import { removeIfPresent } from "./disk/files.ts";
 import { HardStateStore, type StoredHardState } from "./disk/hard-state.ts";
 import { initialChain } from "./disk/identity.ts";
 import { KNOWN_DISKS_FORMAT, openKnownDisks } from "./disk/known-disks.ts";
@@ -23,7 +24,9 @@ import {
   winnerOf,
 } from "./disk/paired-record.ts";
 import type { DirectorySpace } from "./disk/reserve.ts";
-import { isJournal } from "./log/journal.ts";
+import { LogJournal } from "./journal/log-journal.ts";
+import { NodeJournal } from "./journal/node-journal.ts";
+import type { JournaledLog, StoredJournal } from "./journal/stored-journal.ts";
 import type { WriteAheadLog } from "./log/write-ahead-log.ts";
 import { manifestOfFiles } from "./recovery/records-scan.ts";
 import { openSegmentedLog } from "./recovery/recover-log.ts";
@@ -31,10 +34,6 @@ import { CheckpointStore } from "./snapshots/checkpoints.ts";
 import type { DiskIdentity, KnownDisks, LogListener } from "./types.ts";
 
 export interface LogOptions {
-  /** If omitted, the log has no journal and writes every group directly to its segment. */
-  readonly scheduler?: Scheduler | undefined;
-  /** Whether to create the journal after the first append of records instead of at start. */
-  readonly isJournalLazy?: boolean | undefined;
   /** The bytes of the newest frames to keep in memory. The default is `MAX_TAIL_CACHE_BYTES`. */
   readonly cacheBytes?: number;
   /** If omitted, the log shares no caches or limits with other logs. */
@@ -51,6 +50,9 @@ interface Records {
   readonly checkpoints: CheckpointStore;
   /** The free space of the whole disk, which all logs share. */
   readonly space: DirectorySpace;
+  /** The journal that all logs share. Until it is started, groups go directly to their segments. */
+  readonly journal: NodeJournal;
+  readonly storedJournal: StoredJournal;
   /** One sentence for each problem that was found or repaired at start. The node logs them. */
   readonly notes: string[];
 }
@@ -70,7 +72,9 @@ export interface LogDirectory extends Records {
  * What the caller has read from the directory. The identity must already be durable, and must
  * record any loss of state.
  */
-interface Found extends Pick<Records, "identity" | "notes" | "space"> {
+interface Found extends Pick<Records, "identity" | "notes" | "space" | "storedJournal"> {
+  /** If omitted, the directory gets a journal, and closes it after its log. */
+  readonly journal?: NodeJournal;
   readonly hardStatePair: RecordPair<StoredHardState>;
   /**
    * True if the node cannot have voted or appended yet. A missing hard state is then a fresh one.
@@ -92,15 +96,19 @@ export function isUsed(names: readonly string[]): boolean {
 export async function openLogDirectory(
   fileSystem: FileSystem,
   path: string,
-  { identity, hardStatePair, unused, space, notes }: Found,
+  found: Found,
   options: LogOptions,
 ): Promise<LogDirectory> {
+  const { identity, hardStatePair, unused, space, notes, storedJournal } = found;
   const held = progressOf(hardStatePair);
   const disksPair = await readRecordPair(fileSystem, path, KNOWN_DISKS_FORMAT);
   const disks = await openKnownDisks(fileSystem, disksPair, identity.current, held, notes);
   const hardState = await HardStateStore.open(fileSystem, hardStatePair, unused, notes);
   const checkpoints = await CheckpointStore.open(fileSystem, join(path, SNAPSHOT_DIRECTORY), notes);
-  const records = { identity, disks, hardState, held, checkpoints, space, notes };
+  const journal =
+    found.journal ?? new NodeJournal({ fileSystem, stored: storedJournal, hardState, space });
+  const shared = { space, journal, storedJournal };
+  const records = { identity, disks, hardState, held, checkpoints, notes, ...shared };
   let log: WriteAheadLog | undefined;
   return {
     ...records,
@@ -109,9 +117,10 @@ export async function openLogDirectory(
       log = await openLog(fileSystem, path, records, listener, options);
       return log;
     },
-    /** Closes the log first, because the log writes to the hard state. */
+    /** Closes the log first, because the log writes to the journal and the hard state. */
     async close() {
       await log?.close();
+      if (found.journal === undefined) await journal.close();
       await checkpoints.close();
       await hardState.close();
       await disks.close();
@@ -122,19 +131,19 @@ export async function openLogDirectory(
 async function openLog(
   fileSystem: FileSystem,
   directory: string,
-  { identity, hardState, checkpoints, space, notes }: Records,
+  { identity, hardState, checkpoints, journal, storedJournal, notes }: Records,
   listener: LogListener,
-  { scheduler, cacheBytes, budgets, isJournalLazy }: LogOptions,
+  { cacheBytes, budgets }: LogOptions,
 ): Promise<WriteAheadLog> {
   const { cluster } = identity.current;
   assert(cluster !== undefined, "the log is opened once the cluster is known");
   const logDirectory = join(directory, LOG_DIRECTORY);
+  const place = { logId: identity.current.log?.id ?? DEFAULT_LOG.id, path: directory };
   const { activeSegment, reset } = hardState.current;
   if (!hardState.trusted && activeSegment === undefined && reset === undefined) {
     const snapshots = join(directory, SNAPSHOT_DIRECTORY);
     const manifest = await manifestOfFiles(fileSystem, logDirectory, snapshots);
-    const journal = await isJournal(fileSystem, join(directory, JOURNAL_FILE));
-    await hardState.update({ ...manifest, journal });
+    await hardState.update({ ...manifest, ...(await storedJournal.guessUse(place)) });
   }
   const log = await openSegmentedLog({
     fileSystem,
@@ -144,17 +153,34 @@ async function openLog(
     listener,
     checkpoints,
     notes,
-    journalPath: join(directory, JOURNAL_FILE),
+    left: await storedJournal.groupsOf(place, hardState.current),
     cacheBytes,
     budgets,
-    journaling: scheduler && { scheduler, space, isLazy: isJournalLazy },
+    journal: new LogJournal(journal, place.logId, hardState),
   });
+  await recordRecovered(fileSystem, place, hardState);
   const { term } = log.tail.last;
   // Entries of a new term may become durable before the term does. In that case the node has not
   // sent a vote in that term.
   if (term > hardState.current.currentTerm)
     await hardState.update({ currentTerm: term, votedFor: undefined });
   return log;
+}
+
+/**
+ * Records that the log has taken its entries from the journal. The hard state of the default log
+ * goes on naming the node's journal, because other logs may still need it.
+ */
+async function recordRecovered(
+  fileSystem: FileSystem,
+  { logId, path }: JournaledLog,
+  hardState: HardStateStore,
+): Promise<void> {
+  const { journalId, oldJournal } = hardState.current;
+  const isNamed = logId !== DEFAULT_LOG.id;
+  if (oldJournal || (isNamed && journalId !== undefined))
+    await hardState.update({ oldJournal: false, journalId: undefined });
+  if (oldJournal || isNamed) await removeIfPresent(fileSystem, join(path, JOURNAL_FILE));
 }
 
 function progressOf(pair: RecordPair<StoredHardState>): DiskProgress {

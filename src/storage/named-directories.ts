@@ -13,6 +13,7 @@ import {
   type LogList,
 } from "./disk/log-list.ts";
 import { PairedRecord, readRecordPair, repairNotes, winnerOf } from "./disk/paired-record.ts";
+import type { JournalOptions } from "./journal/node-journal.ts";
 import { isUsed, type LogDirectory, type LogOptions, openLogDirectory } from "./log-directory.ts";
 import type { ClusterIdentity, DiskIdentity, NamedIdentity } from "./types.ts";
 
@@ -50,6 +51,8 @@ export class NamedDirectories {
   readonly #path: string;
   readonly #root: DataDirectory;
   readonly #options: NamedDirectoriesOptions;
+  /** The logs that have taken their entries from the journal since the start. */
+  readonly #recovered = new Set<LogId>();
   #list: PairedRecord<LogList> | undefined;
 
   /** @param root The data directory at `path`. Its cluster must be known. */
@@ -128,20 +131,39 @@ export class NamedDirectories {
     const hardStatePair = await readRecordPair(fileSystem, path, HARD_STATE_FORMAT);
     const entries = (await fileSystem.list(join(path, LOG_DIRECTORY))) ?? [];
     const unused = founding !== undefined && entries.length === 0;
-    if (!unused && winnerOf(hardStatePair) === undefined)
+    const { space, journal, storedJournal } = this.#root;
+    const stored = winnerOf(hardStatePair)?.value.record;
+    if (!unused && stored === undefined)
       await this.#options.diskForgot(
         `the hard state of the log ${log.name} was lost, and with it term and vote`,
       );
-    const { space } = this.#root;
+    if (stored !== undefined && (await storedJournal.isDetached(id, stored)))
+      await this.#options.diskForgot(
+        `the directory of the log ${log.name} is a copy without its journal`,
+      );
     const records = { identity: withDiskOf(this.#root, identity), hardStatePair, unused };
     const opened = await openLogDirectory(
       fileSystem,
       path,
-      { ...records, space, notes },
+      { ...records, space, journal, storedJournal, notes },
       this.#options,
     );
     await this.#mark([id], "ready");
-    return { ...opened, path, log };
+    const openLog: LogDirectory["openLog"] = async (listener) => {
+      const recovered = await opened.openLog(listener);
+      this.#recovered.add(id);
+      return recovered;
+    };
+    return { ...opened, openLog, path, log };
+  }
+
+  /**
+   * Starts the journal, unless a log has not yet taken its entries from the previous one. The
+   * default log must be open, and {@link recover} must have run.
+   */
+  async startJournal(options: JournalOptions): Promise<void> {
+    const isTaken = this.idsOf("ready").every((id) => this.#recovered.has(id));
+    if (isTaken) await this.#root.journal.start(options);
   }
 
   /**
@@ -155,6 +177,10 @@ export class NamedDirectories {
   async removeDeleted(): Promise<void> {
     const ids = this.idsOf("deleting");
     if (ids.length === 0) return;
+    for (const id of ids) {
+      this.#recovered.delete(id);
+      this.#root.journal.leave(id);
+    }
     const logs = join(this.#path, LOGS_DIRECTORY);
     await this.#fileSystem.makeDirectory(logs);
     for (const id of ids) await this.#fileSystem.removeDirectory(namedLogPath(this.#path, id));

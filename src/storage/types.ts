@@ -95,8 +95,10 @@ export interface HardStateRecord {
   readonly compactedTo: LogIndex;
   /** Set while the log is being reset to `snapshot`. The old segments are then ignored. */
   readonly reset: LogStart | undefined;
-  /** Whether the journal is in use, and so may hold entries that no segment has. */
-  readonly journal: boolean;
+  /** The id of the node's journal, while that may hold entries that no segment has. */
+  readonly journalId: number | undefined;
+  /** Whether an earlier release has left such entries in a journal of this log alone. */
+  readonly oldJournal: boolean;
 }
 
 /** The state of the log after an entry, which the next frame must continue. */

@@ -2,9 +2,8 @@ import { describe, expect, it } from "vitest";
 import type { LogSettings } from "../../src/client/admin.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import { ALL_LOST } from "../../src/sim/disk/index.ts";
-import { lowBytes, type SimulationOptions } from "../../src/sim/options.ts";
+import { journalBytes, lowBytes, type SimulationOptions } from "../../src/sim/options.ts";
 import { altered, type FileSystem } from "../../src/storage/disk/file-system.ts";
-import { JOURNAL_BYTES } from "../../src/storage/log/journal.ts";
 import { SmallCluster } from "./replica/maintenance/small-cluster.ts";
 
 /** A simulated cluster with named logs, and a producer for each. */
@@ -108,7 +107,7 @@ describe("a node with many logs", () => {
 
   it("survives with a nearly full disk that the majority needs in every log", async () => {
     const maxUncommittedBytes = 32 << 10;
-    const options = { maxUncommittedBytes, segmentBytes: 1 << 20 };
+    const options = { maxUncommittedBytes, segmentBytes: 1 << 20, journalBytes: 64 << 10 };
     const { cluster, simulation, append, reached } = await manyLogs({}, options);
     const full = cluster.host("n3");
     // Until the journal is empty: the start has no room to move its entries.
@@ -117,8 +116,9 @@ describe("a node with many logs", () => {
     await append(10, 3000);
     // The others are a majority, so it gets nothing once it has said that its disk is low.
     full.disk.capacityBytes = Number.MAX_SAFE_INTEGER;
-    // A start removes the journal of the default log.
-    const usedBytes = full.disk.capacityBytes - full.disk.freeBytes - JOURNAL_BYTES;
+    // A start removes the journal once all logs are open.
+    const usedBytes =
+      full.disk.capacityBytes - full.disk.freeBytes - journalBytes(simulation.options);
     full.disk.capacityBytes = usedBytes + lowBytes(options as SimulationOptions) - 10_000;
     await cluster.restarted(full);
     await simulation.runFor(1000);

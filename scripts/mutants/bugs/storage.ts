@@ -14,13 +14,13 @@ export const STORAGE_BUGS: readonly Mutant[] = [
         file: "storage/log/writer.ts",
         find: "    const synced = files.log.writeAndSync(chunks, position);\n",
         replace: `    const synced = files.log.writeAndSync(chunks, position);
-    if (!isEmptyGroup(group)) this.#indexEntries.add(group);
+    if (!isEmptyGroup(group)) this.#indexEntries.add(group, indexed);
 `,
       },
       {
         file: "storage/log/writer.ts",
         find: `    cache.evict(group.last);
-    this.#indexEntries.add(group);
+    this.#indexEntries.add(group, indexed);
 `,
         replace: "    cache.evict(group.last);\n",
       },
@@ -250,7 +250,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
       "A power loss leaves an index entry without an entry: a torn write looks like corruption.",
     edits: [
       {
-        file: "storage/log/writer.ts",
+        file: "storage/log/index-entry-writer.ts",
         find: "    const knownCommit = Math.min(this.#contents.committed, last);\n",
         replace: "    const knownCommit = this.#contents.committed;\n",
       },

@@ -211,6 +211,7 @@ export class NamedLogs {
     const directories = this.#directories;
     this.#followed = catalogue;
     await this.#delete(this.#listed().filter((id) => this.#isDeleted(id)));
+    if (!this.#stopped) await this.#startJournal();
     if (this.#isDiskLow || this.#stopped) return;
     // A stale catalogue may name a log that this disk has deleted. That log must not be recreated.
     const { created, logs: listed } = directories.list;
@@ -223,6 +224,14 @@ export class NamedLogs {
     await directories.add(added);
     const missing = catalogue.logs.filter(({ id }) => directories.list.logs.get(id) === "creating");
     await this.#inTurns(missing, (log) => this.#openLog(log.id, this.#foundingOf(log)));
+  }
+
+  /** Every pass tries this, because a deletion or free space may have made it possible. */
+  #startJournal(): Promise<void> {
+    const { random, scheduler } = this.#host.ports;
+    const { journalBytes: bytes } = this.#defaultLog.context.options;
+    const failed = (thrown: unknown): void => this.#host.fail(thrown);
+    return this.#directories.startJournal({ random, scheduler, bytes, failed });
   }
 
   #followLater(): void {

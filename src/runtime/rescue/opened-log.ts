@@ -3,9 +3,11 @@ import type { Random } from "../../common/ports.ts";
 import { openDataDirectory } from "../../storage/data-directory.ts";
 import type { FileSystem } from "../../storage/disk/file-system.ts";
 import { HARD_STATE_FORMAT } from "../../storage/disk/hard-state.ts";
+import { dataDirectoryOf } from "../../storage/disk/layout.ts";
 import { overlayOf } from "../../storage/disk/overlay.ts";
 import { readRecordPair } from "../../storage/disk/paired-record.ts";
 import { DEFAULT_SPACE_MARKS, DirectorySpace } from "../../storage/disk/reserve.ts";
+import { StoredJournal } from "../../storage/journal/stored-journal.ts";
 import { type LogDirectory, openLogDirectory } from "../../storage/log-directory.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { LogListener } from "../../storage/types.ts";
@@ -59,8 +61,9 @@ async function openDirectory(
     return openDataDirectory(fileSystem, path, { nodeId, random, forRescue: true });
   const hardStatePair = await readRecordPair(fileSystem, path, HARD_STATE_FORMAT);
   const space = new DirectorySpace(fileSystem, path, DEFAULT_SPACE_MARKS);
-  const found = { identity: { current: identity }, hardStatePair, unused: false, space, notes: [] };
-  return openLogDirectory(fileSystem, path, found, {});
+  const storedJournal = new StoredJournal(fileSystem, dataDirectoryOf(path));
+  const found = { identity: { current: identity }, hardStatePair, unused: false, notes: [] };
+  return openLogDirectory(fileSystem, path, { ...found, space, storedJournal }, {});
 }
 
 class LogFailure implements LogListener {

@@ -1,6 +1,6 @@
 import { randomInteger } from "../../common/ports.ts";
 import { IDENTITY_FILE, JOURNAL_FILE, nameOf } from "../../storage/disk/layout.ts";
-import { JOURNAL_COPY_BYTES } from "../../storage/log/journal.ts";
+import { JOURNAL_COPY_BYTES } from "../../storage/journal/format.ts";
 import type { SimHost } from "../cluster/host.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 import { isNothingChanging } from "./maintenance-faults.ts";
@@ -104,12 +104,7 @@ function truncateFile(injection: FaultInjection): void {
 function corruptJournal(injection: FaultInjection): void {
   const { simulation, random } = injection;
   const host = pick(random, simulation.hosts);
-  const path =
-    host &&
-    injection
-      .anyLog()
-      .filesOn(host)
-      .find((file) => nameOf(file) === JOURNAL_FILE);
+  const path = host?.disk.files().find((file) => nameOf(file) === JOURNAL_FILE);
   if (host === undefined || path === undefined) return injection.skip();
   const bytes = host.disk.readFile(path);
   const copies: number[] = [];

@@ -1,9 +1,8 @@
 import { randomInteger } from "../../common/ports.ts";
 import { JOURNAL_FILE, nameOf } from "../../storage/disk/layout.ts";
-import { JOURNAL_BYTES } from "../../storage/log/journal.ts";
 import type { Fault as DiskFault } from "../disk/index.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
-import { lowBytes } from "../options.ts";
+import { journalBytes, lowBytes } from "../options.ts";
 import {
   durationMs,
   type FaultFacts,
@@ -100,7 +99,7 @@ function fullDisk(injection: FaultInjection): void {
   const { random } = injection;
   const atOnce = random.next() < 0.3;
   // A node cannot foresee that all space is used up between two checks: it may halt.
-  const mayHalt = atOnce || createsJournal(host) ? [host.nodeId] : undefined;
+  const mayHalt = atOnce || createsJournal(injection, host) ? [host.nodeId] : undefined;
   const end = injection.begin({ mayHalt, hinders: true }, () => {
     host.disk.capacityBytes = Number.POSITIVE_INFINITY;
   });
@@ -113,9 +112,9 @@ function fullDisk(injection: FaultInjection): void {
  * Returns true if the node is creating a journal. It has just seen enough room for that, and the
  * write takes all the space that the fault leaves.
  */
-function createsJournal({ disk }: SimHost): boolean {
+function createsJournal({ simulation }: FaultInjection, { disk }: SimHost): boolean {
   const journals = disk.files().filter((path) => nameOf(path) === JOURNAL_FILE);
-  return journals.some((path) => disk.readFile(path).length < JOURNAL_BYTES);
+  return journals.some((path) => disk.readFile(path).length < journalBytes(simulation.options));
 }
 
 function leaveFree({ disk }: SimHost, freeBytes: number): void {

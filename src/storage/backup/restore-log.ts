@@ -7,7 +7,7 @@ import { copyBytes, readWhole } from "../disk/files.ts";
 import { HARD_STATE_FORMAT, HardStateStore, SKIPPED_TERMS } from "../disk/hard-state.ts";
 import { initialChain } from "../disk/identity.ts";
 import { KNOWN_DISKS_FORMAT } from "../disk/known-disks.ts";
-import { join, JOURNAL_FILE, LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
+import { join, LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
 import { readRecordPair, writeRecord } from "../disk/paired-record.ts";
 import { FrameWalk } from "../log/frame-scan.ts";
 import { stampBlock } from "../log/log-tail.ts";
@@ -227,7 +227,6 @@ export async function restoreLog(
     listener,
     checkpoints,
     notes: [],
-    journalPath: join(path, JOURNAL_FILE),
   });
   const { last, nextOffset } = restored.tail;
   if (restored.faulty.length > 0 || last.index !== end.index || nextOffset !== end.offset)
@@ -280,7 +279,8 @@ async function writeHardState(
     compactedTo: manifest && start !== undefined ? start.last.index : LogIndex(0),
     // Without a segment the log is created empty, as after InstallSnapshot.
     reset: first === undefined ? start : undefined,
-    journal: false,
+    journalId: undefined,
+    oldJournal: false,
   };
   await writeRecord(fileSystem, path, HARD_STATE_FORMAT, { record, trusted: true });
   const pair = await readRecordPair(fileSystem, path, HARD_STATE_FORMAT);

@@ -21,19 +21,23 @@ export interface StoredHardState {
 
 /**
  * The format of the hard state. The body is `{currentTerm, votedFor?, incarnation, firstSegment?,
- * activeSegment?, snapshot?, compactedTo?, reset?, recent?, trusted}`. A log with `reset` begins
- * after the entry `snapshot`. `recent` is 1 while the newest entries may be in the journal.
+ * activeSegment?, snapshot?, compactedTo?, reset?, journal?, recent?, trusted}`. A log with `reset`
+ * begins after the entry `snapshot`. `journal` is the id of the journal that may have the newest
+ * entries. Earlier releases set `recent` to 1 instead.
  */
 export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
   name: HARD_STATE_FILE,
   magic: "BALSA-HS",
   // A program that does not know the journal must not start while entries may be in it.
-  version: 2,
-  versionOf: ({ record }) => (record.journal ? 2 : 1),
+  version: 3,
+  versionOf({ record: { journalId, oldJournal } }) {
+    if (journalId !== undefined) return 3;
+    return oldJournal ? 2 : 1;
+  },
   // The file is one sector, which is quick to write. It never grows, so a sync does not have to
   // write a new file size.
   fileBytes: 512,
-  encode({ record: { snapshot, compactedTo, reset, journal, ...record }, trusted }) {
+  encode({ record: { snapshot, compactedTo, reset, journalId, oldJournal, ...record }, trusted }) {
     const { nextOffset, chain, timestamp } = reset ?? {};
     assert(
       reset === undefined || reset.last.index === snapshot?.index,
@@ -44,7 +48,8 @@ export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
       snapshot,
       compactedTo: compactedTo === 0 ? undefined : compactedTo,
       reset: reset && { nextOffset, chain, timestamp },
-      recent: journal ? 1 : undefined,
+      journal: journalId,
+      recent: oldJournal ? 1 : undefined,
       trusted,
     };
   },
@@ -56,6 +61,8 @@ export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
     if (!isCount(currentTerm) || !isCount(incarnation) || typeof trusted !== "boolean")
       return undefined;
     if (votedFor !== undefined && !isText(votedFor)) return undefined;
+    const { journal: journalId } = body;
+    if (journalId !== undefined && !isCount(journalId)) return undefined;
     if (recent !== 0 && recent !== 1) return undefined;
     if (firstSegment === "wrong" || activeSegment === "wrong" || snapshot === "wrong")
       return undefined;
@@ -63,9 +70,10 @@ export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
     if (!isCount(compactedTo) || reset === "wrong") return undefined;
     const manifest = { firstSegment, activeSegment, snapshot };
     const term = Term(currentTerm);
-    const prefix = { compactedTo: LogIndex(compactedTo), reset, journal: recent === 1 };
+    const prefix = { compactedTo: LogIndex(compactedTo), reset };
+    const journal = { journalId, oldJournal: recent === 1 };
     return {
-      record: { currentTerm: term, votedFor, incarnation, ...manifest, ...prefix },
+      record: { currentTerm: term, votedFor, incarnation, ...manifest, ...prefix, ...journal },
       trusted,
     };
   },
@@ -104,7 +112,8 @@ const FRESH: HardStateRecord = {
   snapshot: undefined,
   compactedTo: LogIndex(0),
   reset: undefined,
-  journal: false,
+  journalId: undefined,
+  oldJournal: false,
 };
 
 /**

@@ -10,7 +10,7 @@ export const SNAPSHOT_DIRECTORY = "snapshots";
 /** This directory has a subdirectory for each named log, laid out like a data directory. */
 export const LOGS_DIRECTORY = "logs";
 export const LOG_LIST_FILE = "log-list";
-/** The journal holds small groups of entries that are not yet in a segment. */
+/** The journal holds small groups of entries of all logs that are not yet in a segment. */
 export const JOURNAL_FILE = "journal";
 /** This directory caches the data that readers have fetched from the remote store. */
 export const REMOTE_CACHE_DIRECTORY = "remote-cache";
@@ -53,6 +53,11 @@ export function join(directory: string, name: string): string {
 
 export function namedLogPath(dataDirectory: string, logId: string): string {
   return join(join(dataDirectory, LOGS_DIRECTORY), logId);
+}
+
+/** Returns the data directory in which the directory of a named log lies. */
+export function dataDirectoryOf(logPath: string): string {
+  return directoryOf(directoryOf(logPath));
 }
 
 /** The last part of a path. */

@@ -195,8 +195,9 @@ async function* structuresOfJournal(
   directory: string,
   last: FrameHeader | undefined,
 ): AsyncIterable<Structure> {
+  // A frame may span several slots of the journal, so its bytes are not read from the file again.
   for await (const frame of dumpJournal(fileSystem, directory, last))
-    yield await withFile(fileSystem, frame.file, "read", (journal) => frameOf(journal, frame));
+    yield structureOfFrame(frame, frame.bytes ?? NOTHING);
 }
 
 async function* structuresOfLog(
@@ -225,8 +226,12 @@ async function* structuresOfLog(
 
 /** Reads a frame from the file again, so that a corrupt frame is shown with its actual bytes. */
 async function frameOf(opened: File, frame: DumpedFrame): Promise<Structure> {
-  const { file, position, length = FRAME_HEADER_BYTES, header, fault } = frame;
-  const bytes = await readAt(opened, position, length);
+  const { position, length = FRAME_HEADER_BYTES } = frame;
+  return structureOfFrame(frame, await readAt(opened, position, length));
+}
+
+function structureOfFrame(frame: DumpedFrame, bytes: Uint8Array): Structure {
+  const { file, position, header, fault } = frame;
   const fields = readFields(bytes.subarray(0, FRAME_HEADER_BYTES), position, FRAME_FIELDS);
   const payload = bytes.subarray(FRAME_HEADER_BYTES);
   return { kind: "frame", file, position, index: header?.index, fields, payload, fault };

@@ -2,6 +2,7 @@ import { assert } from "../../common/assert.ts";
 import type { LogIndex, Offset } from "../../common/brand.ts";
 import { type EntryType, type Frame, FrameBlock } from "../../common/frame.ts";
 import type { EntryId, LogTerms } from "../../raft/types.ts";
+import type { LogJournal } from "../journal/log-journal.ts";
 import type { LookupTrail } from "../lookup-trail.ts";
 import type { CheckpointStore } from "../snapshots/checkpoints.ts";
 import type {
@@ -18,7 +19,6 @@ import type {
 import { EntryRewriter } from "./entry-rewriter.ts";
 import { FrameReader } from "./frame-reader.ts";
 import { IndexEntryPages } from "./index-pages.ts";
-import type { Journaling } from "./journaling.ts";
 import type { LogContents } from "./log-contents.ts";
 import { LogHalt } from "./log-halt.ts";
 import { LogStartMover } from "./log-start.ts";
@@ -48,26 +48,26 @@ export class WriteAheadLog {
   readonly #startMover: LogStartMover;
   readonly #lookup: Lookup;
   readonly #scrubber: SegmentVerifier;
-  readonly #journaling: Journaling | undefined;
+  readonly #journal: LogJournal | undefined;
 
   /**
    * @param checkpoints If given, a prefix is deleted only if a checkpoint exists at its end.
-   * @param journaling If omitted, every group is written directly to its segment.
+   * @param journal If omitted, every group is written directly to its segment.
    */
   constructor(
     contents: LogContents,
     files: SegmentFiles,
     listener: LogListener,
     checkpoints?: CheckpointStore,
-    journaling?: Journaling,
+    journal?: LogJournal,
   ) {
     const halt = new LogHalt(listener);
     const indexEntries = new IndexEntryPages(files);
     const sealedRepair = new SealedRepair(contents, files, indexEntries, listener);
     const reader = new FrameReader(contents, files, indexEntries, sealedRepair, halt);
     const sealer = new Sealer(contents, reader, halt, listener);
-    const writer = new LogWriter(contents, files, sealer, halt, listener, journaling);
-    this.#journaling = journaling;
+    const writer = new LogWriter(contents, files, sealer, halt, listener, journal);
+    this.#journal = journal;
     const repair = new EntryRewriter(contents, reader, sealedRepair, writer, halt);
     this.#contents = contents;
     this.#files = files;
@@ -371,7 +371,6 @@ export class WriteAheadLog {
     await this.#files.closeRead();
     this.#files.budgets.frames.leave(this.#contents.cache);
     this.#files.budgets.indexEntries.leave(this.#indexEntries);
-    // All entries are in the segments, so the journal can be deleted.
-    await this.#journaling?.end();
+    await this.#journal?.leave();
   }
 }

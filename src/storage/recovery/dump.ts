@@ -13,21 +13,13 @@ import { COMPACTED_FOOTER_BYTES, readCompactedFooter } from "../compaction/compa
 import { isCompactedName, manifestIndex } from "../compaction/manifest.ts";
 import { type File, type FileSystem, ioError, withFile } from "../disk/file-system.ts";
 import { exists, readAt } from "../disk/files.ts";
-import { HARD_STATE_FORMAT } from "../disk/hard-state.ts";
-import {
-  directoryOf,
-  join,
-  JOURNAL_FILE,
-  LOG_DIRECTORY,
-  nameOf,
-  SNAPSHOT_DIRECTORY,
-} from "../disk/layout.ts";
-import { lookAtPair, winnerOf } from "../disk/paired-record.ts";
+import { directoryOf, join, LOG_DIRECTORY, nameOf, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
+import { endBehind, type JournaledEntry, missingEntries } from "../journal/replay.ts";
 import { FrameWalk } from "../log/frame-scan.ts";
-import { endBehind, type JournaledEntry, lookAtJournal, missingEntries } from "../log/journal.ts";
 import { parseSegmentFileName } from "../log/segment-files.ts";
 import { parseCheckpointName } from "../snapshots/checkpoint-file.ts";
 import { CompactedWalk } from "./compacted-file-scan.ts";
+import { leftGroupsOf } from "./journal-scan.ts";
 import { summarizeLog, type SegmentSummary, startOf } from "./segment-scan.ts";
 
 /** One frame as stored in a file, or corrupt bytes where a frame should be. */
@@ -124,8 +116,7 @@ export async function* dumpJournal(
   path: string,
   last: FrameHeader | undefined,
 ): AsyncIterable<DumpedFrame> {
-  const file = join(path, JOURNAL_FILE);
-  for (const { frame, position } of await journaledEntries(fileSystem, path, last)) {
+  for (const { file, frame, position } of await journaledEntries(fileSystem, path, last)) {
     const { header, bytes } = frame;
     const payload = payloadOf(frame);
     yield { file, position, length: bytes.length, header, payload, bytes, fault: undefined };
@@ -142,13 +133,14 @@ export async function journaledEntries(
   fileSystem: FileSystem,
   path: string,
   last: FrameHeader | undefined,
-): Promise<readonly JournaledEntry[]> {
+): Promise<readonly (JournaledEntry & { readonly file: string })[]> {
   if (last === undefined || parseSegmentFileName(nameOf(path)) !== undefined) return [];
-  const names = (await fileSystem.list(path)) ?? [];
-  const hardState = winnerOf(await lookAtPair(fileSystem, path, HARD_STATE_FORMAT, names));
-  if (hardState?.value.record.journal !== true) return [];
-  const found = await lookAtJournal(fileSystem, join(path, JOURNAL_FILE));
-  return "groups" in found ? missingEntries(endBehind(last), found.groups) : [];
+  const left = await leftGroupsOf(fileSystem, path);
+  if (left === undefined) return [];
+  return missingEntries(endBehind(last), left.groups).map((entry) => ({
+    ...entry,
+    file: left.file,
+  }));
 }
 
 async function* framesOf(file: string, walk: FrameWalk): AsyncIterable<DumpedFrame> {

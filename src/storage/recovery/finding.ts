@@ -161,6 +161,18 @@ export function unusableJournal(seen: Seen): VerifyFinding {
   return finding(seen.byte === undefined ? "absent" : "damaged", seen, means, START_EMPTY);
 }
 
+/** Reports the directory of a named log that needs another journal than that of its node. */
+export function detachedLog(file: string): VerifyFinding {
+  const what = "copied from a node that was running or had crashed, without that node's journal";
+  const means = "its newest entries may be missing, so the node loses its vote";
+  return finding(
+    "absent",
+    { file, what },
+    means,
+    "put the whole data directory back, or start the node and run `balsa members replace`",
+  );
+}
+
 /**
  * Reports one bad copy in the journal. Corruption and a torn write look alike here, and both leave
  * the other copy intact.

@@ -15,16 +15,13 @@ import {
   parseCheckpointName,
   readCheckpoint,
 } from "../snapshots/checkpoint-file.ts";
-import { lookAtJournal } from "../log/journal.ts";
 import type { LogStart, SegmentRef } from "../types.ts";
 import {
-  brokenJournalCopy,
   corruptCheckpoint,
   oldRecord,
   otherVersion,
   type Seen,
   tornCheckpoint,
-  unusableJournal,
   unusableRecord,
   type VerifyCounts,
   type VerifyFinding,
@@ -58,20 +55,6 @@ export function checkPair<T>(pair: RecordPair<T>, lost: string): readonly Verify
 export function checkFile<T>(file: RecordFile<T>, path: string): readonly VerifyFinding[] {
   const finding = describe(file, path, undefined);
   return finding === undefined ? [] : [finding];
-}
-
-/** Checks the journal that a running node uses, or that a killed node left behind. */
-export async function checkJournal(
-  fileSystem: FileSystem,
-  file: string,
-): Promise<readonly VerifyFinding[]> {
-  const look = async () => {
-    const found = await lookAtJournal(fileSystem, file);
-    if (!("groups" in found)) return [unusableJournal({ file, ...found })];
-    return found.brokenCopies.map((byte) => brokenJournalCopy(file, byte));
-  };
-  // A running node may be in the middle of a write, so a finding is confirmed by reading again.
-  return (await look()).length === 0 ? [] : look();
 }
 
 function describe<T>(

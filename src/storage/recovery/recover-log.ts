@@ -1,14 +1,14 @@
 import type { LogIndex } from "../../common/brand.ts";
-import { type FatalError, LogError } from "../../common/errors.ts";
+import { LogError } from "../../common/errors.ts";
 import { MAX_TAIL_CACHE_BYTES } from "../../common/limits.ts";
 import type { StorageBudgets } from "../budgets.ts";
 import { corruptionAt } from "../disk/corruption.ts";
 import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
-import { copyBytes, removeIfPresent } from "../disk/files.ts";
+import { copyBytes } from "../disk/files.ts";
 import { join } from "../disk/layout.ts";
+import type { LogJournal } from "../journal/log-journal.ts";
+import type { LeftGroups } from "../journal/stored-journal.ts";
 import { encodeIndexHeader, INDEX_HEADER_BYTES, indexEntryPosition } from "../log/index-entry.ts";
-import { type JournalFault, lookAtJournal, lostGroup, missingEntries } from "../log/journal.ts";
-import { Journaling, type JournalingOptions } from "../log/journaling.ts";
 import { LogContents, type Segment } from "../log/log-contents.ts";
 import { logOrigin } from "../log/log-tail.ts";
 import { rebuildIndex } from "../log/rebuild.ts";
@@ -20,6 +20,7 @@ import { WriteAheadLog } from "../log/write-ahead-log.ts";
 import type { CheckpointStore } from "../snapshots/checkpoints.ts";
 import type { HardStateStore } from "../disk/hard-state.ts";
 import type { Checkpoint, FaultyEntry, HardStateRecord, LogListener, LogStart } from "../types.ts";
+import { takeFromJournal } from "./journal-recovery.ts";
 import {
   type Inventory,
   scanSegments,
@@ -321,14 +322,12 @@ interface SegmentedLogOptions {
   readonly checkpoints?: CheckpointStore;
   /** Recovery adds one sentence here for each repair. */
   readonly notes: string[];
-  readonly journalPath: string;
+  /** What a process that crashed has left in the journal for this log. */
+  readonly left?: LeftGroups | undefined;
   /** The size of the cache of the newest frames. The default is {@link MAX_TAIL_CACHE_BYTES}. */
   readonly cacheBytes?: number | undefined;
-  /**
-   * If omitted, every group goes straight into its segment, and an existing journal is only
-   * emptied.
-   */
-  readonly journaling?: JournalingOptions | undefined;
+  /** If omitted, every group goes straight into its segment. */
+  readonly journal?: LogJournal | undefined;
   /** If omitted, this log shares no caches or open files with other logs. */
   readonly budgets?: StorageBudgets | undefined;
 }
@@ -362,60 +361,14 @@ export async function openSegmentedLog(options: SegmentedLogOptions): Promise<Wr
       cacheBytes: options.cacheBytes ?? MAX_TAIL_CACHE_BYTES,
     });
   let recovered = await recover();
-  if (hardState.current.journal) {
-    const { all: faulty } = recovered.faults;
+  const { left } = options;
+  const { all: faulty } = recovered.faults;
+  if (left !== undefined && (await takeFromJournal(left, recovered, notes))) {
     // Frames from the journal are recovered like any other frames that lack index entries.
-    if (await emptyJournal(options, recovered)) recovered = await recover();
+    recovered = await recover();
     for (const entry of faulty) recovered.faults.add(entry);
-    await hardState.update({ journal: false });
   }
-  const journaling = await startJournaling(options);
-  return new WriteAheadLog(recovered, disk, listener, checkpoints, journaling);
-}
-
-/**
- * Adds the entries that only the journal has to the last segment.
- * @returns Whether there were any. If so, all files of the log have been closed.
- * @throws FatalError("corruption") if acknowledged entries are lost
- */
-async function emptyJournal(
-  { fileSystem, journalPath, notes }: SegmentedLogOptions,
-  { tail, segments }: LogContents,
-): Promise<boolean> {
-  const found = await lookAtJournal(fileSystem, journalPath);
-  if (!("groups" in found)) throw unusable(journalPath, found);
-  const entries = missingEntries(tail, found.groups);
-  const lost = lostGroup(found, tail.last.index + entries.length);
-  if (lost !== undefined) throw unusable(journalPath, lost);
-  const { active } = segments;
-  const [first] = entries;
-  if (first === undefined || active?.files === undefined) return false;
-  const { log } = active.files;
-  await log.writeAndSync(
-    entries.map(({ frame }) => frame.bytes),
-    active.indexEntries.frameBytes,
-  );
-  const { index } = first.frame.header;
-  const last = index + entries.length - 1;
-  notes.push(`moved entries ${index} to ${last} from ${journalPath} to ${log.path}`);
-  for (const segment of segments.all) {
-    if (segment.sealed) continue;
-    await segment.files?.log.close();
-    await segment.files?.index.close();
-  }
-  return true;
-}
-
-function unusable(file: string, { byte = 0, what }: JournalFault): FatalError {
-  return corruptionAt({ file, byte }, what);
-}
-
-async function startJournaling(options: SegmentedLogOptions): Promise<Journaling | undefined> {
-  await removeIfPresent(options.fileSystem, options.journalPath);
-  if (options.journaling === undefined) return undefined;
-  const journaling = new Journaling(options, options.journaling);
-  if (options.journaling.isLazy !== true) await journaling.start();
-  return journaling;
+  return new WriteAheadLog(recovered, disk, listener, checkpoints, options.journal);
 }
 
 /**

@@ -3,7 +3,7 @@ import { type FileSystem, ioError } from "../disk/file-system.ts";
 import { HARD_STATE_FORMAT } from "../disk/hard-state.ts";
 import { IDENTITY_FORMAT, initialChain } from "../disk/identity.ts";
 import { KNOWN_DISKS_FORMAT, WITHOUT_KNOWN_DISKS } from "../disk/known-disks.ts";
-import { join, JOURNAL_FILE, LOG_DIRECTORY, nameOf, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
+import { join, LOG_DIRECTORY, nameOf, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
 import { lookAtPair, PairedRecord, type RecordPair, winnerOf } from "../disk/paired-record.ts";
 import { parseCheckpointName } from "../snapshots/checkpoint-file.ts";
 import type { LogStart } from "../types.ts";
@@ -16,7 +16,8 @@ import {
   type RepairFinding,
   type VerifyFinding,
 } from "./finding.ts";
-import { checkCheckpoints, checkJournal, checkPair, manifestOfFiles } from "./records-scan.ts";
+import { checkJournalOf } from "./journal-scan.ts";
+import { checkCheckpoints, checkPair, manifestOfFiles } from "./records-scan.ts";
 import { repairCompressed, repairLog } from "./repair-log.ts";
 import type { LogManifest } from "./segment-rules.ts";
 import { storedLogs, type StoredLogs, WITHOUT_LOG_LIST } from "./stored-logs.ts";
@@ -80,7 +81,7 @@ async function repairAll(repair: OfflineRepair, path: string): Promise<void> {
   const disks = await lookAtPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
   if (disks.files.some((file) => file.kind !== "absent"))
     await repairRecord(repair, disks, WITHOUT_KNOWN_DISKS);
-  if (stored?.record.journal === true) await reportJournal(repair, join(path, JOURNAL_FILE));
+  reportJournal(repair, await checkJournalOf(fileSystem, path, stored?.record));
   // A node that has not joined a cluster yet has no log.
   if (identity.cluster === undefined) return;
   const directory = join(path, LOG_DIRECTORY);
@@ -109,8 +110,8 @@ async function repairAll(repair: OfflineRepair, path: string): Promise<void> {
  * Only reports problems of the journal. The next start moves its entries into the log and begins a
  * new journal.
  */
-async function reportJournal(repair: OfflineRepair, path: string): Promise<void> {
-  for (const found of await checkJournal(repair.fileSystem, path)) {
+function reportJournal(repair: OfflineRepair, findings: readonly VerifyFinding[] = []): void {
+  for (const found of findings) {
     const { file, byte, what, next } = found;
     if (isCorruption(found)) repair.report("stuck", file, `${what}; next: ${next}`, { byte });
     else repair.report("start", file, what, { byte });

@@ -16,8 +16,8 @@ import {
 } from "../disk/layout.ts";
 import { LOG_LIST_FORMAT } from "../disk/log-list.ts";
 import { lookAtPair, readRecordFile, type RecordPair, winnerOf } from "../disk/paired-record.ts";
+import { lostGroup, readOldJournal } from "../journal/old-journal.ts";
 import type { SegmentStart } from "../log/index-entry.ts";
-import { lookAtJournal, lostGroup } from "../log/journal.ts";
 import { logOrigin, startBehind } from "../log/log-tail.ts";
 import { parseSegmentFileName } from "../log/segment-files.ts";
 import { isUnfinishedCheckpoint, parseCheckpointName } from "../snapshots/checkpoint-file.ts";
@@ -32,8 +32,9 @@ import {
   type VerifyCounts,
   type VerifyFinding,
 } from "./finding.ts";
+import { checkJournalFile, checkJournalOf } from "./journal-scan.ts";
 import { LogCheck } from "./log-check.ts";
-import { checkCheckpoints, checkFile, checkJournal, checkPair } from "./records-scan.ts";
+import { checkCheckpoints, checkFile, checkPair } from "./records-scan.ts";
 
 export {
   type FindingKind,
@@ -97,7 +98,7 @@ async function* findings(
     if (!(await exists(fileSystem, path))) throw ioError("verify", path, "ENOENT");
     if (name === JOURNAL_FILE) {
       counts.files++;
-      return yield* await checkJournal(fileSystem, path);
+      return yield* await checkJournalFile(fileSystem, path);
     }
     return yield* isSegment
       ? checkOneSegment(fileSystem, path, counts)
@@ -188,20 +189,20 @@ async function* checkDirectory(
   yield* new LogCheck(fileSystem, directory, counts, facts).run(segments);
   // A running node may have filled and emptied the journal meanwhile, so only a finding that
   // appears twice is corruption.
-  if (manifest?.journal === true && (await findLostGroup(fileSystem, path)).length > 0)
+  if (manifest?.oldJournal === true && (await findLostGroup(fileSystem, path)).length > 0)
     yield* await findLostGroup(fileSystem, path);
 }
 
 /**
- * Finds a group whose two copies in the journal are corrupt and whose entries are in no segment.
- * Such a group makes the start fail.
+ * Finds a group whose two copies in the journal of an earlier release are corrupt, and whose
+ * entries are in no segment. Such a group makes the start fail.
  */
 async function findLostGroup(
   fileSystem: FileSystem,
   path: string,
 ): Promise<readonly VerifyFinding[]> {
   const file = join(path, JOURNAL_FILE);
-  const found = await lookAtJournal(fileSystem, file);
+  const found = await readOldJournal(fileSystem, file);
   if (!("groups" in found) || found.corruptGroup === undefined) return [];
   let last = 0;
   for await (const { header } of dumpFrames(fileSystem, path)) last = header?.index ?? last;
@@ -242,10 +243,7 @@ async function readConsistentListing(
     const before = await hardStateNow();
     const segments = (await fileSystem.list(join(path, LOG_DIRECTORY))) ?? [];
     const snapshots = (await fileSystem.list(join(path, SNAPSHOT_DIRECTORY))) ?? [];
-    const isJournaling = manifestOf(before)?.journal === true;
-    const journal = isJournaling
-      ? await checkJournal(fileSystem, join(path, JOURNAL_FILE))
-      : undefined;
+    const journal = await checkJournalOf(fileSystem, path, manifestOf(before));
     const hardState = await hardStateNow();
     const calm = winnerOf(before)?.generation === winnerOf(hardState)?.generation;
     if (calm || tries === MAX_LOOKS) return { hardState, journal, segments, snapshots };

@@ -115,7 +115,8 @@ describe("hard state after a crash", () => {
         snapshot: undefined,
         compactedTo: LogIndex(0),
         reset: undefined,
-        journal: false,
+        journalId: undefined,
+        oldJournal: false,
       };
       const bytes = encodeRecord(HARD_STATE_FORMAT, 99, { record, trusted: true });
       const files = ["hard-state.0", "hard-state.1"].map((name) => `${DIRECTORY}/${name}`);

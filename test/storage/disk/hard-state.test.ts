@@ -34,7 +34,8 @@ describe("hard state", () => {
       snapshot: undefined,
       compactedTo: LogIndex(0),
       reset: undefined,
-      journal: false,
+      journalId: undefined,
+      oldJournal: false,
     });
     expect(store.trusted).toBe(true);
   });

@@ -20,7 +20,8 @@ const hardState: StoredHardState = {
     snapshot: undefined,
     compactedTo: LogIndex(0),
     reset: undefined,
-    journal: false,
+    journalId: undefined,
+    oldJournal: false,
   },
   trusted: true,
 };
@@ -80,13 +81,15 @@ describe("a record file", () => {
       record: {
         currentTerm: Term(most),
         votedFor: "n".repeat(40),
-        incarnation: most,
+        // It counts the starts of one disk, and nothing from outside can raise it.
+        incarnation: 999_999,
         firstSegment: segment,
         activeSegment: segment,
         snapshot: last,
         compactedTo: LogIndex(most),
         reset: { last, nextOffset: Offset(most), chain: 0xffff_ffff, timestamp: most },
-        journal: true,
+        journalId: 0xffff_ffff,
+        oldJournal: false,
       },
       trusted: false,
     };

@@ -232,7 +232,6 @@ describe("a log directory with wrong files", () => {
         chainSeed,
         listener,
         notes: [],
-        journalPath: "data/journal",
       }),
     ).rejects.toThrow(/0\.log: byte 0 \(entry 1\): the log belongs to another cluster/);
   });

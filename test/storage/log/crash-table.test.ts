@@ -15,7 +15,7 @@ import { withoutSync } from "../../support/altered-file-system.ts";
 import { testKey } from "../../support/encryption.ts";
 import { digestOf } from "./support/disk-digest.ts";
 import { TrackedLog, expectRecovery } from "./support/tracked-log.ts";
-import { data, LARGE_SEGMENTS, LAZY, newDisk, other, PATIENT } from "./support/log-bench.ts";
+import { data, LARGE_SEGMENTS, newDisk, other, PATIENT } from "./support/log-bench.ts";
 import { sampledOutcomes } from "../../support/sample.ts";
 
 interface Beginning {
@@ -343,8 +343,8 @@ describe("the crash table", () => {
 });
 
 describe("a crash at any disk operation loses nothing of a named log", () => {
-  it("while it creates its journal, rolls and cuts, with one open file", async () => {
-    scheduler = LAZY;
+  it("while it uses the journal, rolls and cuts, with one open file", async () => {
+    scheduler = PATIENT;
     const cells = await survivesEveryCrash(
       await after((tracked) => tracked.append(1, [other("noop")])),
       async (tracked) => {

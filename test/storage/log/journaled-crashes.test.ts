@@ -14,7 +14,6 @@ import {
   data,
   Heard,
   LARGE_SEGMENTS,
-  LAZY,
   newDisk,
   openLog,
   other,
@@ -38,8 +37,8 @@ class Timers implements Scheduler {
     return () => void this.#running.delete(run);
   }
 
-  defer(): void {
-    throw new Error("the log defers nothing");
+  defer(run: () => void): void {
+    queueMicrotask(run);
   }
 
   fire(): void {
@@ -51,7 +50,7 @@ class Timers implements Scheduler {
 }
 
 function someInputs(random: Random) {
-  const bytes = random.next() < 0.2 ? 5000 : randomInteger(random, 10, 400);
+  const bytes = random.next() < 0.2 ? 12_000 : randomInteger(random, 10, 400);
   return Array.from({ length: randomInteger(random, 1, 4) }, (_, at) =>
     random.next() < 0.1 ? other("control", '{"control":"roll"}') : data(at, 1, bytes),
   );
@@ -178,38 +177,11 @@ describe("a log with a journal", () => {
     expect(log.durable).toBe(4);
   });
 
-  it("can delay creating the journal until it gets records", async () => {
-    const disk = await newDisk();
-    const { log, heard } = await openLog(disk.mount(), new Heard(), LAZY);
-    const exists: boolean[] = [];
-    for (const input of [other("noop"), other("noop"), data(1), data(2)]) {
-      exists.push(disk.files().includes("data/journal"));
-      append(log, 1, [input], HUGE_SEGMENTS);
-      await heard.until(() => heard.durable === log.tail.last.index);
-    }
-    expect(exists.slice(0, 3)).toEqual([false, false, false]);
-    disk.crash(ALL_LOST);
-    const { notes } = await openLog(disk.mount());
-    expect(notes).toEqual(
-      expect.arrayContaining([expect.stringContaining("moved entries 4 to 4")]),
-    );
-  });
-
-  it("creates a delayed journal after many entries without records, too", async () => {
-    const disk = await newDisk();
-    const { log, heard } = await openLog(disk.mount(), new Heard(), LAZY);
-    for (let count = 0; count < 40; count++) {
-      append(log, 1, [other("noop")], HUGE_SEGMENTS);
-      await heard.until(() => heard.durable === log.tail.last.index);
-    }
-    expect(disk.files()).toContain("data/journal");
-  });
-
   it("halts when both copies of a group are corrupt and a newer one is not", async () => {
     const disk = await journaled(9);
     for (const byte of [100, 4196]) disk.flip("data/journal", 8192 + byte);
     await expect(openLog(disk.mount())).rejects.toThrow(
-      /journal: byte 8192: both copies of a group after entry 2 are corrupt/,
+      /journal: byte 8192: both copies of a record are corrupt/,
     );
   });
 

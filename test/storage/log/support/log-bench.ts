@@ -96,11 +96,11 @@ export interface OpenLog {
   readonly notes: readonly string[];
 }
 
-/** Never empties the journal: that happens when it is full, at a roll, and when the log closes. */
-export const PATIENT: Scheduler = { after: () => () => undefined, defer: () => undefined };
+/** Never moves entries by time, only when the journal needs room, at a roll and at the end. */
+export const PATIENT: Scheduler = { after: () => () => undefined, defer: queueMicrotask };
 
-/** The same, for a log that creates its journal at the first append of records. */
-export const LAZY: Scheduler = { ...PATIENT };
+/** The size of the journal in these tests: 128 slots. */
+export const SMALL_JOURNAL_BYTES = 1 << 20;
 
 /** With `scheduler` it has a journal. `cacheBytes`: newest frames that stay in memory. */
 export async function openLog(
@@ -112,8 +112,6 @@ export async function openLog(
   const data = await openDataDirectory(fileSystem, "data", {
     nodeId: "n1",
     random: seededRandom(1),
-    scheduler,
-    isJournalLazy: scheduler === LAZY,
     space: { lowBytes: 0, reserveBytes: 0 },
     ...(cacheBytes === undefined ? {} : { cacheBytes }),
   });
@@ -122,6 +120,11 @@ export async function openLog(
     await identity.save({ ...identity.current, cluster: CLUSTER });
   }
   const log = await data.openLog(heard);
+  if (scheduler !== undefined) {
+    const random = seededRandom(data.hardState.current.incarnation);
+    const failed = (error: unknown) => heard.failed(error as FatalError);
+    await data.journal.start({ scheduler, random, bytes: SMALL_JOURNAL_BYTES, failed });
+  }
   return { data, log, heard, notes: data.notes };
 }
 

@@ -1,0 +1,146 @@
+import { DEFAULT_LOG } from "../../common/log-id.ts";
+import type { Scheduler } from "../../common/ports.ts";
+import { type Deferred, deferred } from "../../common/promises.ts";
+import { byteLengthOf } from "../disk/file-system.ts";
+import { type Group, groupBytes } from "./format.ts";
+import { Holds, type JournalUser } from "./holds.ts";
+import type { JournalRing } from "./ring.ts";
+
+interface Waiting extends Group {
+  readonly user: JournalUser;
+  readonly bytes: number;
+  readonly written: Deferred<boolean>;
+}
+
+/**
+ * The group commit of all logs. The groups that wait share one record and one sync. Only one record
+ * is written at a time, so a record proves that all earlier ones were durable.
+ */
+export class JournalWriter {
+  readonly ring: JournalRing;
+  readonly holds: Holds;
+  readonly #scheduler: Scheduler;
+  readonly #failed: (thrown: unknown) => void;
+  #waiting: Waiting[] = [];
+  #isPlanned = false;
+  #writing: Promise<void> | undefined;
+  /** Whether the newest record says that some slots are needed. */
+  #declaresHolds = false;
+  #isFull = false;
+  #isStopping = false;
+  #failure: { readonly thrown: unknown } | undefined;
+
+  /** @param failed Called if a write fails. Nothing is written afterwards. */
+  constructor(ring: JournalRing, scheduler: Scheduler, failed: (thrown: unknown) => void) {
+    this.ring = ring;
+    this.holds = new Holds(ring, scheduler, () => this.#plan());
+    this.#scheduler = scheduler;
+    this.#failed = failed;
+  }
+
+  /** Whether groups wait until logs have moved older entries. */
+  get isFull(): boolean {
+    return this.#isFull;
+  }
+
+  get hasFailed(): boolean {
+    return this.#failure !== undefined;
+  }
+
+  /**
+   * Resolves with true when the group is durable, or with false if it must go to its segment. Each
+   * log writes one group at a time.
+   */
+  write(user: JournalUser, prevChain: number, chunks: readonly Uint8Array[]): Promise<boolean> {
+    if (this.#failure !== undefined) return Promise.reject(this.#failure.thrown);
+    const { logId } = user;
+    const bytes = groupBytes(logId, byteLengthOf(chunks));
+    const waiting = { logId, prevChain, chunks, user, bytes, written: deferred<boolean>() };
+    // The default log goes first, because all other logs depend on it.
+    if (logId === DEFAULT_LOG.id) this.#waiting.unshift(waiting);
+    else this.#waiting.push(waiting);
+    this.#plan();
+    return waiting.written.promise;
+  }
+
+  /** Lets no group wait for room any more, because the log that holds it may have failed. */
+  stop(): void {
+    this.#isStopping = true;
+    this.#plan();
+  }
+
+  /** Closes the file. No log may write any more. */
+  async close(): Promise<void> {
+    this.#isStopping = true;
+    this.holds.stop();
+    await this.#writing;
+    await this.ring.close();
+  }
+
+  /** The write is deferred, so that all logs that work in this turn of the event loop share it. */
+  #plan(): void {
+    if (this.#isPlanned || this.#writing !== undefined || this.#failure !== undefined) return;
+    if (this.#waiting.length === 0 && !this.#isRestDue()) return this.holds.makeRoom();
+    this.#isPlanned = true;
+    this.#scheduler.defer(() => {
+      this.#isPlanned = false;
+      this.#writeNext();
+    });
+  }
+
+  /**
+   * Whether an empty record should say that all entries have moved. Corruption of the older records
+   * is then harmless.
+   */
+  #isRestDue(): boolean {
+    return this.#declaresHolds && !this.#isStopping && this.holds.oldest === this.ring.next;
+  }
+
+  #writeNext(): void {
+    const { holds, ring } = this;
+    const { oldest } = holds;
+    const taken = this.#take(ring.room(oldest));
+    this.#isFull = taken.length === 0 && this.#waiting.length > 0;
+    if (this.#isFull) return this.#waitForRoom();
+    if (taken.length === 0 && !this.#isRestDue()) return;
+    for (const { user } of taken) holds.add(user);
+    this.#declaresHolds = taken.length > 0;
+    this.#writing = ring.write(taken, oldest).then(
+      () => {
+        this.#writing = undefined;
+        for (const { written } of taken) written.resolve(true);
+        holds.makeRoom();
+        this.#plan();
+      },
+      (thrown: unknown) => {
+        this.#failure = { thrown };
+        for (const { written } of [...taken, ...this.#waiting.splice(0)]) written.reject(thrown);
+        this.#failed(thrown);
+      },
+    );
+  }
+
+  /** Takes the first groups that fit into `room` bytes. */
+  #take(room: number): readonly Waiting[] {
+    let count = 0;
+    for (const { bytes } of this.#waiting) {
+      room -= bytes;
+      if (room < 0) break;
+      count++;
+    }
+    return this.#waiting.splice(0, count);
+  }
+
+  /**
+   * Lets the groups wait, because two syncs for each of them would only add to the load. A log that
+   * must move cannot wait, and takes its group along. The default log never waits for other logs.
+   */
+  #waitForRoom(): void {
+    this.holds.makeRoom();
+    const mayWait = ({ logId, user }: Waiting): boolean =>
+      !this.#isStopping && logId !== DEFAULT_LOG.id && !this.holds.isMoving(user);
+    for (const waiting of this.#waiting) if (!mayWait(waiting)) waiting.written.resolve(false);
+    this.#waiting = this.#waiting.filter(mayWait);
+    this.#isFull = this.#waiting.length > 0;
+  }
+}

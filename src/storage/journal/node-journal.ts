@@ -1,0 +1,99 @@
+import { JOURNAL_BYTES } from "../../common/limits.ts";
+import type { LogId } from "../../common/log-id.ts";
+import { type Random, randomInteger, type Scheduler } from "../../common/ports.ts";
+import { type FileSystem, isNoRoom } from "../disk/file-system.ts";
+import { removeIfPresent } from "../disk/files.ts";
+import type { HardStateStore } from "../disk/hard-state.ts";
+import { directoryOf } from "../disk/layout.ts";
+import type { DirectorySpace } from "../disk/reserve.ts";
+import { JournalWriter } from "./journal-writer.ts";
+import { JournalRing } from "./ring.ts";
+import type { StoredJournal } from "./stored-journal.ts";
+
+const MAX_JOURNAL_ID = 2 ** 32 - 1;
+
+export interface JournalOptions {
+  readonly scheduler: Scheduler;
+  readonly random: Random;
+  /** The size of the file. The default is {@link JOURNAL_BYTES}. */
+  readonly bytes?: number | undefined;
+  /** Called if a write fails. The process must stop. */
+  readonly failed: (thrown: unknown) => void;
+}
+
+interface JournalPlace {
+  readonly fileSystem: FileSystem;
+  /** The journal that the previous process may have left. The new one takes its place. */
+  readonly stored: StoredJournal;
+  /** The hard state of the data directory, which says whether a journal must exist. */
+  readonly hardState: HardStateStore;
+  readonly space: DirectorySpace;
+}
+
+/** Creates and deletes the journal that all logs of a node share. They also work without it. */
+export class NodeJournal {
+  readonly #place: JournalPlace;
+  /** The logs whose segments may lack entries of the journal. */
+  readonly #members = new Set<LogId>();
+  #writer: JournalWriter | undefined;
+
+  constructor(place: JournalPlace) {
+    this.#place = place;
+  }
+
+  /** Undefined until the hard state records the journal. */
+  get writer(): JournalWriter | undefined {
+    return this.#writer;
+  }
+
+  /**
+   * Replaces the journal of the previous process with an empty one, if the disk has room for it.
+   * Every log must have taken its entries from the old one. Calls must not overlap.
+   */
+  async start(options: JournalOptions): Promise<void> {
+    if (this.#writer !== undefined) return;
+    const { scheduler, random, bytes = JOURNAL_BYTES, failed } = options;
+    const { fileSystem, hardState, space, stored } = this.#place;
+    await this.#remove();
+    if (!(await space.hasRoomFor(bytes))) return;
+    const journalId = randomInteger(random, 1, MAX_JOURNAL_ID);
+    const ring = await JournalRing.create(fileSystem, stored.path, journalId, bytes).catch(
+      (thrown: unknown) => {
+        if (!isNoRoom(thrown)) throw thrown;
+      },
+    );
+    // The disk filled up after the check. Nothing relies on the file yet, so delete it.
+    if (ring === undefined) return this.#remove();
+    await hardState.update({ journalId });
+    this.#writer = new JournalWriter(ring, scheduler, failed);
+  }
+
+  /** Keeps the file from being deleted until {@link leave} is called for this log. */
+  join(logId: LogId): void {
+    this.#members.add(logId);
+  }
+
+  /** Records that the segments of a log hold all its entries, or that it was deleted. */
+  leave(logId: LogId): void {
+    this.#members.delete(logId);
+    this.#writer?.holds.drop(logId);
+  }
+
+  /** Deletes the journal, unless a log has failed and still needs it. Close the logs first. */
+  async close(): Promise<void> {
+    const writer = this.#writer;
+    if (writer === undefined) return;
+    this.#writer = undefined;
+    await writer.close();
+    if (this.#members.size === 0 && !writer.hasFailed) await this.#remove();
+  }
+
+  async #remove(): Promise<void> {
+    const { fileSystem, hardState, stored } = this.#place;
+    const wasUsed = hardState.current.journalId !== undefined;
+    if (wasUsed) await hardState.update({ journalId: undefined });
+    stored.forget();
+    await removeIfPresent(fileSystem, stored.path);
+    if (wasUsed) await fileSystem.syncDirectory(directoryOf(stored.path));
+  }
+}

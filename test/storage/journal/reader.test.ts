@@ -1,0 +1,182 @@
+import { beforeEach, describe, expect, it } from "vitest";
+import { Term } from "../../../src/common/brand.ts";
+import type { Frame } from "../../../src/common/frame.ts";
+import { SimDisk } from "../../../src/sim/disk/index.ts";
+import { JOURNAL_COPY_BYTES, PART_BYTES, SLOT_BYTES } from "../../../src/storage/journal/format.ts";
+import { readJournal } from "../../../src/storage/journal/reader.ts";
+import { endBehind, missingEntries } from "../../../src/storage/journal/replay.ts";
+import { JournalRing } from "../../../src/storage/journal/ring.ts";
+import { tailBehind } from "../../../src/storage/log/log-tail.ts";
+import { emptyTail, stampFrames } from "../../support/log-frames.ts";
+import { bytesOf, data, LARGE_SEGMENTS } from "../log/support/log-bench.ts";
+
+const PATH = "data/journal";
+const SLOTS = 32;
+const ORDERS = "1-00000000000000aa";
+
+let disk: SimDisk;
+let ring: JournalRing;
+/** Entries 1 to 4 are in the segment. */
+let segment: readonly Frame[];
+
+beforeEach(async () => {
+  disk = new SimDisk();
+  const fileSystem = disk.mount();
+  await fileSystem.makeDirectory("data");
+  ring = await JournalRing.create(fileSystem, PATH, 7, SLOTS * SLOT_BYTES);
+  const inputs = [1, 2, 3, 4].map((seed) => data(seed));
+  segment = stampFrames(emptyTail(1), LARGE_SEGMENTS, Term(1), 1_000, inputs);
+});
+
+function endOf(frames: readonly Frame[]) {
+  const last = frames.at(-1);
+  if (last === undefined) throw new Error("there are frames");
+  return endBehind(last.header);
+}
+
+/** `count` entries of `term` that follow `before`. */
+function after(before: readonly Frame[], term: number, count: number, bytes = 40) {
+  const end = endOf(before);
+  const tail = { ...tailBehind(end), segmentFirstIndex: end.segmentFirstIndex, segmentBytes: 1 };
+  const inputs = Array.from({ length: count }, (_, at) => data(term * 10 + at, 1, bytes));
+  return stampFrames(tail, LARGE_SEGMENTS, Term(term), 1_000, inputs);
+}
+
+function group(before: readonly Frame[], frames: readonly Frame[], logId = "") {
+  return { logId, prevChain: endOf(before).chain, chunks: [bytesOf(frames)] };
+}
+
+/** Writes a record that says that every slot after the first is needed. */
+function write(before: readonly Frame[], frames: readonly Frame[], oldest = 1) {
+  return ring.write([group(before, frames)], oldest);
+}
+
+async function contents() {
+  const found = await readJournal(disk.mount(), PATH);
+  if ("groups" in found) return found;
+  throw new Error(found.what);
+}
+
+/** Returns the entries that recovery adds to a log that ends with `end`. */
+async function foundAfter(end: readonly Frame[], logId = "") {
+  const groups = (await contents()).groups.get(logId) ?? [];
+  return missingEntries(endOf(end), groups).map(({ frame }) => nameOf(frame));
+}
+
+const nameOf = ({ header }: Frame) => `${header.index} of term ${header.term}`;
+
+function corruptBothCopies(slot: number) {
+  for (const copy of [0, JOURNAL_COPY_BYTES]) disk.flip(PATH, slot * SLOT_BYTES + copy + 50);
+}
+
+describe("a journal", () => {
+  it("returns the entries that the segment lacks, from all records", async () => {
+    const first = after(segment, 1, 2);
+    const second = after(first, 1, 1);
+    await write(segment, first);
+    await write(first, second);
+    expect(await foundAfter(segment)).toEqual(["5 of term 1", "6 of term 1", "7 of term 1"]);
+    expect(await foundAfter(first.slice(0, 1))).toEqual(["6 of term 1", "7 of term 1"]);
+    expect(await foundAfter(second)).toEqual([]);
+  });
+
+  it("gives each log only its own entries, even if the others would continue it", async () => {
+    const groups = [
+      group(segment, after(segment, 1, 1)),
+      group(segment, after(segment, 2, 2), ORDERS),
+    ];
+    await ring.write(groups, 1);
+    expect(await foundAfter(segment)).toEqual(["5 of term 1"]);
+    expect(await foundAfter(segment, ORDERS)).toEqual(["5 of term 2", "6 of term 2"]);
+    expect(await foundAfter(segment, "2-00000000000000bb")).toEqual([]);
+  });
+
+  it("loses nothing when one copy of a slot is corrupt, whichever it is", async () => {
+    const frames = after(segment, 1, 2, 3000);
+    await write(segment, frames);
+    for (let copy = SLOT_BYTES; copy < 3 * SLOT_BYTES; copy += JOURNAL_COPY_BYTES)
+      for (let byte = 0; byte < JOURNAL_COPY_BYTES; byte += byte < 64 ? 1 : 251) {
+        disk.flip(PATH, copy + byte);
+        expect(await foundAfter(segment)).toEqual(frames.map(nameOf));
+        expect(await contents()).toMatchObject({ brokenCopies: [copy], lost: undefined });
+        disk.flip(PATH, copy + byte);
+      }
+  });
+
+  it.each([2, 3, 4])("ignores the newest record if its slot %i is torn", async (slot) => {
+    const first = after(segment, 1, 1);
+    await write(segment, first);
+    await write(first, after(first, 1, 3, 3000));
+    corruptBothCopies(slot);
+    expect(await foundAfter(segment)).toEqual(["5 of term 1"]);
+    expect(await contents()).toMatchObject({ brokenCopies: [], lost: undefined });
+  });
+
+  it("prefers the newer of two groups that continue the same entry", async () => {
+    await write(segment, after(segment, 1, 2));
+    await write(segment, after(segment, 2, 1));
+    expect(await foundAfter(segment)).toEqual(["5 of term 2"]);
+  });
+
+  it("takes from an older group only what was not cut off", async () => {
+    const old = after(segment, 1, 3);
+    const kept = old.slice(0, 2);
+    await write(segment, old);
+    await write(kept, after(kept, 2, 1));
+    expect(await foundAfter(segment)).toEqual(["5 of term 1", "6 of term 1", "7 of term 2"]);
+  });
+
+  it("ignores groups of a history that the segment has replaced", async () => {
+    const old = after(segment, 1, 2);
+    await write(segment, old);
+    await write(old, after(old, 1, 2));
+    expect(await foundAfter(after(segment, 2, 1))).toEqual([]);
+  });
+
+  it("continues a record at the beginning of the file", async () => {
+    while (ring.next < SLOTS - 1) await ring.write([], ring.next);
+    const frames = after(segment, 1, 3, 3000);
+    await write(segment, frames, ring.next);
+    const found = missingEntries(endOf(segment), (await contents()).groups.get("") ?? []);
+    expect(bytesOf(found.map(({ frame }) => frame))).toEqual(bytesOf(frames));
+    expect(found.map(({ position }) => Math.floor(position / SLOT_BYTES))).toEqual([31, 31, 0]);
+  });
+
+  it("keeps room for a record, whose torn write then destroys nothing needed", async () => {
+    let last = segment;
+    while (ring.room(1) > 0) {
+      const next = after(last, 1, 1);
+      await write(last, next);
+      last = next;
+    }
+    const spare = ring.maxRecordBytes / PART_BYTES;
+    expect(ring.next).toBe(1 + SLOTS - spare);
+    for (let at = 0; at < spare; at++) corruptBothCopies((ring.next + at) % SLOTS);
+    expect((await contents()).lost).toBeUndefined();
+    expect(await foundAfter(segment)).toHaveLength(SLOTS - spare);
+  });
+
+  it("has lost entries if both copies of an older record are corrupt and needed", async () => {
+    const first = after(segment, 1, 1);
+    const second = after(first, 1, 1);
+    await write(segment, first);
+    await write(first, second);
+    corruptBothCopies(1);
+    expect((await contents()).lost?.byte).toBe(SLOT_BYTES);
+    await write(second, after(second, 1, 1), 2);
+    expect((await contents()).lost).toBeUndefined();
+  });
+
+  it("is refused when it is short, empty or absent", async () => {
+    const read = () => readJournal(disk.mount(), PATH);
+    disk.cut(PATH, SLOTS * SLOT_BYTES - 1);
+    expect(await read()).toEqual({ byte: SLOTS * SLOT_BYTES - 1, what: "the file ends early" });
+    disk.cut(PATH, 0);
+    expect(await read()).toEqual({ byte: 0, what: "it has no intact record" });
+    disk.remove(PATH);
+    expect(await read()).toEqual({
+      byte: undefined,
+      what: "absent, although the hard state says that it is in use",
+    });
+  });
+});

@@ -21,6 +21,8 @@ export interface DataDirectoryOptions extends LogOptions {
   readonly space?: SpaceMarks;
   /** Whether to open a retired directory too. A rescued cluster may continue with its log. */
   readonly forRescue?: boolean;
+  /** If omitted, the journal is read from the directory, and must be whole. */
+  readonly storedJournal?: StoredJournal;
 }
 
 /** A data directory that this process has locked. It is the directory of the default log. */
@@ -110,7 +112,7 @@ async function openRecords(
       withNewDisk(identity.current, random, "its hard state was lost, and with it term and vote"),
     );
   const watch = new DirectorySpace(fileSystem, directory, space);
-  const storedJournal = new StoredJournal(fileSystem, directory);
+  const storedJournal = options.storedJournal ?? new StoredJournal(fileSystem, directory);
   const records = { identity, hardStatePair, unused, space: watch, notes, storedJournal };
   return { ...(await openLogDirectory(fileSystem, directory, records, options)), identity };
 }

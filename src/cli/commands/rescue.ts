@@ -81,7 +81,7 @@ export const rescue = defineCommand({
           logs,
           lost,
           deleted,
-          warnings: [...plan.stopped, ...plan.queues],
+          warnings: [...plan.gaps, ...plan.stopped, ...plan.queues],
           newClusterId,
         },
         newClusterId === undefined
@@ -161,6 +161,7 @@ function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
       ({ id, name, why: reason }) =>
         `- The earlier log ${name} (${id}) does not come back: ${reason}.`,
     ),
+    ...plan.gaps.map((text) => `- INCOMPLETE: ${text}.`),
     ...plan.stopped.map((text) => `- STOPPED: ${text}.`),
     ...plan.queues.map((text) => `- JOBS: ${text}.`),
     ...(others.length === 0 ? [] : [`- No node starts in ${others.join(" or ")} any more.`]),

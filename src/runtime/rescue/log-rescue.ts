@@ -6,6 +6,7 @@ import { SKIPPED_TERMS } from "../../storage/disk/hard-state.ts";
 import type { Voter } from "../../storage/types.ts";
 import {
   type LogPlace,
+  makeWhole,
   type OpenedLog,
   openLog,
   openOnOverlay,
@@ -91,8 +92,13 @@ export class LogRescue {
     return [...names].filter((nodeId) => members.voters.includes(nodeId));
   }
 
-  /** Records that one of the other copies has moved to another path. */
-  moved(from: string, to: string): void {
+  /**
+   * Moves the directory at `from` with `rename`, which returns the new path. If it is one of the
+   * other copies, it first takes its entries from the journal, which the next start deletes.
+   */
+  async move(from: string, rename: () => Promise<string>): Promise<void> {
+    for (const place of this.#others) if (place.path === from) await makeWhole(this.#ports, place);
+    const to = await rename();
     this.#others = this.#others.map((one) => (one.path === from ? { ...one, path: to } : one));
   }
 
@@ -119,6 +125,8 @@ export class LogRescue {
       const { data, events, log } = opened;
       await log.close();
       if (events.failure !== undefined) throw events.failure;
+      // The default log is the last to be renewed, so no log needs the journal any more.
+      await data.hardState.update({ journalId: undefined });
       await data.hardState.beginCluster(term);
       const { clusterVersion } = data.disks.current;
       await data.disks.save({ clusterVersion, marks: new Map(), before: new Map() });

@@ -65,7 +65,7 @@ async function tryCopy(
   const isOurs = cluster.clusterId === root.identity.cluster.clusterId || root.identity.retired;
   const hasBegun = (await ports.fileSystem.list(join(path, LOG_DIRECTORY))) !== undefined;
   if (!isOurs || !hasBegun || state === "deleting") return undefined;
-  return tryStart(ports, { path, identity: { ...identity, cluster } }, ofRoot);
+  return tryStart(ports, { ...root, path, identity: { ...identity, cluster } }, ofRoot);
 }
 
 /**

@@ -3,16 +3,15 @@ import type { Random } from "../../common/ports.ts";
 import { openDataDirectory } from "../../storage/data-directory.ts";
 import type { FileSystem } from "../../storage/disk/file-system.ts";
 import { HARD_STATE_FORMAT } from "../../storage/disk/hard-state.ts";
-import { dataDirectoryOf } from "../../storage/disk/layout.ts";
 import { overlayOf } from "../../storage/disk/overlay.ts";
 import { readRecordPair } from "../../storage/disk/paired-record.ts";
 import { DEFAULT_SPACE_MARKS, DirectorySpace } from "../../storage/disk/reserve.ts";
-import { StoredJournal } from "../../storage/journal/stored-journal.ts";
 import { type LogDirectory, openLogDirectory } from "../../storage/log-directory.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { LogListener } from "../../storage/types.ts";
 import { originOf, restoreState } from "../replica/maintenance/checkpoints.ts";
 import type { JoinedIdentity } from "./identities.ts";
+import type { SalvagedJournal } from "./salvaged-journal.ts";
 
 export interface RescuePorts {
   readonly fileSystem: FileSystem;
@@ -24,6 +23,8 @@ export interface LogPlace {
   readonly path: string;
   /** The identity that the directory had before the rescue. */
   readonly identity: JoinedIdentity;
+  /** The journal of the data directory in which the log was found, even after it was copied. */
+  readonly journal: SalvagedJournal;
 }
 
 /** A log that is open although no node runs. */
@@ -47,6 +48,11 @@ export async function openLog(ports: RescuePorts, place: LogPlace): Promise<Open
   }
 }
 
+/** Moves the entries that only the journal has into the directory of a named log. */
+export async function makeWhole(ports: RescuePorts, place: LogPlace): Promise<void> {
+  await (await openLog(ports, place)).data.close();
+}
+
 /** Opens a log so that every change stays in memory. */
 export function openOnOverlay(ports: RescuePorts, place: LogPlace): Promise<OpenedLog> {
   return openLog({ ...ports, fileSystem: overlayOf(ports.fileSystem) }, place);
@@ -54,14 +60,13 @@ export function openOnOverlay(ports: RescuePorts, place: LogPlace): Promise<Open
 
 async function openDirectory(
   { fileSystem, random }: RescuePorts,
-  { identity, path }: LogPlace,
+  { identity, path, journal: storedJournal }: LogPlace,
 ): Promise<LogDirectory> {
   const { log, nodeId } = identity;
   if (log === undefined)
-    return openDataDirectory(fileSystem, path, { nodeId, random, forRescue: true });
+    return openDataDirectory(fileSystem, path, { nodeId, random, forRescue: true, storedJournal });
   const hardStatePair = await readRecordPair(fileSystem, path, HARD_STATE_FORMAT);
   const space = new DirectorySpace(fileSystem, path, DEFAULT_SPACE_MARKS);
-  const storedJournal = new StoredJournal(fileSystem, dataDirectoryOf(path));
   const found = { identity: { current: identity }, hardStatePair, unused: false, notes: [] };
   return openLogDirectory(fileSystem, path, { ...found, space, storedJournal }, {});
 }

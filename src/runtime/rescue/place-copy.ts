@@ -17,30 +17,32 @@ import { parseSegmentFileName } from "../../storage/log/segment-files.ts";
 import { parseCheckpointName } from "../../storage/snapshots/checkpoint-file.ts";
 import type { Voter } from "../../storage/types.ts";
 import type { LogRescue } from "./log-rescue.ts";
-import type { LogPlace } from "./opened-log.ts";
+import { type LogPlace, makeWhole, type RescuePorts } from "./opened-log.ts";
 
 const RECORD_FILES = [...pairOf(HARD_STATE_FILE), ...pairOf(KNOWN_DISKS_FILE), JOURNAL_FILE];
 
 /**
  * Copies the best copy of a named log to `path`, on the disk of `node`. An existing directory there
- * is renamed. The identity is written last, so that an unfinished copy is never mistaken for a
- * short log.
+ * is renamed. The identity is written last, when the copy also has its entries from the journal of
+ * the other node, so that an unfinished copy is never mistaken for a short log.
  */
 export async function placeCopy(
-  fileSystem: FileSystem,
+  ports: RescuePorts,
   rescue: LogRescue,
   path: string,
   node: Voter,
 ): Promise<LogPlace> {
-  const { path: from, identity } = rescue.place;
-  const place = { path, identity: { ...identity, ...node } };
+  const { fileSystem } = ports;
+  const { path: from, identity, journal } = rescue.place;
+  const place = { path, journal, identity: { ...identity, ...node } };
   if (from === path) return place;
-  if (await exists(fileSystem, path)) rescue.moved(path, await moveAside(fileSystem, path));
+  if (await exists(fileSystem, path)) await rescue.move(path, () => moveAside(fileSystem, path));
   const copy = (folder: string, isWanted: (name: string) => boolean) =>
     copyFiles(fileSystem, join(from, folder), join(path, folder), isWanted);
   await copyFiles(fileSystem, from, path, (name) => RECORD_FILES.includes(name));
   await copy(LOG_DIRECTORY, (name) => parseSegmentFileName(name) !== undefined);
   await copy(SNAPSHOT_DIRECTORY, isSnapshotFile);
+  await makeWhole(ports, place);
   await writeRecord(fileSystem, path, IDENTITY_FORMAT, place.identity);
   return place;
 }

@@ -25,6 +25,7 @@ import {
 } from "./named-copies.ts";
 import type { RescuePorts } from "./opened-log.ts";
 import { placeCopy } from "./place-copy.ts";
+import { SalvagedJournal } from "./salvaged-journal.ts";
 import { type Survivor, type Trial, tryStart } from "./survivors.ts";
 
 /** The plan for a named log that the new cluster keeps. */
@@ -49,6 +50,8 @@ export interface RescuePlan extends LogChoice {
   readonly stopped: readonly string[];
   /** Warnings about queues that cannot continue or that lose dead letters. */
   readonly queues: readonly string[];
+  /** One warning for each journal that is absent or corrupt, with the logs that needed it. */
+  readonly gaps: readonly string[];
 }
 
 interface Decided extends NamedPlan {
@@ -104,8 +107,10 @@ export class Rescue {
       for (const path of paths) identities.set(path, await identityIn(ports.fileSystem, path));
       const clusterId = clusterOfAll(identities);
       const trials: Trial[] = [];
-      for (const [path, identity] of identities)
-        trials.push(await tryStart(ports, { path, identity }));
+      for (const [path, identity] of identities) {
+        const journal = new SalvagedJournal(ports.fileSystem, path);
+        trials.push(await tryStart(ports, { path, identity, journal }));
+      }
       return new Rescue(ports, clusterId, locks, trials, await findNamedCopies(ports, trials));
     } catch (thrown) {
       for (const lock of locks) await lock.release();
@@ -125,7 +130,8 @@ export class Rescue {
     const queues = queueWarnings(newLogsOf(decided));
     const logs = kept.map(({ rescue, ...log }) => ({ ...log, ...rescue.choice }));
     const majority = hasMajorities ? main.majority : undefined;
-    return { ...main.choice, majority, logs, lost, deleted, stopped, queues };
+    const gaps = gapWarnings(decided);
+    return { ...main.choice, majority, logs, lost, deleted, stopped, queues, gaps };
   }
 
   /** Carries out the rescue, and returns the id of the new cluster. */
@@ -183,7 +189,7 @@ export class Rescue {
     const changes: CatalogueControl[] = lost.map(({ id }) => ({ control: "deleteLog", id }));
     for (const log of kept) {
       const { id, rescue } = log;
-      const place = await placeCopy(fileSystem, rescue, namedLogPath(main.place.path, id), node);
+      const place = await placeCopy(this.#ports, rescue, namedLogPath(main.place.path, id), node);
       await rescue.renew(place, async () => readerControls(rescue.state, newLogsOf(decided)));
       const descriptor = descriptorOf(log, node);
       const identity = { ...node, ...foundingOf(descriptor, clusterId) };
@@ -224,6 +230,18 @@ function newLogsOf({ kept, main }: Decided): readonly NewLog[] {
     const { nextOffset } = choice.log;
     return { id, name, state, firstOffset: state.logStartOffset, nextOffset };
   });
+}
+
+function gapWarnings({ kept, main }: Decided): readonly string[] {
+  const names = new Map<string, readonly string[]>();
+  for (const { name, rescue } of [{ ...DEFAULT_LOG, rescue: main }, ...kept])
+    for (const { gap } of rescue.choice.survivors)
+      if (gap !== undefined) names.set(gap, [...(names.get(gap) ?? []), name]);
+  return [...names].map(
+    ([gap, logs]) =>
+      `${gap}. That node may have acknowledged newer records of ${logs.join(", ")}; they are ` +
+      "lost unless another directory has them",
+  );
 }
 
 const CLUSTER_ID_BYTES = 16;

@@ -40,6 +40,8 @@ export interface Survivor {
   /** Undefined if no node could start with this log. `note` then gives the reason. */
   readonly log: SurvivingLog | undefined;
   readonly note: string | undefined;
+  /** The reason why the log may lack its newest entries: its journal is absent or corrupt. */
+  readonly gap?: string | undefined;
 }
 
 export type UsableSurvivor = Survivor & { readonly log: SurvivingLog };
@@ -65,8 +67,13 @@ export async function tryStart(ports: RescuePorts, place: LogPlace, root?: Trial
     const log = await describe(opened.ports.fileSystem, path, opened);
     const disk = root === undefined ? { ...opened.data.identity.current, retired } : root.disk;
     const unsure = identity.log !== undefined && !opened.data.hardState.trusted;
-    const note = noteOn(disk, log, place) ?? (unsure ? "its hard state was lost" : undefined);
-    return { survivor: { path, nodeId, log, note }, place, disk };
+    const gap = place.journal.gapOf(path);
+    const note =
+      (gap && "its newest entries may be missing") ??
+      noteOn(disk, log, place) ??
+      (root?.survivor.gap && "its node cannot start") ??
+      (unsure ? "its hard state was lost" : undefined);
+    return { survivor: { path, nodeId, log, note, gap }, place, disk };
   } catch (thrown) {
     const isCorrupt = thrown instanceof LogError || thrown instanceof FatalError;
     if (!isCorrupt || (thrown instanceof FatalError && thrown.kind !== "corruption")) throw thrown;

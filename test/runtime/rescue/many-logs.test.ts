@@ -33,7 +33,7 @@ function setBack(disk: SimDisk, from: SimDisk, paths: RegExp): void {
   for (const path of from.files()) if (paths.test(path)) disk.put(path, from.readFile(path));
 }
 
-const DEFAULT_LOGS = /^n\d\/(log\/|snapshots\/|hard-state|journal)/;
+const DEFAULT_LOGS = /^n\d\/(log\/|snapshots\/|hard-state)/;
 
 /** n1 has the best default log, and n2 the best `orders`, with two records more. */
 async function twoDisks(seed: number, records: number) {
@@ -56,6 +56,70 @@ function segmentWith(disk: SimDisk, log: string, text: string): [string, number]
   const path = segments.find((one) => at(one) >= 0) ?? "";
   return [path, at(path)];
 }
+
+/**
+ * n1 has the best default log. Of `orders`, n1 has one record and n2 has three, all of them only
+ * in the journals.
+ */
+async function killedWithJournals(seed: number) {
+  const cluster = await new ManyLogsCluster(seed, {}).start();
+  const orders = await cluster.create("orders", { segmentBytes: 1 << 20 });
+  await cluster.counts(orders);
+  await cluster.simulation.runFor(2000);
+  const disks: SimDisk[] = [];
+  for (const records of [1, 2]) {
+    await cluster.on(orders).fill(records);
+    await cluster.simulation.runFor(30);
+    disks.push(gathered(cluster.simulation.hosts));
+  }
+  cluster.stop();
+  const [early, disk] = disks as [SimDisk, SimDisk];
+  setBack(disk, early, /^n1\//);
+  for (const path of disk.files()) if (path.startsWith("n3/")) disk.remove(path);
+  const holders = disk.files().filter((path) => Buffer.from(disk.readFile(path)).includes("|xx"));
+  expect(holders.toSorted()).toEqual(["n1/journal", "n2/journal"]);
+  return { cluster, orders, disk };
+}
+
+describe("a rescue after a crash", () => {
+  it("copies a log with its entries in the journal, wherever it is interrupted", async () => {
+    const { cluster, orders, disk } = await killedWithJournals(7);
+    const paths = ["n1", "n2"];
+    const run = async (fileSystem: FileSystem) => void (await rescue(fileSystem, paths));
+    const ends = new Set<number | undefined>();
+    for await (const { disk: left, label, side } of everyBoundary(() => undefined, run, disk)) {
+      if (side === "before" || !/(sync|rename).*logs/i.test(label)) continue;
+      left.crash(ALL_LOST);
+      const again = await Rescue.open({ fileSystem: left.mount(), random: seededRandom(2) }, paths);
+      const { gaps, logs } = await again.preview();
+      expect(gaps, label).toEqual([]);
+      ends.add(logs[0]?.log.nextOffset);
+    }
+    expect([...ends]).toEqual([3]);
+    const { best, gaps, logs } = await rescued(cluster, disk);
+    expect([best.path, gaps, logs[0]?.best.nodeId]).toEqual(["n1", [], "n2"]);
+    expect(await cluster.counts(orders)).toEqual([3]);
+    expect(segmentWith(disk, `n1/logs/${orders.id}.replaced-1`, "|xx")[1]).toBeGreaterThan(0);
+  });
+
+  it.each([
+    ["is absent", /^n1\/journal: absent.* default, orders;/, /^n1\/journal/],
+    ["is that of another node", /^n1\/journal: a log was copied here .* of orders;/, undefined],
+  ])("keeps the logs of the last survivor if their journal %s", async (_, warning, removed) => {
+    const { cluster, orders, disk } = await killedWithJournals(7);
+    if (removed !== undefined) disk.remove("n1/journal");
+    else
+      for (const path of disk.files().filter((one) => /^n2\/logs\/.*hard-state/.test(one)))
+        disk.put(path.replace("n2", "n1"), disk.readFile(path));
+    const { gaps, logs, lost } = await rescue(disk.mount(), ["n1"]);
+    expect([gaps, lost]).toEqual([[expect.stringMatching(warning)], []]);
+    expect(logs[0]?.best.note).toBe("its newest entries may be missing");
+    expect(await verify(disk, "n1")).toEqual([]);
+    putBack(disk, cluster.host("n1"));
+    await cluster.restarted(cluster.host("n1"));
+    expect(await cluster.counts(orders)).toEqual([0]);
+  });
+});
 
 describe("a rescue of many logs", () => {
   it("takes each log from its best disk, deletes nothing, and accepts new nodes", async () => {

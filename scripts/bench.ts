@@ -19,6 +19,7 @@ import { measureJobs } from "./bench/jobs/measure-jobs.ts";
 import { measureKeys } from "./bench/keys.ts";
 import { WARM_UP_SECONDS } from "./bench/load.ts";
 import { describeMachine } from "./bench/machine.ts";
+import { measureLogsInTurn } from "./bench/many-logs/measure-in-turn.ts";
 import { measureManyLogs } from "./bench/many-logs/measure-many-logs.ts";
 import { type BenchOptions, parseBenchOptions, USAGE } from "./bench/options.ts";
 import { summarizeProfiles } from "./bench/profile-summary.ts";
@@ -90,6 +91,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   const profiled = { ...options, nodeFlags: (name: string) => profileFlags(profile, name) };
   const paths = await measurePaths(others, profiled);
   const manyLogs = await measureManyLogs(others, profiled);
+  const logsInTurn = await measureLogsInTurn(others, profiled);
   const jobs = await measureJobs(profiled);
   const cases = await measureCases(options);
   // Each of these runs on its own cluster, with nothing else beside it.
@@ -123,6 +125,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
     figures: allFigures({ cases, kills, scale, peers }, [
       ...paths,
       ...manyLogs,
+      ...logsInTurn,
       ...jobs,
       ...commands,
       ...idle,

@@ -70,6 +70,22 @@ export const BENCHMARKS = [
     id: "P30",
     sentence: "Memory and restart of a node after a million jobs and after 100 000.",
   },
+  {
+    name: "logs-paced",
+    id: "P31",
+    sentence: "Latency of 1000 appends a second, each to the next of 100 logs.",
+  },
+  {
+    name: "logs-rate",
+    id: "P32",
+    sentence: "1024 appends in flight, each to the next of 100 logs, or of 10.",
+  },
+  { name: "logs-idle-cpu", id: "P33", sentence: "CPU time of three idle nodes with 100 logs." },
+  {
+    name: "logs-slow-syncs",
+    id: "P34",
+    sentence: "The load of logs-paced with syncs of 2 ms. It needs a C compiler.",
+  },
 ] as const;
 
 export type BenchmarkName = (typeof BENCHMARKS)[number]["name"];

@@ -5,6 +5,8 @@ export interface LogsClient {
   readonly create: (log: number) => Promise<unknown>;
   /** Returns a function that appends one record, and waits for a new leader if necessary. */
   readonly appender: (log: number) => Promise<() => Promise<unknown>>;
+  /** Replaces `appender` where no append may fail, if `appender` hides failures. */
+  readonly strictAppender?: (log: number) => () => Promise<unknown>;
   /** The node that leads log 0: n1, n2 or n3. */
   readonly leader: () => Promise<string | null>;
 }

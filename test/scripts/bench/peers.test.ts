@@ -90,6 +90,10 @@ describe("other systems beside Balsa", () => {
         "job-delivery",
         "ordered-jobs",
         "key-history",
+        "logs-paced",
+        "logs-rate",
+        "logs-idle-cpu",
+        "logs-slow-syncs",
       ]),
     );
     expect(parseBenchOptions(["--peers", "--only", "single-append"]).names).toEqual(

@@ -20,6 +20,7 @@ export async function nats(addresses, value) {
   return {
     create: (log) => streams.add({ name: `log-${log}`, subjects: [`log-${log}`], num_replicas: 3 }),
     appender: async (log) => () => append(log),
+    strictAppender: (log) => () => client.publish(`log-${log}`, value, { timeout: 30_000 }),
     leader: async () => (await streams.info("log-0")).cluster.leader,
   };
 }

@@ -1,0 +1,180 @@
+import type { BenchmarkName } from "../benchmarks.ts";
+import { runScript } from "../child.ts";
+import type { Figure } from "../figure.ts";
+import { shareOfCore } from "../idle.ts";
+import type { LoadResult } from "../load.ts";
+import type { BenchOptions } from "../options.ts";
+import { BALSA, measureInTurn, type Running, type Subject } from "../peers/subjects.ts";
+import { memoryOf, resetPeak } from "../scale/process-figures.ts";
+import type { Spread, Step } from "./logs-load.ts";
+import { balsaWithSlowSyncs, SYNC_DELAY_MS } from "./slow-syncs.ts";
+
+const ALL: Spread = { first: 0, logs: 100 };
+const TEN: Spread = { first: 1, logs: 10 };
+const ONE: Spread = { first: 1, logs: 1 };
+const IDLE = { settleMs: 8000, measuredMs: 5000 };
+const MEMORY_GOAL_MIB = 170;
+
+interface Options extends Pick<BenchOptions, "names" | "directory" | "rounds" | "seconds"> {
+  /** Flags for Node in Balsa's processes: the nodes, and the clients. */
+  readonly nodeFlags: (name: string) => readonly string[];
+}
+
+/** Each benchmark appends to all logs first, and then to `few`. */
+const LOADS = [
+  { name: "logs-paced", few: ONE, perSecond: 1000 },
+  { name: "logs-rate", few: TEN, perSecond: undefined },
+  { name: "logs-slow-syncs", few: ONE, perSecond: 1000 },
+] as const;
+
+type LoadName = (typeof LOADS)[number]["name"];
+
+interface Loaded {
+  readonly all: LoadResult | undefined;
+  readonly few: LoadResult | undefined;
+  /** The highest memory of any node. */
+  readonly peakMib: number;
+}
+
+/** The results of one cluster. */
+interface Measured extends Partial<Record<LoadName, Loaded>> {
+  /** The CPU use of the three idle nodes together, in percent of a core. */
+  idleShare?: number;
+}
+
+async function measureCluster(
+  { target, pids }: Running,
+  names: readonly BenchmarkName[],
+  { seconds, nodeFlags }: Options,
+): Promise<Measured> {
+  const run = (step: Step, flags: readonly string[] = []): Promise<readonly LoadResult[]> =>
+    runScript("many-logs/logs-load", [JSON.stringify(target), JSON.stringify(step)], flags);
+  await run({ kind: "create", logs: ALL.logs });
+  const measured: Measured = {};
+  if (names.includes("logs-idle-cpu")) measured.idleShare = await shareOfCore(pids, IDLE);
+  for (const { name, few, perSecond } of LOADS.filter((load) => names.includes(load.name))) {
+    for (const pid of pids) resetPeak(pid);
+    const flags = target?.client === "balsa" ? nodeFlags(`client-${name}`) : [];
+    const results = await run({ kind: "in-turn", spreads: [ALL, few], seconds, perSecond }, flags);
+    const peakMib = Math.max(...pids.map((pid) => memoryOf(pid).peakMib));
+    measured[name] = { all: results[0], few: results[1], peakMib };
+  }
+  return measured;
+}
+
+type Reading = (measured: Measured) => number | undefined;
+
+interface Row extends Pick<Figure, "name" | "what" | "unit"> {
+  readonly goal: number;
+  readonly value: Reading;
+  /** NATS in the same round, or the same cluster when only one log gets appends. */
+  readonly against?: "NATS" | Reading;
+}
+
+const PERCENTILES = ["p50", "p99"] as const;
+
+const ROWS: readonly Row[] = [
+  ...PERCENTILES.map(
+    (percentile): Row => ({
+      name: "logs-paced",
+      what: `1000 appends a second over 100 logs, ${percentile}`,
+      unit: "ms",
+      goal: 1.5,
+      value: (measured) => measured["logs-paced"]?.all?.[`${percentile}Ms`],
+      against: "NATS",
+    }),
+  ),
+  {
+    name: "logs-paced",
+    what: "1000 appends a second to one of them, p50",
+    unit: "ms",
+    goal: 1.3,
+    value: (measured) => measured["logs-paced"]?.few?.p50Ms,
+    against: "NATS",
+  },
+  ...(["all", "few"] as const).map(
+    (spread): Row => ({
+      name: "logs-rate",
+      what: `highest rate over ${(spread === "all" ? ALL : TEN).logs} logs`,
+      unit: "/s",
+      goal: 3,
+      value: (measured) => measured["logs-rate"]?.[spread]?.recordsPerSecond,
+      against: "NATS",
+    }),
+  ),
+  {
+    name: "logs-idle-cpu",
+    what: "three idle nodes with 100 logs, share of a core",
+    unit: "%",
+    goal: 1,
+    value: ({ idleShare }) => idleShare,
+    against: "NATS",
+  },
+  ...PERCENTILES.map(
+    (percentile): Row => ({
+      name: "logs-slow-syncs",
+      what: `1000 a second over 100 logs, syncs of ${SYNC_DELAY_MS} ms, ${percentile}`,
+      unit: "ms",
+      goal: 2,
+      value: (measured) => measured["logs-slow-syncs"]?.all?.[`${percentile}Ms`],
+      against: (measured) => measured["logs-slow-syncs"]?.few?.[`${percentile}Ms`],
+    }),
+  ),
+  ...LOADS.map(
+    ({ name }): Row => ({
+      name,
+      what: "the highest memory of a node",
+      unit: "MiB",
+      goal: MEMORY_GOAL_MIB,
+      value: (measured) => measured[name]?.peakMib,
+    }),
+  ),
+];
+
+interface Rounds {
+  readonly name: string;
+  readonly rounds: readonly Measured[];
+}
+
+function figureOf(row: Row, balsa: Rounds | undefined, nats: Rounds | undefined): Figure {
+  const { name, what, unit, goal, value, against } = row;
+  const figure = { name, what, unit, better: unit === "/s" ? "higher" : "lower" } as const;
+  const read = (reading: Reading, system: Rounds | undefined): readonly number[] =>
+    system?.rounds.map((round) => reading(round) ?? NaN) ?? [];
+  const beside = (others: readonly number[]): Figure["rounds"] =>
+    read(value, balsa).map((own, round) => ({ value: own, against: others[round] ?? NaN }));
+  const alone = read(value, balsa).map((own) => ({ value: own }));
+  if (against === undefined) return { ...figure, goal, rounds: alone };
+  if (against !== "NATS")
+    return { ...figure, goal, against: "to one log", rounds: beside(read(against, balsa)) };
+  // The goal is a ratio, so it does not apply without NATS.
+  if (nats === undefined) return { ...figure, rounds: alone };
+  const rounds = beside(read(value, nats));
+  return { ...figure, what: `${what}, beside NATS`, goal, against: nats.name, rounds };
+}
+
+/**
+ * Measures clusters with 100 logs, where each append goes to the next log in turn. The benchmarks
+ * of a round share one cluster, except for that with slow syncs. From `others`, only NATS with
+ * syncs is measured.
+ */
+export async function measureLogsInTurn(
+  others: readonly Subject[],
+  options: Options,
+): Promise<readonly Figure[]> {
+  const measure = async (subjects: readonly Subject[], rows: readonly Row[]) => {
+    if (rows.length === 0) return [];
+    const names = rows.map(({ name }) => name);
+    const [balsa, nats] = await measureInTurn(subjects, options, (nodes) =>
+      measureCluster(nodes, names, options),
+    );
+    return rows.map((row) => figureOf(row, balsa, nats));
+  };
+  const rows = ROWS.filter(({ name }) => options.names.has(name));
+  const slowRows = rows.filter(({ name }) => name === "logs-slow-syncs");
+  const usualRows = rows.filter((row) => !slowRows.includes(row));
+  // This comes first, so that a missing compiler is reported before minutes have passed.
+  const slow = slowRows.length > 0 ? [balsaWithSlowSyncs(options.directory)] : [];
+  const nats = others.filter(({ name, syncs }) => syncs && name.startsWith("NATS"));
+  return [...(await measure([BALSA, ...nats], usualRows)), ...(await measure(slow, slowRows))];
+}

@@ -127,6 +127,8 @@ export const LONG_TESTS: readonly string[] = [
   "test/storage/compression/compressed-compacted-log.test.ts",
   "test/storage/compression/compressed-segments.test.ts",
   "test/storage/disk/hard-state-crash-table.test.ts",
+  "test/storage/journal/crash-table.test.ts",
+  "test/storage/journal/random-crashes.test.ts",
   "test/storage/log/corruption.test.ts",
   "test/storage/log/index-pages.test.ts",
   "test/storage/log/journaled-crashes.test.ts",

@@ -49,6 +49,8 @@ export class LogWriter {
   #current: WriteGroup | undefined;
   /** Entries that only the journal has. */
   #journaled: WriteGroup | undefined;
+  /** Set before the first work begins, because that work may add more before its first wait. */
+  #isDraining = false;
   #run: Promise<void> | undefined;
 
   constructor(
@@ -105,13 +107,15 @@ export class LogWriter {
   /** Resolves when all work queued so far is durable in the segments. */
   async idle(): Promise<void> {
     if (this.#journal !== undefined) this.#add(() => this.#move());
-    while (this.#run !== undefined) await this.#run;
+    while (this.#isDraining) await this.#run;
     await this.#indexEntries.idle();
   }
 
   #add(work: Work): void {
     this.#work.push(work);
-    this.#run ??= this.#drain();
+    if (this.#isDraining) return;
+    this.#isDraining = true;
+    this.#run = this.#drain();
   }
 
   /**
@@ -129,9 +133,9 @@ export class LogWriter {
     try {
       for (let work = this.#work.shift(); work !== undefined; work = this.#work.shift())
         await (typeof work === "object" ? this.#writeGroup(this.#takeGroup(work)) : work());
-      this.#run = undefined;
+      this.#isDraining = false;
     } catch (thrown) {
-      // `#run` stays set and never resolves, because nothing may be written after a failure.
+      // `#run` never resolves, because nothing may be written after a failure.
       this.#halt.fail(thrown);
       await new Promise<never>(() => undefined);
     }

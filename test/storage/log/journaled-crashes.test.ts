@@ -1,12 +1,8 @@
 import { describe, expect, it } from "vitest";
 import type { LogIndex } from "../../../src/common/brand.ts";
 import type { Frame } from "../../../src/common/frame.ts";
-import {
-  type Random,
-  randomInteger,
-  type Scheduler,
-  seededRandom,
-} from "../../../src/common/ports.ts";
+import { MAX_JOURNALED_GROUP_BYTES } from "../../../src/common/limits.ts";
+import { type Random, randomInteger, seededRandom } from "../../../src/common/ports.ts";
 import { ALL_LOST, randomFates, type SimDisk } from "../../../src/sim/disk/index.ts";
 import {
   append,
@@ -19,6 +15,7 @@ import {
   other,
   PATIENT,
   readAll,
+  Timers,
 } from "./support/log-bench.ts";
 import { expectRecovery, TrackedLog } from "./support/tracked-log.ts";
 import { rounds, SEED } from "../../support/seed.ts";
@@ -28,29 +25,10 @@ const LIVES = 3;
 const SOME_SEGMENTS = { segmentBytes: 3000, segmentMs: undefined };
 const HUGE_SEGMENTS = { segmentBytes: 64 << 20, segmentMs: undefined };
 
-/** Timers that the test fires when it likes. */
-class Timers implements Scheduler {
-  readonly #running = new Set<() => void>();
-
-  after(_delayMs: number, run: () => void): () => void {
-    this.#running.add(run);
-    return () => void this.#running.delete(run);
-  }
-
-  defer(run: () => void): void {
-    queueMicrotask(run);
-  }
-
-  fire(): void {
-    for (const run of [...this.#running]) {
-      this.#running.delete(run);
-      run();
-    }
-  }
-}
-
 function someInputs(random: Random) {
-  const bytes = random.next() < 0.2 ? 12_000 : randomInteger(random, 10, 400);
+  // The largest entries go straight to their segment, and the middle ones need several slots.
+  const large = random.next() < 0.5 ? MAX_JOURNALED_GROUP_BYTES : 6000;
+  const bytes = random.next() < 0.3 ? large : randomInteger(random, 10, 400);
   return Array.from({ length: randomInteger(random, 1, 4) }, (_, at) =>
     random.next() < 0.1 ? other("control", '{"control":"roll"}') : data(at, 1, bytes),
   );

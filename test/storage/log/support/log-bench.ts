@@ -99,6 +99,31 @@ export interface OpenLog {
 /** Never moves entries by time, only when the journal needs room, at a roll and at the end. */
 export const PATIENT: Scheduler = { after: () => () => undefined, defer: queueMicrotask };
 
+/** Timers that the test fires when it likes. */
+export class Timers implements Scheduler {
+  readonly #running = new Set<() => void>();
+
+  get count(): number {
+    return this.#running.size;
+  }
+
+  after(_delayMs: number, run: () => void): () => void {
+    this.#running.add(run);
+    return () => void this.#running.delete(run);
+  }
+
+  defer(run: () => void): void {
+    queueMicrotask(run);
+  }
+
+  fire(): void {
+    for (const run of [...this.#running]) {
+      this.#running.delete(run);
+      run();
+    }
+  }
+}
+
 /** The size of the journal in these tests: 128 slots. */
 export const SMALL_JOURNAL_BYTES = 1 << 20;
 

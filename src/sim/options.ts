@@ -25,7 +25,7 @@ export interface SimulationOptions {
    * timeout.
    */
   readonly heartbeatIntervalMs?: number;
-  /** The size of each journal, a multiple of 8 KiB. The default is 1 MiB. */
+  /** The size of each journal: a multiple of 8 KiB, and at least 64 KiB. The default is 1 MiB. */
   readonly journalBytes?: number;
   /** The speed of the scrubbers. If omitted, they do not run. */
   readonly scrubBytesPerSecond?: number;
@@ -96,6 +96,7 @@ export function drawSimulationOptions(random: Random, nodes: number): Simulation
     maxUncommittedBytes: oneOf(2048, 8192, 1 << 20),
     scrubBytesPerSecond: oneOf(2048, 16_384),
     heartbeatIntervalMs: oneOf(HEARTBEAT_INTERVAL_MS, 150, 200),
+    journalBytes: oneOf(64 << 10, 256 << 10, 1 << 20),
   };
 }
 

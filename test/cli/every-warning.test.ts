@@ -58,7 +58,7 @@ const FAULTS: Decisions = {
   "members: balsa_peer_reachable": `
     power-loss kill restart pause stall crash-at-disk-operation crash-at-place crash-in-recovery
     crash-at-upkeep crash-in-first-start crash-at-store crash-at-catalogue end-in-transfer absence
-    power-loss-after-installation write-error sync-error read-error
+    power-loss-after-installation crash-after-truncation write-error sync-error read-error
     isolate one-way-in one-way-out pair-cut ring flapping lasting-cut`,
   "members: balsa_raft_voter":
     "old-backup older-start lost-hard-state wipe lost-unseen-log older-log lost-log lost-log-list",
@@ -67,9 +67,9 @@ const FAULTS: Decisions = {
   "lag: balsa_peer_lag_entries": "stream-break loss delay slow-reader snapshot-again incoming-rot",
   "disk: balsa_disk_low": "full-disk",
   "corruption: balsa_raft_damaged":
-    "bit-rot missing-file truncated-file damage-beside-laggard journal-rot",
+    "bit-rot missing-file truncated-file damage-beside-laggard journal-rot lost-journal-slot",
   "groups: balsa_group_stopped": "cluster-restored",
-  diskSlow: "slow-disk",
+  diskSlow: "slow-disk slow-move",
   diskStalled: "stuck-disk lasting-stuck-disk",
   fileCorrupt: "checkpoint-rot compacted-rot manifest-rot missing-snapshot",
   keyIndex: "key-index-rot",

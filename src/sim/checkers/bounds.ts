@@ -45,13 +45,14 @@ const UNPROVOKED: ReadonlySet<TraceEventName> = new Set<TraceEventName>([
   "snapshot.damaged",
 ]);
 
-/** These faults may end a process, but they do not corrupt its stored data. */
+/** These faults may end a process, but they do not corrupt the files of its logs. */
 const ENDS_ONLY: ReadonlySet<string> = new Set([
   "write-error",
   "sync-error",
   "read-error",
   "full-disk",
   "incoming-rot",
+  "lost-journal-slot",
 ]);
 
 /**

@@ -27,6 +27,8 @@ export const durability = defineCheck({
 
 /** The fault that restores an old copy of a disk. */
 const FORGETTING = "old-backup";
+/** After this fault a node may halt, but it may not start without an entry that it had synced. */
+const LOST_SLOT = "lost-journal-slot";
 
 function checkTrace({ nodes, trace, faults = [] }: RunRecord, found: Findings): void {
   const logs = new ClusterLogs();
@@ -76,16 +78,18 @@ function followSyncs(
   found: Findings,
 ): void {
   const { node, time } = event;
-  const { upTo: before = 0, lastTerm = 0 } = synced ?? {};
+  const { upTo: before = 0, termUpTo = 0, lastTerm = 0 } = synced ?? {};
   synced?.follow(event, log);
-  if (event.event !== "log.opened" || log.lastIndex >= before) return;
+  if (event.event !== "log.opened") return;
+  const term = log.termAt(before) ?? termUpTo;
+  if (log.lastIndex >= before && term >= termUpTo) return;
   if ((log.termAt(log.lastIndex) ?? 0) > lastTerm) return;
   if (typeof event.facts["terms"] !== "string" || mayLoseData(node, time, faults)) return;
-  found.add(`${node} starts with entries up to ${log.lastIndex}, and had synced up to ${before}`, {
-    index: before,
-    timeMs: time,
-    nodes: [node],
-  });
+  const what =
+    log.lastIndex < before
+      ? `entries up to ${log.lastIndex}, and had synced up to ${before}`
+      : `entry ${before} of term ${term}, and had synced that of term ${termUpTo}`;
+  found.add(`${node} starts with ${what}`, { index: before, timeMs: time, nodes: [node] });
 }
 
 function inItsTerm({ node, term }: TraceEvent, peer: unknown): string {
@@ -130,6 +134,7 @@ function mayLoseData(node: string, timeMs: number, faults: readonly Fault[]): bo
   return faults.some(
     ({ atMs, kind, wiped, mayHalt }) =>
       atMs <= timeMs &&
+      kind !== LOST_SLOT &&
       (kind === FORGETTING || wiped?.includes(node) === true || mayHalt?.includes(node) === true),
   );
 }
@@ -175,12 +180,18 @@ class SyncedEntries {
   readonly #lastOfTerm = new Map<number, number>();
   /** The entries up to this index are counted, and none of them was replaced since. */
   #counted = 0;
+  /** The term of the entry `#counted`, or 0 if it is not known. */
+  #countedTerm = 0;
   /** The lowest entry that was truncated since the last sync of the current log. */
   #cutFrom = Infinity;
 
   /** The index of the last synced entry of the current log. */
   get upTo(): number {
     return this.#counted;
+  }
+
+  get termUpTo(): number {
+    return this.#countedTerm;
   }
 
   /** The newest term of which an entry was synced. */
@@ -201,6 +212,7 @@ class SyncedEntries {
     if (from !== undefined) {
       this.#cutFrom = Math.min(this.#cutFrom, from);
       this.#counted = Math.min(this.#counted, from - 1);
+      this.#countedTerm = log.termAt(this.#counted) ?? 0;
     }
     if (event.event !== "disk.synced") return;
     const index = factOf(event, "index");
@@ -220,6 +232,7 @@ class SyncedEntries {
   #count(log: NodeLog, upTo: number): void {
     for (const { term, last } of log.runs(this.#counted + 1, upTo)) this.#note(term, last);
     this.#counted = Math.max(this.#counted, upTo);
+    this.#countedTerm = log.termAt(this.#counted) ?? 0;
     if (upTo >= this.#cutFrom) this.#cutFrom = Infinity;
   }
 

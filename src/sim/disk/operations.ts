@@ -286,6 +286,11 @@ class Faults {
     return found.fault;
   }
 
+  remove(fault: Fault): void {
+    const at = this.#waiting.findIndex((waiting) => waiting.fault === fault);
+    if (at >= 0) this.#waiting.splice(at, 1);
+  }
+
   clear(): void {
     this.#waiting.length = 0;
   }

@@ -106,9 +106,10 @@ export class SimDisk {
     this.#operations.observer = observer;
   }
 
-  /** Adds a fault for later operations. */
-  fault(fault: Fault): void {
+  /** Adds a fault for later operations, and returns the function that withdraws it. */
+  fault(fault: Fault): () => void {
     this.#operations.faults.add(fault);
+    return () => this.#operations.faults.remove(fault);
   }
 
   clearFaults(): void {
@@ -175,6 +176,12 @@ export class SimDisk {
    */
   readFile(path: string): Uint8Array {
     return this.#inode(path).content();
+  }
+
+  /** Returns a copy of some bytes. Unlike `readFile`, this does not make the next write slow. */
+  readPart(path: string, position: number, length: number): Uint8Array {
+    const bytes = new Uint8Array(length);
+    return bytes.subarray(0, this.#inode(path).read(bytes, position));
   }
 
   /** Returns the contents of the file that survive any power loss. */

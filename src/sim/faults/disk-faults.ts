@@ -1,7 +1,7 @@
 import { randomInteger } from "../../common/ports.ts";
-import { JOURNAL_FILE, nameOf } from "../../storage/disk/layout.ts";
 import type { Fault as DiskFault } from "../disk/index.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
+import { JOURNAL_PATH } from "../cluster/journal-file.ts";
 import { journalBytes, lowBytes } from "../options.ts";
 import {
   durationMs,
@@ -37,7 +37,7 @@ export const STUCK_DISK_FAULTS: readonly FaultKind[] = [
  */
 export const LATE_SYNC: FaultKind = { name: "late-sync", weight: 1, inject: lateSync };
 
-const LATE_FILES: readonly RegExp[] = [/\.index$/, /\.log$/, /hard-state\.[01]$/];
+const LATE_FILES: readonly RegExp[] = [/\.index$/, /\.log$/, /hard-state\.[01]$/, /journal$/];
 
 function lateSync(injection: FaultInjection): void {
   const { random } = injection;
@@ -113,8 +113,8 @@ function fullDisk(injection: FaultInjection): void {
  * write takes all the space that the fault leaves.
  */
 function createsJournal({ simulation }: FaultInjection, { disk }: SimHost): boolean {
-  const journals = disk.files().filter((path) => nameOf(path) === JOURNAL_FILE);
-  return journals.some((path) => disk.readFile(path).length < journalBytes(simulation.options));
+  if (!disk.files().includes(JOURNAL_PATH)) return false;
+  return disk.readFile(JOURNAL_PATH).length < journalBytes(simulation.options);
 }
 
 function leaveFree({ disk }: SimHost, freeBytes: number): void {

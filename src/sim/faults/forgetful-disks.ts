@@ -28,7 +28,7 @@ export const OLD_BACKUP: FaultKind = {
  * may lose its data.
  */
 export const FORGETTING_FAULTS: readonly FaultKind[] = [
-  { name: "older-start", weight: 1, inject: (injection) => restoreOlderStart(injection) },
+  { name: "older-start", weight: 1, inject: restoreOlderDisk },
   { name: "lost-hard-state", weight: 1, inject: loseHardState },
 ];
 
@@ -62,19 +62,47 @@ function restoreBackup(injection: FaultInjection): void {
   });
 }
 
+function restoreOlderDisk(injection: FaultInjection): void {
+  const host = pick(injection.random, injection.simulation.running);
+  if (host === undefined || !canLoseDisk(injection.simulation)) return injection.skip();
+  restoreOlderStart(injection, host);
+}
+
 /**
- * Restores the copy of a disk after all other voters have met a newer process of the node.
+ * Restores an older copy of one log. Half the time the copy is made when the log has just been
+ * opened. It then names no journal, so only other nodes can notice its age.
+ */
+function restoreOlderLog(injection: FaultInjection): void {
+  const { simulation, random } = injection;
+  const log = pick(random, simulation.liveLogs);
+  const host = pick(random, simulation.running);
+  const isOpen = host !== undefined && log?.on(host)?.recoveredReplica !== undefined;
+  if (log === undefined || !isOpen || !canLoseDisk(simulation)) return injection.skip();
+  if (random.next() < 0.5) return restoreOlderStart(injection, host, log);
+  injection.endProcess(host, "kill");
+  injection.restartSoon(host);
+  injection.atNextIn(
+    log,
+    ({ event, node }) => event === "log.opened" && node === host.nodeId,
+    () => canLoseDisk(simulation) && restoreOlderStart(injection, host, log),
+  );
+}
+
+/**
+ * Copies a disk, and restores the copy as soon as its age can be noticed: all other voters have met
+ * a newer process of the node, or the copy of a log names a journal that was replaced.
  * @param only The log whose directory is restored. If omitted, the whole disk is restored.
  */
-function restoreOlderStart(injection: FaultInjection, only?: SimLog): void {
+function restoreOlderStart(injection: FaultInjection, host: SimHost, only?: SimLog): void {
   const { simulation, random } = injection;
-  const host = pick(random, simulation.running);
-  if (host === undefined || !canLoseDisk(simulation)) return injection.skip();
   const backup = filesOf(host, only);
   const logs = only === undefined ? simulation.logs : [only];
   const held = new Map(logs.map((log) => [log, progressOf(host, log)]));
   if ([...held.values()].includes(undefined)) return injection.skip();
+  const journalId = only && journalIdOf(host, only);
   const isProven = (): boolean => {
+    if (journalId !== undefined && journalId !== journalIdOf(host, simulation.defaultLog))
+      return true;
     const { hosts, membership } = simulation;
     const voters = hosts.filter(({ nodeId }) => membership.voters.includes(nodeId));
     const others = (only === undefined ? hosts : voters).filter((other) => other !== host);
@@ -95,12 +123,6 @@ function restoreOlderStart(injection: FaultInjection, only?: SimLog): void {
     injection.restartSoon(host);
     injection.after(randomInteger(random, 200, 1000), tryAgain);
   });
-}
-
-function restoreOlderLog(injection: FaultInjection): void {
-  const log = pick(injection.random, injection.simulation.liveLogs);
-  if (log === undefined) return injection.skip();
-  restoreOlderStart(injection, log);
 }
 
 /** Removes the hard state of a log: term, vote and manifest. */
@@ -195,6 +217,10 @@ function knowsMore(other: SimHost, host: SimHost, log: SimLog, held: DiskProgres
 function progressOf(host: SimHost, log: SimLog): DiskProgress | undefined {
   const record = readNewest(host, log, HARD_STATE_FORMAT)?.record;
   return record && { term: record.currentTerm, incarnation: record.incarnation };
+}
+
+function journalIdOf(host: SimHost, log: SimLog): number | undefined {
+  return readNewest(host, log, HARD_STATE_FORMAT)?.record.journalId;
 }
 
 /** Reads the newest record that a power loss would leave. */

@@ -9,7 +9,7 @@ import {
 import { randomInteger } from "../../common/ports.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
 import type { Simulation } from "../cluster/simulation.ts";
-import { isPerhapsLost, mayCorrupt } from "./corruption-faults.ts";
+import { isPerhapsLost, mayCorrupt } from "./corruption-rules.ts";
 import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 import { pauseFor } from "./process-faults.ts";
 

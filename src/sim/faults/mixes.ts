@@ -2,6 +2,7 @@ import { CLIENT_FAULTS } from "./client-faults.ts";
 import { CORRUPTION_FAULTS, SNAPSHOT_CORRUPTION } from "./corruption-faults.ts";
 import { DISK_FAULTS, FULL_DISK_FAULTS, LATE_SYNC, STUCK_DISK_FAULTS } from "./disk-faults.ts";
 import { FORGETTING_FAULTS, OLD_BACKUP } from "./forgetful-disks.ts";
+import { JOURNAL_CORRUPTION, JOURNAL_FAULTS } from "./journal-faults.ts";
 import { KEY_INDEX_FAULTS } from "./key-index-faults.ts";
 import { LOG_FAULTS } from "./log-faults.ts";
 import {
@@ -35,6 +36,7 @@ const EVERY_KIND = [
   ...REMOTE_STORE_FAULTS,
   ...LOG_FAULTS,
   ...KEY_INDEX_FAULTS,
+  ...JOURNAL_FAULTS,
 ];
 
 /** The features that a simulated cluster may use besides appends and reads. */
@@ -116,6 +118,8 @@ export const FAULT_MIXES = {
     features: ["logs"],
     drawn: ["members"],
   },
+  /** Several logs share a journal that fills up, is corrupted, and is replayed after crashes. */
+  journal: { kinds: [...JOURNAL_FAULTS, ...JOURNAL_CORRUPTION, ...PROCESSES], features: ["logs"] },
   /** Workers do the jobs of a queue while they fail, and while leaders fail and hand over. */
   queues: {
     kinds: [...CLIENT_FAULTS, ...TRANSFERS, ...PROCESSES, ...NETWORK_FAULTS, ...MAINTENANCE_FAULTS],

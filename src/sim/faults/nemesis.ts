@@ -264,16 +264,25 @@ export class FaultInjection {
   atNext(
     name: TraceEventName,
     run: (event: TraceEvent, host: SimHost) => void,
+    ended?: () => void,
+  ): void {
+    this.atNextIn(this.simulation.defaultLog, ({ event }) => event === name, run, ended);
+  }
+
+  /** Calls `run` at the next matching trace event of a log. The fault is active until then. */
+  atNextIn(
+    { watchers }: SimLog,
+    matches: (event: TraceEvent) => boolean,
+    run: (event: TraceEvent, host: SimHost) => void,
     ended: () => void = () => undefined,
   ): void {
-    const { watchers } = this.simulation;
     const end = this.begin({}, () => {
       watchers.splice(watchers.indexOf(watcher), 1);
       ended();
     });
     const watcher: Watcher = {
       traced: (event, host) => {
-        if (event.event !== name) return;
+        if (!matches(event)) return;
         end();
         run(event, host);
       },

@@ -135,6 +135,8 @@ const PLACES: readonly RegExp[] = [
   /^syncDirectory /,
   /^(write|sync) .*hard-state\.1/,
   /^sync .*\.index/,
+  /^(write|sync) .*journal/,
+  /^(create|unlink) .*journal/,
 ];
 
 /** Disk operations of log maintenance. */

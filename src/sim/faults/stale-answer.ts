@@ -2,7 +2,7 @@ import { randomInteger } from "../../common/ports.ts";
 import type { Link } from "../observations/history.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
 import type { Simulation, Watcher } from "../cluster/simulation.ts";
-import { isRepairable } from "./corruption-faults.ts";
+import { isRepairable } from "./corruption-rules.ts";
 import { bothWays, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 
 /** Within this time a client appends something. */

@@ -10,6 +10,8 @@ const PLACES: readonly (readonly [RegExp, RareState])[] = [
   [/^write .*\.index/, "crash.whileWritingRows"],
   [/^sync .*\.index/, "crash.whileSyncingRows"],
   [/^sync .*\.log/, "crash.whileSyncingFrames"],
+  [/^(write|sync) .*journal/, "crash.atJournal"],
+  [/^(create|unlink) .*journal/, "crash.atJournalReplacement"],
   [/^(write|sync) .*hard-state\.0/, "crash.atHardState0"],
   [/^(write|sync) .*hard-state\.1/, "crash.atHardState1"],
   [/^(write|sync|create) .*identity\./, "crash.atIdentity"],

@@ -7,6 +7,7 @@ import { keyOf } from "../observations/read-log.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 import { BootStates, countingPolicy, CrashStates } from "./crashes.ts";
 import { ElectionStates, MessageStates } from "./elections.ts";
+import { JournalStates } from "./journal.ts";
 import { MaintenanceStates, LogStates, MemberStates } from "./logs.ts";
 import type { RareState } from "./list.ts";
 
@@ -46,6 +47,7 @@ export class RareStates {
       new MemberStates(this.count),
       boots,
       new CrashStates(this.count),
+      new JournalStates(this.count),
       new MaintenanceStates(this.count),
       { ending: ({ halted }) => this.#ended(halted) },
     );

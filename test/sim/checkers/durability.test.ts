@@ -65,6 +65,16 @@ describe("the durability check", () => {
     expect(messages(acknowledged(trace, 3, 1)).length).toBe(1);
   });
 
+  it("finds a truncated entry that has come back in place of a synced one", () => {
+    const trace = new TraceBuilder();
+    trace.append(1, "n1", 1, 1, 3).sync(2, "n1", 1, 3);
+    trace.add(3, "n1", 2, "log.truncated", { from: 2 }).append(3, "n1", 2, 2).sync(4, "n1", 2, 2);
+    trace.add(5, "n1", 2, "log.opened", { lastIndex: 3, terms: "0@0 1x3" });
+    expect(messages(trace)).toEqual([
+      "n1 starts with entry 2 of term 1, and had synced that of term 2",
+    ]);
+  });
+
   it("counts the voters that the leader knows, and no learner", () => {
     const trace = new TraceBuilder();
     for (const node of ["n1", "n2", "n3", "n4"]) trace.append(1, node, 1, 1, 3);

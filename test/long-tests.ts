@@ -118,6 +118,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/sim/matrix/at-work.test.ts",
   "test/sim/matrix/everywhere.test.ts",
   "test/sim/matrix/files.test.ts",
+  "test/sim/matrix/journal.test.ts",
   "test/sim/matrix/matrix.test.ts",
   "test/sim/matrix/power-loss.test.ts",
   "test/sim/refusals.test.ts",

@@ -10,7 +10,7 @@ import { withWorkers } from "../workers/worker-process.ts";
 import { checked, printResult, progressReporter, violated } from "./sim-verdict.ts";
 
 const VARIANTS = ["active", "last", "sealed", "across"] as const;
-const IMAGES = ["plain", "trimmed", "compacted", "compressed"] as const;
+const IMAGES = ["plain", "trimmed", "compacted", "compressed", "journaled"] as const;
 /** The number of cells in one message to a worker. */
 const BATCH = 16;
 
@@ -30,7 +30,7 @@ export const matrix = defineCommand({
     image: {
       choices: [...IMAGES, "all"],
       default: "plain",
-      describe: "The log of that node: plain, or with trimmed, compacted or compressed segments",
+      describe: "The files of that node; journaled has three logs after a crash",
     },
     every: { read: integer(1), default: "1", describe: "One cell of so many" },
     only: { default: "", describe: "Cells by number: 7,4090-4095" },
@@ -46,7 +46,7 @@ export const matrix = defineCommand({
     ["sim matrix", "all 4096 patterns"],
     ["sim matrix --variant all --every 16", "a sample, of every place of the entries"],
     ["sim matrix --flips --cuts --missing --json", "every fault of a file"],
-    ["sim matrix --flips --image all", "checkpoints, compacted and compressed files too"],
+    ["sim matrix --flips --image all", "checkpoints, compacted files and the journal too"],
   ],
   async run(args) {
     const { every, jobs = availableParallelism(), writeOut } = args;

@@ -11,8 +11,11 @@ export const JOURNAL_PATH = join(DATA_DIRECTORY, JOURNAL_FILE);
 
 /** Returns the header of the newest intact slot, or undefined if the disk has none. */
 export function newestSlot(disk: SimDisk): SlotHeader | undefined {
-  if (!disk.namesIn(DATA_DIRECTORY).includes(JOURNAL_FILE)) return undefined;
-  const bytes = disk.readFile(JOURNAL_PATH);
+  const exists = disk.namesIn(DATA_DIRECTORY).includes(JOURNAL_FILE);
+  return exists ? newestSlotIn(disk.readFile(JOURNAL_PATH)) : undefined;
+}
+
+export function newestSlotIn(bytes: Uint8Array): SlotHeader | undefined {
   let newest: SlotHeader | undefined;
   for (let at = 0; at < bytes.length; at += JOURNAL_COPY_BYTES) {
     const header = decodeSlotHeader(bytes.subarray(at, at + JOURNAL_COPY_BYTES));

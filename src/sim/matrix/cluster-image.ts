@@ -1,5 +1,6 @@
 import { assert } from "../../common/assert.ts";
 import type { LogIndex, NodeId } from "../../common/brand.ts";
+import type { LogId } from "../../common/log-id.ts";
 import type { EntryType } from "../../common/frame.ts";
 import { inflatingFileSystem } from "../../storage/compression/inflating-file-system.ts";
 import type { FileSystem } from "../../storage/disk/file-system.ts";
@@ -7,10 +8,12 @@ import { dumpFrames } from "../../storage/recovery/dump.ts";
 import type { SegmentStatus } from "../../storage/types.ts";
 import { encodeRecordBatch } from "../../wire/records/record-batch.ts";
 import type { SimDisk } from "../disk/index.ts";
-import { isLeader, type SimHost } from "../cluster/host.ts";
+import type { SimHost } from "../cluster/host.ts";
+import { JOURNAL_PATH } from "../cluster/journal-file.ts";
+import type { SimLog } from "../cluster/sim-log.ts";
 import type { SimulationOptions } from "../options.ts";
 import { Simulation } from "../cluster/simulation.ts";
-import { giveOrder, type ImageKind, RECIPES } from "./image-recipes.ts";
+import { createLogs, giveOrder, type ImageKind, RECIPES } from "./image-recipes.ts";
 
 /** An entry with its location, which is the same file and position on every node. */
 export interface PlacedEntry {
@@ -24,7 +27,7 @@ export interface PlacedEntry {
   readonly bytes: Uint8Array;
 }
 
-/** The files of a cluster that was stopped cleanly, so that all of them are synced. */
+/** The files of a cluster that was stopped cleanly, or killed when all writes were synced. */
 export interface ClusterImage {
   readonly kind: ImageKind;
   readonly options: SimulationOptions;
@@ -33,6 +36,10 @@ export interface ClusterImage {
   readonly entries: readonly PlacedEntry[];
   /** Values that were acknowledged and that every node still serves, by ascending offset. */
   readonly values: readonly string[];
+  /** The same for each named log. */
+  readonly namedValues: ReadonlyMap<LogId, readonly string[]>;
+  /** The last entry of each log, which every node has synced. */
+  readonly lastIndexes: ReadonlyMap<LogId, number>;
   /** The paths of the sealed segments. */
   readonly sealedFiles: ReadonlySet<string>;
   /** The paths of the sealed segments that are compressed. */
@@ -50,18 +57,22 @@ const SIZES: SimulationOptions = {
   scrubBytesPerSecond: 1 << 20,
 };
 const LIMIT_MS = 60_000;
+/** The journal of an image is small, because each of its slots has many cases. */
+const JOURNAL_BYTES = 256 << 10;
+/** After this time without appends, all entries have moved from the journal to their segments. */
+const MOVED_MS = 1500;
 
 /** Runs a new cluster until its log has several segments, and stops it. */
 export async function prepareImage(kind: ImageKind = "plain", seed = 1): Promise<ClusterImage> {
-  const { settings, compression, appendsBefore, keyOf, order, appendsAfter } = RECIPES[kind];
-  const options = { ...SIZES, settings, compression };
+  const { settings, compression, logs, appendsBefore, keyOf, order, appendsAfter } = RECIPES[kind];
+  const options = { ...SIZES, settings, compression, journalBytes: JOURNAL_BYTES };
   const simulation = new Simulation(seed, options);
   for (const host of simulation.hosts) simulation.start(host);
   const appended: KeyedValue[] = [];
   const append = async (count: number) => {
     for (let number = appended.length, end = number + count; number < end; number++) {
       const record = { value: `value-${number}`, key: keyOf(number) };
-      await acknowledged(simulation, record);
+      await acknowledged(simulation, simulation.defaultLog, record);
       appended.push(record);
     }
   };
@@ -69,6 +80,16 @@ export async function prepareImage(kind: ImageKind = "plain", seed = 1): Promise
   if (order !== undefined) {
     await giveOrder(simulation, order);
     await append(appendsAfter);
+  }
+  const namedValues = new Map<LogId, readonly string[]>();
+  if (logs !== undefined) {
+    await createLogs(simulation, logs);
+    await simulation.runFor(MOVED_MS);
+    for (const log of simulation.liveLogs) {
+      await acknowledged(simulation, log, { value: log.name, key: undefined });
+      namedValues.set(log.id, [log.name]);
+    }
+    await append(1);
   }
   const settled = await simulation.runUntil(() => sameEverywhere(simulation), LIMIT_MS);
   assert(settled, "the nodes of the image are equal");
@@ -78,7 +99,10 @@ export async function prepareImage(kind: ImageKind = "plain", seed = 1): Promise
   const { segments = [], logStartOffset = 0 } = first?.node?.defaultLog.status() ?? {};
   const compactedTo = compactedOffset(kind, segments);
   const sealed = segments.filter(({ state }) => state === "sealed");
-  await stopCleanly(simulation);
+  const lastIndexOf = (log: SimLog) => (first && log.on(first)?.status().raft?.lastIndex) ?? 0;
+  const lastIndexes = new Map(simulation.logs.map((log) => [log.id, lastIndexOf(log)]));
+  if (logs === undefined) await stopCleanly(simulation);
+  else for (const host of simulation.running) simulation.kill(host);
   const disks = new Map(
     simulation.hosts.map(({ nodeId, disk }) => [
       nodeId,
@@ -92,6 +116,8 @@ export async function prepareImage(kind: ImageKind = "plain", seed = 1): Promise
     disks,
     entries: await entriesOf(simulation),
     values: servedOf(appended, logStartOffset, compactedTo),
+    namedValues,
+    lastIndexes,
     sealedFiles: pathsOf(sealed),
     compressedFiles: pathsOf(compressed),
   };
@@ -165,8 +191,12 @@ export async function stopCleanly(simulation: Simulation): Promise<void> {
 
 /** Whether all running nodes have the same entries, commits and sealed segments. */
 export function sameEverywhere(simulation: Simulation): boolean {
-  const states = simulation.running.map(({ node }) => {
-    const status = node?.defaultLog.status();
+  return simulation.logs.every((log) => isSameEverywhere(simulation, log));
+}
+
+function isSameEverywhere(simulation: Simulation, log: SimLog): boolean {
+  const states = simulation.running.map((host) => {
+    const status = log.on(host)?.status();
     const { raft } = status ?? {};
     if (status === undefined || raft === undefined) return undefined;
     if (raft.commitIndex !== raft.lastIndex || raft.appliedIndex !== raft.lastIndex)
@@ -181,16 +211,21 @@ export function sameEverywhere(simulation: Simulation): boolean {
   return first !== undefined && states.every((state) => state === first);
 }
 
-async function acknowledged(simulation: Simulation, { value, key }: KeyedValue): Promise<void> {
+async function acknowledged(
+  simulation: Simulation,
+  log: SimLog,
+  { value, key }: KeyedValue,
+): Promise<void> {
   let done = false;
   for (let tries = 0; !done; tries++) {
     assert(tries < 200, "an append to a healthy cluster succeeds");
-    const leader = simulation.running.find(
-      (host) => isLeader(host) && host.node?.defaultLog.healthy === true,
-    );
+    const leader = simulation.running
+      .filter((host) => log.isLedBy(host))
+      .map((host) => log.on(host))
+      .find((one) => one?.healthy);
     let answered = leader === undefined;
     const batch = { payload: payloadOf(value, key), recordCount: 1, producer: undefined };
-    leader?.node?.defaultLog.replica().proposals.append(batch, (result) => {
+    leader?.replica().proposals.append(batch, (result) => {
       answered = true;
       done ||= !(result instanceof Error);
     });
@@ -206,6 +241,7 @@ async function entriesOf(simulation: Simulation): Promise<readonly PlacedEntry[]
   for await (const frame of dumpFrames(contents.fileSystem, DATA_DIRECTORY)) {
     const { file, position, length, header, fault } = frame;
     if (fault !== undefined || header === undefined || length === undefined) continue;
+    if (file === JOURNAL_PATH) continue;
     const bytes = (await contents.of(file)).slice(position, position + length);
     entries.push({ index: header.index, type: header.type, file, position, length, bytes });
   }

@@ -221,7 +221,7 @@ async function served(
   const intact = image.values.slice(0, before.length);
   for (const { node, nodeId } of simulation.running) {
     if (node === undefined) continue;
-    const { values, refusal } = await servedBy(simulation, node);
+    const { values, refusal } = await servedBy(simulation, node.defaultLog);
     if (refusal === undefined) return `${nodeId} serves its log as if it were whole`;
     if (values.join() !== intact.slice(0, values.length).join())
       return `${nodeId} serves ${values.at(-1)}, at or past the entry ${first.index} that is gone`;

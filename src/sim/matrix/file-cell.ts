@@ -1,9 +1,13 @@
 import type { FatalError } from "../../common/errors.ts";
+import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { nameOf, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
+import { JOURNAL_COPY_BYTES } from "../../storage/journal/format.ts";
 import { verifyDataDirectory } from "../../storage/recovery/verify.ts";
 import type { SimDisk } from "../disk/index.ts";
 import type { SimHost } from "../cluster/host.ts";
+import { JOURNAL_PATH } from "../cluster/journal-file.ts";
 import { type ClusterImage, DATA_DIRECTORY, PlainContents } from "./cluster-image.ts";
+import { olderSlots, placesInJournal } from "./journal-places.ts";
 import { type ReportedFile, statesOf, whyNotWhole } from "./repair-check.ts";
 import { RestartedCluster } from "./restarted-cluster.ts";
 
@@ -47,7 +51,9 @@ export async function runFileCell(
   const reported = { nodeId: CORRUPT_NODE, file: fault.file };
   const named = isNamed(cluster, reported);
   const failure =
-    (halted && whyNotNamed(halted)) ?? (await whyNotWhole(cluster, named ? reported : undefined));
+    (halted && whyNotNamed(halted)) ??
+    (fault.file === JOURNAL_PATH ? whyNotReplayed(cluster) : undefined) ??
+    (await whyNotWhole(cluster, named ? reported : undefined));
   if (host.halted !== halted)
     return { fault, outcome: "halt", failure: `halted late: ${statesOf(cluster)}` };
   const remains = named && (await verifies(host, fault.file)) !== undefined;
@@ -76,6 +82,21 @@ function whyNotNamed({ kind, message }: FatalError): string | undefined {
   return named && (kind === "corruption" || kind === "config")
     ? undefined
     : `halted without naming the place (${kind}): ${message}`;
+}
+
+/**
+ * Checks that the node has opened no log without its newest entries. The end of a case would not
+ * show this, because the other nodes send them again.
+ */
+function whyNotReplayed({ simulation, image }: RestartedCluster): string | undefined {
+  for (const one of simulation.events) {
+    if (!("event" in one) || one.event !== "log.opened" || one.node !== CORRUPT_NODE) continue;
+    const { logId = DEFAULT_LOG.id, facts } = one;
+    const last = Number(facts["lastIndex"]);
+    if (last < (image.lastIndexes.get(logId) ?? 0))
+      return `${CORRUPT_NODE} has opened ${one.log ?? "the default log"} only up to entry ${last}`;
+  }
+  return undefined;
 }
 
 /** Whether the node named the file as corrupt. */
@@ -109,7 +130,13 @@ function outcomeOf({ simulation }: RestartedCluster, { nodeId, halted }: SimHost
 
 /** One thing that is wrong with one file. */
 export type InflictedFault =
-  | { readonly kind: "flip"; readonly file: string; readonly position: number }
+  | {
+      readonly kind: "flip";
+      readonly file: string;
+      readonly position: number;
+      /** If true, the same byte is flipped in the second copy of the journal's slot too. */
+      readonly twice?: true;
+    }
   | { readonly kind: "cut"; readonly file: string; readonly length: number }
   | { readonly kind: "missing"; readonly file: string };
 
@@ -120,7 +147,7 @@ const SNAPSHOTS = `${DATA_DIRECTORY}/${SNAPSHOT_DIRECTORY}/`;
 /**
  * Returns all cases of one kind for a node's files: each byte flipped, each possible truncation, or
  * each file missing. In images other than the plain one, only the files that the plain image lacks
- * are flipped and cut: snapshot files and compressed segments.
+ * are flipped and cut: snapshot files, compressed segments and the journal.
  */
 export function faultsOf(
   image: ClusterImage,
@@ -128,18 +155,24 @@ export function faultsOf(
   kind: FileCorruptionKind,
 ): readonly InflictedFault[] {
   const files = [...(image.disks.get(nodeId) ?? [])];
-  return files.flatMap(([file, { length }]): readonly InflictedFault[] => {
+  return files.flatMap(([file, bytes]): readonly InflictedFault[] => {
     if (kind === "missing") return [{ kind, file }];
     if (!isOfItsOwn(image, file)) return [];
-    const places = Array.from({ length }, (_, at) => at);
-    return kind === "flip"
-      ? places.map((position) => ({ kind, file, position }))
-      : places.map((at) => ({ kind, file, length: at }));
+    const isJournal = file === JOURNAL_PATH;
+    const places = isJournal ? placesInJournal(bytes) : [...bytes.keys()];
+    if (kind === "cut") return places.map((length) => ({ kind, file, length }));
+    return [
+      ...places.map((position) => ({ kind, file, position })),
+      ...(isJournal ? olderSlots(bytes) : []).map(
+        (position) => ({ kind, file, position, twice: true }) as const,
+      ),
+    ];
   });
 }
 
 function isOfItsOwn({ kind, compressedFiles }: ClusterImage, file: string): boolean {
   if (kind === "plain") return true;
+  if (kind === "journaled") return file === JOURNAL_PATH;
   return kind === "compressed" ? compressedFiles.has(file) : file.startsWith(SNAPSHOTS);
 }
 
@@ -147,14 +180,17 @@ export function inflict(disk: SimDisk, fault: InflictedFault): void {
   const { file } = fault;
   if (fault.kind === "missing") disk.remove(file);
   else if (fault.kind === "cut") disk.cut(file, fault.length);
-  else disk.flip(file, fault.position, 1 << (fault.position % 8));
+  else
+    for (const copy of fault.twice ? [0, JOURNAL_COPY_BYTES] : [0])
+      disk.flip(file, copy + fault.position, 1 << (fault.position % 8));
 }
 
 /** Formats a fault as the command prints and accepts it, such as `flip data/log/….log:218`. */
 export function corruptionText(fault: InflictedFault): string {
   if (fault.kind === "missing") return `missing ${fault.file}`;
   const at = fault.kind === "flip" ? fault.position : fault.length;
-  return `${fault.kind} ${fault.file}:${at}`;
+  const copies = fault.kind === "flip" && fault.twice ? " in both copies" : "";
+  return `${fault.kind} ${fault.file}:${at}${copies}`;
 }
 
 /** The results of many cases of one node's files. */

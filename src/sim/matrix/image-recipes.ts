@@ -15,6 +15,8 @@ export const IMAGES = {
   compacted: "logs with a compacted prefix, with checkpoints",
   /** All sealed segments but the newest are compressed. */
   compressed: "logs whose cold segments are compressed",
+  /** The nodes were killed, so the newest entries of each log are only in the journal. */
+  journaled: "three logs whose newest entries are in the journal",
 } as const;
 
 export type ImageKind = keyof typeof IMAGES;
@@ -24,6 +26,8 @@ interface ImageRecipe {
   readonly settings: NonNullable<SimulationOptions["settings"]>;
   /** Cold files are kept compressed. */
   readonly compression?: true;
+  /** The named logs. Each gets a record at the end, and then the nodes are killed. */
+  readonly logs?: readonly string[];
   /** The number of appends before the operator's command. */
   readonly appendsBefore: number;
   /** Returns the key of the record that append `number` writes, or undefined for no key. */
@@ -67,9 +71,31 @@ export const RECIPES: Readonly<Record<ImageKind, ImageRecipe>> = {
     order: undefined,
     appendsAfter: 0,
   },
+  journaled: {
+    settings: {},
+    logs: ["orders", "bills"],
+    // The journal wraps, so its oldest slots come after its newest ones.
+    appendsBefore: 36,
+    keyOf: () => undefined,
+    order: undefined,
+    appendsAfter: 0,
+  },
 };
 
 const LIMIT_MS = 60_000;
+
+/** Creates named logs, and waits until all nodes have opened them. */
+export async function createLogs(simulation: Simulation, names: readonly string[]): Promise<void> {
+  for (const name of names) {
+    const catalogue = simulation.running.find(isLeader)?.node?.catalogue;
+    let isCreated = false;
+    void catalogue?.create(name, {}).then(() => (isCreated = true));
+    assert(await simulation.runUntil(() => isCreated, LIMIT_MS), `the log ${name} is created`);
+  }
+  const isOpen = () =>
+    simulation.logs.every((log) => simulation.hosts.every((host) => log.on(host)?.healthy));
+  assert(await simulation.runUntil(isOpen, LIMIT_MS), "all nodes open the logs");
+}
 
 /** Sends the operator's command, and waits until all nodes have deleted their oldest segments. */
 export async function giveOrder(

@@ -1,5 +1,5 @@
 import { type NodeId, Offset } from "../../common/brand.ts";
-import type { NodeApi } from "../../runtime/node-api.ts";
+import type { LogApi } from "../../runtime/node-api.ts";
 import { nameOf } from "../../storage/disk/layout.ts";
 import { verifyDataDirectory } from "../../storage/recovery/verify.ts";
 import type { SimHost } from "../cluster/host.ts";
@@ -40,6 +40,7 @@ export async function whyNotWhole(
   return (
     truncated(cluster) ??
     (await whyNotServed(cluster, reported)) ??
+    (await whyNotServedByName(cluster)) ??
     (await stopped(cluster)) ??
     (await whyNotEqual(cluster)) ??
     whyOtherCheckpoints(cluster, reported) ??
@@ -91,7 +92,7 @@ async function whyNotServed(
   const expected = [...image.values, ...acknowledged];
   for (const { node, nodeId } of simulation.running) {
     if (node === undefined) continue;
-    const { values: served, refusal } = await servedBy(simulation, node);
+    const { values: served, refusal } = await servedBy(simulation, node.defaultLog);
     if (refusal !== undefined) {
       const named = nodeId === reported?.nodeId && refusal.includes(nameOf(reported.file));
       if (!named) return `${nodeId} does not serve its log: ${refusal}`;
@@ -107,6 +108,20 @@ async function whyNotServed(
     const start = served.slice(0, image.values.length);
     if (start.join() !== image.values.join()) return `${nodeId} serves records out of order`;
   }
+  return undefined;
+}
+
+/** Checks that every node serves exactly the acknowledged records of each named log. */
+async function whyNotServedByName(cluster: RestartedCluster): Promise<string | undefined> {
+  const { simulation, image } = cluster;
+  for (const [id, expected] of image.namedValues)
+    for (const { node, nodeId } of simulation.running) {
+      const log = node?.find(id);
+      if (log === undefined) return `${nodeId} has not opened the log ${id}`;
+      const { values, refusal } = await servedBy(simulation, log);
+      if (refusal !== undefined) return `${nodeId} does not serve the log ${id}: ${refusal}`;
+      if (values.join() !== expected.join()) return `${nodeId} serves [${values.join()}] in ${id}`;
+    }
   return undefined;
 }
 
@@ -192,17 +207,17 @@ const LIMIT_MS = 30_000;
 const READ_BYTES = 1 << 20;
 
 /** Reads everything that a node serves, up to its high watermark or to its first refusal. */
-export async function servedBy(simulation: Simulation, node: NodeApi): Promise<Served> {
+export async function servedBy(simulation: Simulation, log: LogApi): Promise<Served> {
   const values: string[] = [];
   let refusal: string | undefined = "no answer";
   let ended = false;
   const read = async (): Promise<void> => {
-    for (let from: number = node.defaultLog.status().logStartOffset; ; ) {
+    for (let from: number = log.status().logStartOffset; ; ) {
       const {
         run,
         highWatermark,
         nextOffset = 0,
-      } = await node.defaultLog.replica().reader.read(Offset(from), READ_BYTES, "local");
+      } = await log.replica().reader.read(Offset(from), READ_BYTES, "local");
       const records = recordsOf(run.chunks);
       values.push(...records.map(({ value }) => value));
       from = Math.max((records.at(-1)?.offset ?? from - 1) + 1, nextOffset);

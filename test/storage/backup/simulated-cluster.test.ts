@@ -99,7 +99,7 @@ describe("a simulated cluster", () => {
     restored.stopAppending();
     expect(await restored.simulation.runUntil(() => restored.quiet, LIMIT_MS)).toBe(true);
     for (const { node } of hosts) {
-      const { values, refusal } = await servedBy(restored.simulation, node as NodeApi);
+      const { values, refusal } = await servedBy(restored.simulation, (node as NodeApi).defaultLog);
       expect(refusal).toBeUndefined();
       expect(values.slice(0, image.values.length)).toEqual(image.values);
       expect(node?.defaultLog.status().clusterId).not.toBe(backup.clusterId);

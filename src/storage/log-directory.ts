@@ -131,7 +131,7 @@ export async function openLogDirectory(
 async function openLog(
   fileSystem: FileSystem,
   directory: string,
-  { identity, hardState, checkpoints, journal, storedJournal, notes }: Records,
+  { identity, hardState, checkpoints, journal, storedJournal, notes, space }: Records,
   listener: LogListener,
   { cacheBytes, budgets }: LogOptions,
 ): Promise<WriteAheadLog> {
@@ -145,6 +145,9 @@ async function openLog(
     const manifest = await manifestOfFiles(fileSystem, logDirectory, snapshots);
     await hardState.update({ ...manifest, ...(await storedJournal.guessUse(place)) });
   }
+  const left = await storedJournal.groupsOf(place, hardState.current);
+  // The entries from the journal need room, and the disk may have filled up since the crash.
+  if (left !== undefined && left.groups.length > 0) await space.releaseIfLow();
   const log = await openSegmentedLog({
     fileSystem,
     directory: logDirectory,
@@ -153,7 +156,7 @@ async function openLog(
     listener,
     checkpoints,
     notes,
-    left: await storedJournal.groupsOf(place, hardState.current),
+    left,
     cacheBytes,
     budgets,
     journal: new LogJournal(journal, place.logId, hardState),

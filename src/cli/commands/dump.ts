@@ -10,11 +10,12 @@ import {
   holdsSnapshots,
   isSnapshotPath,
 } from "../../storage/recovery/dump.ts";
+import { Journals } from "../../storage/recovery/journal-scan.ts";
 import { describedFiles, type SnapshotFile } from "../../storage/recovery/list.ts";
 import type { Checkpoint } from "../../storage/types.ts";
 import { decodeRecordBatch } from "../../wire/records/record-batch.ts";
 import { defineCommand, integer } from "../command.ts";
-import { logIdAt, pathOfLog } from "../directories/directory-logs.ts";
+import { logIdAt, pathOfLog, warnIfIncomplete } from "../directories/directory-logs.ts";
 import { corruptionFound } from "../failure.ts";
 import { type DumpItem, hexdumpOf } from "../directories/hexdump.ts";
 import { GatheredOutput } from "../output/gathered-output.ts";
@@ -76,7 +77,9 @@ export const dump = defineCommand({
       const path = await pathOfLog(given, args);
       const ofLog = cipher?.forLog(await logIdAt(path));
       const records = args.records ? recordReader(ofLog) : undefined;
-      yield* hexdump ? hexdumpOf(path) : itemsIn(path, writeOut, records);
+      const journals = new Journals(nodeFileSystem);
+      await warnIfIncomplete(path, journals);
+      yield* hexdump ? hexdumpOf(path, journals) : itemsIn(path, journals, writeOut, records);
     };
     const isWholeLog = from === 0 && to === Number.POSITIVE_INFINITY;
     const output = new GatheredOutput();
@@ -118,6 +121,7 @@ export const dump = defineCommand({
  */
 async function* itemsIn(
   path: string,
+  journals: Journals,
   format: OutputFormat,
   recordsOf: RecordReader | undefined,
 ): AsyncIterable<DumpItem> {
@@ -128,7 +132,7 @@ async function* itemsIn(
       yield ofFrame(frame, format, recordsOf);
   }
   if (isSnapshot) return;
-  for await (const frame of dumpFrames(nodeFileSystem, path))
+  for await (const frame of dumpFrames(nodeFileSystem, path, 0, journals))
     yield ofFrame(frame, format, recordsOf);
 }
 

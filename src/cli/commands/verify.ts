@@ -5,6 +5,7 @@ import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { openRemoteStore } from "../../storage/node-remote-store.ts";
 import { holdsSnapshots, summarizeSegments } from "../../storage/recovery/dump.ts";
 import { unfinishedLog } from "../../storage/recovery/finding.ts";
+import { Journals } from "../../storage/recovery/journal-scan.ts";
 import {
   findGap,
   onlyRemote,
@@ -56,9 +57,10 @@ export const verify = defineCommand({
     const store = location === undefined ? undefined : await openRemoteStore(location);
     const remote = store && new RemoteScan(withDeadlines(store, systemScheduler));
     const checks = new Map<string, () => Promise<Verdict>>();
+    const journals = new Journals(nodeFileSystem);
     for (const path of paths)
       for (const one of await logsIn(path, log))
-        checks.set(one.path, () => verifyLog(one, path, remote));
+        checks.set(one.path, () => verifyLog(one, path, journals, remote));
     const check = (path: string) => checks.get(path)?.() as Promise<Verdict>;
     const all = await printVerdicts(
       writeOut,
@@ -69,8 +71,10 @@ export const verify = defineCommand({
     const corrupt = all.flatMap(({ findings }) => findings).filter(isCorruption);
     const next = corrupt[0]?.next;
     const first = all.find(({ findings }) => findings.some(isCorruption));
+    // All logs of a node report a problem of its journal.
+    const places = [...new Set(corrupt.map(placeOf))];
     if (next !== undefined)
-      throw corruptionFound(messageAbout(first?.log, "corruption"), corrupt.map(placeOf), next);
+      throw corruptionFound(messageAbout(first?.log, "corruption"), places, next);
   },
 });
 
@@ -100,13 +104,14 @@ interface Verdict {
 async function verifyLog(
   { name, path }: LogPlace,
   dataDirectory: string,
+  journals: Journals,
   scan: RemoteScan | undefined,
 ): Promise<Verdict> {
   const isGone = async () =>
     path !== dataDirectory && (await isDeletedSince(nodeFileSystem, dataDirectory, path));
   const log = path === dataDirectory ? {} : { log: name };
   try {
-    const verdict = await verdictOn(path, scan);
+    const verdict = await verdictOn(path, journals, scan);
     if (verdict.ok || !(await isGone())) return { ...verdict, ...log };
   } catch (thrown) {
     if (!(await isGone())) throw thrown;
@@ -120,12 +125,17 @@ async function verifyLog(
   };
 }
 
-async function verdictOn(path: string, scan: RemoteScan | undefined): Promise<Verdict> {
+async function verdictOn(
+  path: string,
+  journals: Journals,
+  scan: RemoteScan | undefined,
+): Promise<Verdict> {
   const counts = noCounts();
   const findings: VerifyFinding[] = [];
-  for await (const finding of verifyPath(nodeFileSystem, path, counts)) findings.push(finding);
+  for await (const finding of verifyPath(nodeFileSystem, path, counts, journals))
+    findings.push(finding);
   // A corrupt log may refer to remote objects that later entries have released.
-  const found = findings.some(isCorruption) ? undefined : await remoteReferences(path);
+  const found = findings.some(isCorruption) ? undefined : await remoteReferences(path, journals);
   if (found === undefined) return { path, ok: !findings.some(isCorruption), counts, findings };
   findings.push(...findGap(path, found));
   if (scan !== undefined) findings.push(...(await readObjects(path, found, scan)));
@@ -143,12 +153,15 @@ async function verdictOn(path: string, scan: RemoteScan | undefined): Promise<Ve
  * Returns the log's references to remote storage. Returns undefined if `path` is not a data
  * directory, or if its log has never used remote storage.
  */
-async function remoteReferences(path: string): Promise<RemoteReferences | undefined> {
+async function remoteReferences(
+  path: string,
+  journals: Journals,
+): Promise<RemoteReferences | undefined> {
   if (!(await holdsSnapshots(nodeFileSystem, path))) return undefined;
   // List the segments before reading the state. A running node deletes a segment only after it
   // knows that the segment is in remote storage.
   const [first] = await summarizeSegments(nodeFileSystem, path);
-  const state = await stateIn(path).catch((thrown: unknown) => {
+  const state = await stateIn(path, journals).catch((thrown: unknown) => {
     if (thrown instanceof LogError) return undefined; // A newer program has written it.
     throw thrown;
   });
@@ -167,18 +180,19 @@ async function readObjects(
   for await (const finding of scan.run(found)) findings.push(finding);
   if (findings.length === 0) return findings;
   // Ignore findings about objects that the cluster has deleted meanwhile.
-  const { segments = [] } = (await remoteReferences(path)) ?? {};
+  const { segments = [] } = (await remoteReferences(path, new Journals(nodeFileSystem))) ?? {};
   return findings.filter(({ file }) => segments.some(({ object }) => file.endsWith(object)));
 }
 
 function textOf({ path, log, ok, counts, findings }: Verdict): string {
   const { segments, sealedSegments, frames, records, bytes } = counts;
-  const { checkpoints, compactedFiles, compactedRecords } = counts;
+  const { checkpoints, compactedFiles, compactedRecords, journaledFrames } = counts;
   const seen = [
     `${counted(segments, "segment")} (${sealedSegments} sealed)`,
     counted(frames, "frame"),
     counted(records, "record"),
   ];
+  if (journaledFrames > 0) seen.push(`${counted(journaledFrames, "frame")} only in the journal`);
   if (checkpoints > 0) seen.push(counted(checkpoints, "checkpoint"));
   if (compactedFiles > 0) {
     const files = counted(compactedFiles, "compacted file");

@@ -2,9 +2,12 @@ import { dirname } from "node:path";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
 import { nameOf } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { isCorruption } from "../../storage/recovery/finding.ts";
+import type { Journals } from "../../storage/recovery/journal-scan.ts";
 import { storedIdentity, storedLogs } from "../../storage/recovery/stored-logs.ts";
 import { invalidValue } from "../failure.ts";
 import { chosenLog, type LogArguments } from "../arguments/log-flag.ts";
+import { shellWord } from "../output/shell-path.ts";
 import { say } from "../output/terminal.ts";
 
 /** One log of a data directory. */
@@ -51,6 +54,14 @@ export async function pathOfLog(path: string, args: LogArguments): Promise<strin
     say(`${path}: this is the default log; --log chooses another: ${names}`);
   }
   return first?.path ?? path;
+}
+
+/** Tells the user if the newest entries of the log at `path` may be missing from the output. */
+export async function warnIfIncomplete(path: string, journals: Journals): Promise<void> {
+  const problem = (await journals.check(path))?.find(isCorruption);
+  if (problem === undefined) return;
+  say(`warning: the newest entries may be missing: ${problem.file}: ${problem.what}`);
+  say(`next: balsa verify ${shellWord(path)}`);
 }
 
 /** Returns the id of the log whose directory is `path` or contains it. */

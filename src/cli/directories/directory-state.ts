@@ -3,23 +3,24 @@ import { decodeStateImage, LogState } from "../../statemachine/log-state.ts";
 import { isAbsent } from "../../storage/disk/file-system.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { holdsSnapshots, nonDataFrames } from "../../storage/recovery/dump.ts";
+import type { Journals } from "../../storage/recovery/journal-scan.ts";
 import { describedFiles } from "../../storage/recovery/list.ts";
 
 /**
  * Returns the state of the log in a directory, from the newest checkpoint and the entries after it.
  * Returns undefined if there is no checkpoint and the log does not begin with entry 1.
  */
-export async function stateIn(path: string): Promise<LogState | undefined> {
+export async function stateIn(path: string, journals: Journals): Promise<LogState | undefined> {
   try {
-    return await readState(path);
+    return await readState(path, journals);
   } catch (thrown) {
     if (!isAbsent(thrown)) throw thrown;
     // A running node has deleted a file meanwhile.
-    return readState(path);
+    return readState(path, journals);
   }
 }
 
-async function readState(path: string): Promise<LogState | undefined> {
+async function readState(path: string, journals: Journals): Promise<LogState | undefined> {
   const hasCheckpoints = await holdsSnapshots(nodeFileSystem, path);
   const files = hasCheckpoints ? await describedFiles(nodeFileSystem, path) : [];
   const checkpoint = files.findLast((file) => file.checkpoint !== undefined)?.checkpoint;
@@ -29,7 +30,7 @@ async function readState(path: string): Promise<LogState | undefined> {
     state = LogState.restore(decodeStateImage(checkpoint.state), { index: last.index, nextOffset });
   }
   const after = state?.appliedIndex ?? LogIndex(0);
-  for await (const frame of nonDataFrames(nodeFileSystem, path, after)) {
+  for await (const frame of nonDataFrames(nodeFileSystem, path, after, journals)) {
     // A leader's first entry is never a data entry, so this loop sees entry 1 if the log has it.
     if (frame.header.index === 1) state ??= new LogState();
     state?.apply(frame);

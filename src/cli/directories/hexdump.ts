@@ -1,5 +1,6 @@
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { holdsSnapshots, isSnapshotPath } from "../../storage/recovery/dump.ts";
+import type { Journals } from "../../storage/recovery/journal-scan.ts";
 import type { ReadField } from "../../storage/hexdump/fields.ts";
 import {
   hex,
@@ -25,13 +26,13 @@ export interface DumpItem {
 }
 
 /** Yields every byte of a file, or of a data directory, beside its meaning. */
-export async function* hexdumpOf(path: string): AsyncIterable<DumpItem> {
+export async function* hexdumpOf(path: string, journals: Journals): AsyncIterable<DumpItem> {
   const isSnapshot = isSnapshotPath(path);
   if (isSnapshot || (await holdsSnapshots(nodeFileSystem, path)))
     for await (const structure of snapshotStructuresIn(nodeFileSystem, path))
       yield asItem(structure);
   if (!isSnapshot)
-    for await (const structure of segmentStructuresIn(nodeFileSystem, path))
+    for await (const structure of segmentStructuresIn(nodeFileSystem, path, journals))
       yield asItem(structure);
 }
 

@@ -1,4 +1,6 @@
 import { DEFAULT_LOG } from "../../common/log-id.ts";
+import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { Journals } from "../../storage/recovery/journal-scan.ts";
 import { type ClusterArguments, withClient } from "../connection/cluster-client.ts";
 import { askEveryLog } from "../connection/cluster-logs.ts";
 import { logsIn } from "./directory-logs.ts";
@@ -28,7 +30,9 @@ export async function neededKeys(
 
 async function allIn(directory: string): Promise<Segments> {
   const all: Segments = new Map();
-  for (const { name, path } of await logsIn(directory)) all.set(name, await segmentsIn(path));
+  const journals = new Journals(nodeFileSystem);
+  for (const { name, path } of await logsIn(directory))
+    all.set(name, await segmentsIn(path, journals));
   return all;
 }
 

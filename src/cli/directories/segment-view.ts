@@ -1,11 +1,13 @@
 import { existsSync } from "node:fs";
 import { parsePath } from "../../runtime/config/quantity.ts";
 import { keysOf } from "../../runtime/replica/encryption.ts";
+import type { LogState } from "../../statemachine/log-state.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { Journals } from "../../storage/recovery/journal-scan.ts";
 import { listCompacted, listSegments } from "../../storage/recovery/list.ts";
 import type { WireSegmentOutlook } from "../../wire/messages/admin-messages.ts";
 import { type LogCommandArguments, withLog } from "../connection/cluster-logs.ts";
-import { pathOfLog } from "./directory-logs.ts";
+import { pathOfLog, warnIfIncomplete } from "./directory-logs.ts";
 import { stateIn } from "./directory-state.ts";
 import { untilText } from "../output/numbers.ts";
 
@@ -43,7 +45,9 @@ export async function findSegments(
   const { where } = args;
   if (where !== undefined && isPath(where)) {
     const path = await pathOfLog(where, args);
-    return { where: path, segments: await segmentsIn(path), live: undefined };
+    const journals = new Journals(nodeFileSystem);
+    await warnIfIncomplete(path, journals);
+    return { where: path, segments: await segmentsIn(path, journals), live: undefined };
   }
   return withLog(args, async ({ admin }) => {
     const { nodeId, segments, ...live } = await admin.segments({ member: where });
@@ -51,19 +55,21 @@ export async function findSegments(
   });
 }
 
-export async function segmentsIn(path: string): Promise<readonly SegmentView[]> {
+export async function segmentsIn(
+  path: string,
+  journals: Journals,
+): Promise<readonly SegmentView[]> {
   const compacted = await listCompacted(nodeFileSystem, path);
-  const segments = await listSegments(nodeFileSystem, path);
+  const segments = await listSegments(nodeFileSystem, path, journals);
   const views = compacted.map((segment) => ({ ...segment, state: "compacted" }));
-  return withKeys(path, [...views, ...segments.map(withRecords)]);
+  return withKeys(await stateIn(path, journals), [...views, ...segments.map(withRecords)]);
 }
 
 /** Adds the ids of the encryption keys that each segment needs. */
-async function withKeys(
-  path: string,
+function withKeys(
+  state: LogState | undefined,
   segments: readonly (SegmentView & { readonly keyId?: string | undefined })[],
-): Promise<readonly SegmentView[]> {
-  const state = await stateIn(path);
+): readonly SegmentView[] {
   if (state === undefined) return segments;
   return segments.map(({ keyId, ...one }) => ({
     ...one,

@@ -57,7 +57,11 @@ export function namedLogPath(dataDirectory: string, logId: string): string {
 
 /** Returns the data directory in which the directory of a named log lies. */
 export function dataDirectoryOf(logPath: string): string {
-  return directoryOf(directoryOf(logPath));
+  // A user may have typed `logs/<id>/`, or only `<id>` or `.`.
+  const path = logPath.replace(/(?<=.)\/+$/, "");
+  const steps = [nameOf(path), nameOf(directoryOf(path))];
+  const isRelative = steps.some((name) => name === "." || name === "..");
+  return isRelative ? `${path}/../..` : directoryOf(directoryOf(path));
 }
 
 /** The last part of a path. */

@@ -61,6 +61,12 @@ export class DirectorySpace {
     return this.#looking;
   }
 
+  /** Deletes the reserve if the disk is low on space. Unlike a check, it never creates it. */
+  async releaseIfLow(): Promise<void> {
+    const free = await this.#fileSystem.freeBytes(this.#directory);
+    if (free < this.#marks.lowBytes) await this.check();
+  }
+
   /** Whether a new file of `bytes` bytes fits without making the disk low on space. */
   async hasRoomFor(bytes: number): Promise<boolean> {
     const { freeBytes, low } = await this.check();

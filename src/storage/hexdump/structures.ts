@@ -8,7 +8,8 @@ import {
 } from "../compaction/compacted-file.ts";
 import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { exists, readAt, readWhole } from "../disk/files.ts";
-import { join, LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
+import { directoryOf, join, LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
+import type { LeftGroups } from "../journal/stored-journal.ts";
 import {
   decodeIndexHeader,
   INDEX_HEADER_BYTES,
@@ -23,6 +24,7 @@ import {
   isCompactedPath,
   summarizeSegments,
 } from "../recovery/dump.ts";
+import { Journals } from "../recovery/journal-scan.ts";
 import { describedFiles, type SnapshotFile } from "../recovery/list.ts";
 import type { SegmentSummary } from "../recovery/segment-scan.ts";
 import {
@@ -130,10 +132,16 @@ export async function inspectEntry(
   logFile: string,
   index: number,
 ): Promise<readonly StructurePicture[]> {
-  const found: StructurePicture[] = [];
-  for await (const structure of structuresAround(fileSystem, logFile, index))
-    if (structure.index === index) found.push(pictureOfStructure(structure));
-  return found;
+  const look = async (left?: LeftGroups): Promise<readonly StructurePicture[]> => {
+    const found: StructurePicture[] = [];
+    for await (const structure of structuresAround(fileSystem, logFile, index, left))
+      if (structure.index === index) found.push(pictureOfStructure(structure));
+    return found;
+  };
+  const found = await look();
+  if (found.length > 0) return found;
+  // The journal is large, so it is read only for an entry that is not in its segment.
+  return look(await new Journals(fileSystem).leftOf(directoryOf(directoryOf(logFile))));
 }
 
 /** Describes the index header of a segment, and its footer if the segment is sealed. */
@@ -156,14 +164,14 @@ async function* structuresAround(
   fileSystem: FileSystem,
   logFile: string,
   entry: number,
+  left?: LeftGroups,
 ): AsyncIterable<Structure> {
   let last: FrameHeader | undefined;
   for (const summary of await summarizeSegments(fileSystem, logFile)) {
     last = yield* structuresOfLog(fileSystem, summary, entry);
     yield* structuresOfIndex(fileSystem, summary.indexPath, entry);
   }
-  const directory = logFile.replace(/\/[^/]+\/[^/]+$/, "");
-  yield* structuresOfJournal(fileSystem, directory, last);
+  yield* structuresOfJournal(left, last);
 }
 
 const NOTHING = new Uint8Array(0);
@@ -181,22 +189,23 @@ const FAULT_WORDS = {
 export async function* segmentStructuresIn(
   fileSystem: FileSystem,
   path: string,
+  journals = new Journals(fileSystem),
 ): AsyncIterable<Structure> {
+  const left = await journals.leftOf(path);
   let last: FrameHeader | undefined;
   for (const summary of await summarizeSegments(fileSystem, path))
     if (path.endsWith(".index")) yield* structuresOfIndex(fileSystem, summary.indexPath);
     else if (summary.logBytes !== undefined)
       last = (yield* structuresOfLog(fileSystem, summary)) ?? last;
-  yield* structuresOfJournal(fileSystem, path, last);
+  yield* structuresOfJournal(left, last);
 }
 
-async function* structuresOfJournal(
-  fileSystem: FileSystem,
-  directory: string,
+function* structuresOfJournal(
+  left: LeftGroups | undefined,
   last: FrameHeader | undefined,
-): AsyncIterable<Structure> {
+): Iterable<Structure> {
   // A frame may span several slots of the journal, so its bytes are not read from the file again.
-  for await (const frame of dumpJournal(fileSystem, directory, last))
+  for (const frame of dumpJournal(left, last))
     yield structureOfFrame(frame, frame.bytes ?? NOTHING);
 }
 

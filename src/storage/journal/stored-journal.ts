@@ -22,6 +22,8 @@ export interface LeftGroups {
   readonly file: string;
   /** The groups, newest first. */
   readonly groups: readonly JournaledGroup[];
+  /** The positions of invalid copies whose other copy is intact. */
+  readonly brokenCopies?: readonly number[];
   /**
    * Returns the reason why acknowledged entries may be lost, if there is one.
    * @param last The last index of the log, including the entries that it takes from `groups`.
@@ -58,7 +60,8 @@ export class StoredJournal {
     const file = this.path;
     if (!("groups" in found)) return { file, groups: [], faultAt: () => found };
     if (found.id !== use.journalId) return { file, groups: [], faultAt: () => OTHER_JOURNAL };
-    return { file, groups: found.groups.get(log.logId) ?? [], faultAt: () => found.lost };
+    const { brokenCopies, groups, lost } = found;
+    return { file, groups: groups.get(log.logId) ?? [], brokenCopies, faultAt: () => lost };
   }
 
   /**
@@ -97,6 +100,7 @@ export class StoredJournal {
   async #oldGroups(file: string): Promise<LeftGroups> {
     const found = await readOldJournal(this.#fileSystem, file);
     if (!("groups" in found)) return { file, groups: [], faultAt: () => found };
-    return { file, groups: found.groups, faultAt: (last) => lostGroup(found, last) };
+    const { brokenCopies, groups } = found;
+    return { file, groups, brokenCopies, faultAt: (last) => lostGroup(found, last) };
   }
 }

@@ -15,11 +15,12 @@ import { type File, type FileSystem, ioError, withFile } from "../disk/file-syst
 import { exists, readAt } from "../disk/files.ts";
 import { directoryOf, join, LOG_DIRECTORY, nameOf, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
 import { endBehind, type JournaledEntry, missingEntries } from "../journal/replay.ts";
+import type { LeftGroups } from "../journal/stored-journal.ts";
 import { FrameWalk } from "../log/frame-scan.ts";
 import { parseSegmentFileName } from "../log/segment-files.ts";
 import { parseCheckpointName } from "../snapshots/checkpoint-file.ts";
 import { CompactedWalk } from "./compacted-file-scan.ts";
-import { leftGroupsOf } from "./journal-scan.ts";
+import { Journals } from "./journal-scan.ts";
 import { summarizeLog, type SegmentSummary, startOf } from "./segment-scan.ts";
 
 /** One frame as stored in a file, or corrupt bytes where a frame should be. */
@@ -42,7 +43,7 @@ export interface DumpedFrame {
 /**
  * Yields every frame of a data directory, of its `log/`, or of one segment file, oldest first. It
  * only reads the files and does not take the lock. After a corrupt frame it continues at the next
- * frame that it can find. For a data directory, it ends with the entries that only the journal has.
+ * frame that it can find. The directory of a log ends with the entries only in the journal.
  * @param after Sealed segments without an entry after this index are skipped.
  * @throws FatalError("io") if the path cannot be read, FatalError("config") if it has no segment
  */
@@ -50,7 +51,9 @@ export async function* dumpFrames(
   fileSystem: FileSystem,
   path: string,
   after = 0,
+  journals = new Journals(fileSystem),
 ): AsyncIterable<DumpedFrame> {
+  const left = await journals.leftOf(path);
   let last: FrameHeader | undefined;
   for (const summary of await summarizeSegments(fileSystem, path)) {
     const { footer } = summary;
@@ -60,7 +63,7 @@ export async function* dumpFrames(
       yield frame;
     }
   }
-  yield* dumpJournal(fileSystem, path, last);
+  yield* dumpJournal(left, last);
 }
 
 /**
@@ -71,6 +74,7 @@ export async function* nonDataFrames(
   fileSystem: FileSystem,
   path: string,
   after: LogIndex,
+  journals: Journals,
 ): AsyncIterable<Frame> {
   let sealedTo = after;
   for (const { footer, logPath } of await summarizeSegments(fileSystem, path)) {
@@ -89,7 +93,7 @@ export async function* nonDataFrames(
       return frames;
     });
   }
-  for await (const { bytes, header } of dumpFrames(fileSystem, path, sealedTo)) {
+  for await (const { bytes, header } of dumpFrames(fileSystem, path, sealedTo, journals)) {
     if (header === undefined || bytes === undefined || header.type === "data") continue;
     if (header.index > sealedTo) yield { header, bytes };
   }
@@ -111,12 +115,13 @@ export async function* dumpSegment(
 }
 
 /** Yields the frames of the {@link journaledEntries}. */
-export async function* dumpJournal(
-  fileSystem: FileSystem,
-  path: string,
+export function* dumpJournal(
+  left: LeftGroups | undefined,
   last: FrameHeader | undefined,
-): AsyncIterable<DumpedFrame> {
-  for (const { file, frame, position } of await journaledEntries(fileSystem, path, last)) {
+): Iterable<DumpedFrame> {
+  if (left === undefined) return;
+  const { file } = left;
+  for (const { frame, position } of journaledEntries(left, last)) {
     const { header, bytes } = frame;
     const payload = payloadOf(frame);
     yield { file, position, length: bytes.length, header, payload, bytes, fault: undefined };
@@ -125,22 +130,14 @@ export async function* dumpJournal(
 
 /**
  * Returns the entries that follow those in the segments and that only the journal has. The running
- * node or its next start moves them into the last segment. The result is empty if `path` is not a
- * data directory.
+ * node or its next start moves them into the last segment.
  * @param last The last entry in the segments.
  */
-export async function journaledEntries(
-  fileSystem: FileSystem,
-  path: string,
+export function journaledEntries(
+  left: LeftGroups | undefined,
   last: FrameHeader | undefined,
-): Promise<readonly (JournaledEntry & { readonly file: string })[]> {
-  if (last === undefined || parseSegmentFileName(nameOf(path)) !== undefined) return [];
-  const left = await leftGroupsOf(fileSystem, path);
-  if (left === undefined) return [];
-  return missingEntries(endBehind(last), left.groups).map((entry) => ({
-    ...entry,
-    file: left.file,
-  }));
+): readonly JournaledEntry[] {
+  return left && last ? missingEntries(endBehind(last), left.groups) : [];
 }
 
 async function* framesOf(file: string, walk: FrameWalk): AsyncIterable<DumpedFrame> {

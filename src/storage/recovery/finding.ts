@@ -43,6 +43,8 @@ export interface VerifyCounts {
   sealedSegments: number;
   frames: number;
   records: number;
+  /** The number of further frames that only the journal has. */
+  journaledFrames: number;
   /** The number of index entries in segments and compacted files. */
   rows: number;
   checkpoints: number;
@@ -61,6 +63,7 @@ export function noCounts(): VerifyCounts {
     sealedSegments: 0,
     frames: 0,
     records: 0,
+    journaledFrames: 0,
     rows: 0,
     checkpoints: 0,
     manifests: 0,
@@ -158,19 +161,18 @@ export function tornEnd(seen: Seen): VerifyFinding {
 /** Reports a journal that makes the start fail. `seen.what` gives the reason. */
 export function unusableJournal(seen: Seen): VerifyFinding {
   const means = "entries that were acknowledged may be in it only: the node does not start";
-  return finding(seen.byte === undefined ? "absent" : "damaged", seen, means, START_EMPTY);
+  const next = `${START_EMPTY}; without others: \`balsa rescue\` keeps what is left`;
+  return finding(seen.byte === undefined ? "absent" : "damaged", seen, means, next);
 }
 
 /** Reports the directory of a named log that needs another journal than that of its node. */
 export function detachedLog(file: string): VerifyFinding {
   const what = "copied from a node that was running or had crashed, without that node's journal";
-  const means = "its newest entries may be missing, so the node loses its vote";
-  return finding(
-    "absent",
-    { file, what },
-    means,
-    "put the whole data directory back, or start the node and run `balsa members replace`",
-  );
+  const means = "its newest entries may be missing, and a node that starts with it loses its vote";
+  const next =
+    "use the whole data directory that it came from, or copy it again after a clean stop; " +
+    "a node that has started with it needs `balsa members replace`";
+  return finding("absent", { file, what }, means, next);
 }
 
 /**

@@ -1,57 +1,91 @@
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import type { FileSystem } from "../disk/file-system.ts";
 import { HARD_STATE_FORMAT } from "../disk/hard-state.ts";
-import { dataDirectoryOf, join, JOURNAL_FILE } from "../disk/layout.ts";
+import { dataDirectoryOf } from "../disk/layout.ts";
 import { lookAtPair, winnerOf } from "../disk/paired-record.ts";
 import { isOldJournal, readOldJournal } from "../journal/old-journal.ts";
 import { readJournal } from "../journal/reader.ts";
-import {
-  type JournaledLog,
-  type JournalUse,
-  type LeftGroups,
-  StoredJournal,
-} from "../journal/stored-journal.ts";
+import type { JournalFault } from "../journal/replay.ts";
+import { type LeftGroups, StoredJournal } from "../journal/stored-journal.ts";
 import { brokenJournalCopy, detachedLog, unusableJournal, type VerifyFinding } from "./finding.ts";
-import { storedIdentity } from "./stored-logs.ts";
+import { namesIn, storedIdentity } from "./stored-logs.ts";
 
-/** The directory of a log, and the journal that belongs to it. */
-async function journalOf(
-  fileSystem: FileSystem,
-  path: string,
-): Promise<{ readonly log: JournaledLog; readonly stored: StoredJournal }> {
-  const logId = (await storedIdentity(fileSystem, path))?.log?.id ?? DEFAULT_LOG.id;
-  const dataDirectory = logId === DEFAULT_LOG.id ? path : dataDirectoryOf(path);
-  return { log: { logId, path }, stored: new StoredJournal(fileSystem, dataDirectory) };
-}
-
-/** Returns the groups that the segments may lack, or undefined if `path` needs no journal. */
-export async function leftGroupsOf(
-  fileSystem: FileSystem,
-  path: string,
-): Promise<LeftGroups | undefined> {
-  const names = (await fileSystem.list(path)) ?? [];
-  const hardState = winnerOf(await lookAtPair(fileSystem, path, HARD_STATE_FORMAT, names));
-  if (hardState === undefined) return undefined;
-  const { log, stored } = await journalOf(fileSystem, path);
-  return stored.groupsOf(log, hardState.value.record);
+/** What a journal means for one log. */
+interface JournalLook {
+  readonly stored: StoredJournal;
+  /** Undefined if the journal is not the one that the log needs. */
+  readonly left: LeftGroups | undefined;
+  readonly findings: readonly VerifyFinding[];
 }
 
 /**
- * Checks the journal that the hard state of the log at `path` names. The shared journal is checked
- * with the default log only.
- * @returns undefined if there is no journal to check.
+ * The journals that one offline command reads. Each is read once for all logs of its node.
+ *
+ * Ask for a log's groups before reading its segments. A running node forgets the groups that it has
+ * moved, so in the other order an acknowledged entry could be in neither place.
  */
-export async function checkJournalOf(
-  fileSystem: FileSystem,
-  path: string,
-  use: JournalUse | undefined,
-): Promise<readonly VerifyFinding[] | undefined> {
-  const file = join(path, JOURNAL_FILE);
-  if (use?.oldJournal === true) return checkJournal(fileSystem, file, readOldJournal);
-  if (use?.journalId === undefined) return undefined;
-  const { log, stored } = await journalOf(fileSystem, path);
-  if (log.logId === DEFAULT_LOG.id) return checkJournal(fileSystem, file, readJournal);
-  return (await stored.isDetached(log.logId, use)) ? [detachedLog(path)] : undefined;
+export class Journals {
+  readonly #fileSystem: FileSystem;
+  readonly #stored = new Map<string, StoredJournal>();
+  /** The journals in which two readings have found the same problem. */
+  readonly #confirmed = new Set<StoredJournal>();
+
+  constructor(fileSystem: FileSystem) {
+    this.#fileSystem = fileSystem;
+  }
+
+  /**
+   * Returns the groups that the segments may lack. Returns undefined if `path` is not the directory
+   * of a log, or needs no journal.
+   */
+  async leftOf(path: string): Promise<LeftGroups | undefined> {
+    return (await this.#look(path))?.left;
+  }
+
+  /**
+   * Checks the journal that the log at `path` needs.
+   * @returns undefined if it needs none.
+   */
+  async check(path: string): Promise<readonly VerifyFinding[] | undefined> {
+    const first = await this.#look(path);
+    if (first === undefined || first.findings.length === 0) return first?.findings;
+    const { stored, left } = first;
+    const isShared = left?.file === stored.path;
+    if (isShared && this.#confirmed.has(stored)) return first.findings;
+    if (isShared) stored.forget();
+    const findings = seenTwice(first.findings, (await this.#look(path))?.findings ?? []);
+    if (isShared && findings.length > 0) this.#confirmed.add(stored);
+    return findings;
+  }
+
+  async #look(path: string): Promise<JournalLook | undefined> {
+    const fileSystem = this.#fileSystem;
+    const names = (await namesIn(fileSystem, path)) ?? [];
+    const pair = await lookAtPair(fileSystem, path, HARD_STATE_FORMAT, names);
+    const record = winnerOf(pair)?.value.record;
+    if (record?.oldJournal === false && record.journalId === undefined) return undefined;
+    const identity = await storedIdentity(fileSystem, path);
+    if (record === undefined && identity === undefined) return undefined;
+    const log = { logId: identity?.log?.id ?? DEFAULT_LOG.id, path };
+    const isNamed = log.logId !== DEFAULT_LOG.id;
+    const stored = this.#journalIn(isNamed ? dataDirectoryOf(path) : path);
+    const use = record ?? (await stored.guessUse(log));
+    if (await stored.isDetached(log.logId, use))
+      return { stored, left: undefined, findings: [detachedLog(path)] };
+    const left = await stored.groupsOf(log, use);
+    if (left === undefined) return undefined;
+    // A bad copy loses nothing, so only the directory that holds the file reports it.
+    const copies = isNamed && !use.oldJournal ? [] : (left.brokenCopies ?? []);
+    const fault = left.faultAt(Number.POSITIVE_INFINITY);
+    return { stored, left, findings: findingsOf(left.file, copies, fault) };
+  }
+
+  #journalIn(dataDirectory: string): StoredJournal {
+    const created = new StoredJournal(this.#fileSystem, dataDirectory);
+    const stored = this.#stored.get(created.path) ?? created;
+    this.#stored.set(stored.path, stored);
+    return stored;
+  }
 }
 
 /** Checks a journal without the hard state that says which format it has. */
@@ -59,24 +93,31 @@ export async function checkJournalFile(
   fileSystem: FileSystem,
   file: string,
 ): Promise<readonly VerifyFinding[]> {
-  const isOld = await isOldJournal(fileSystem, file);
-  return checkJournal(fileSystem, file, isOld ? readOldJournal : readJournal);
-}
-
-async function checkJournal(
-  fileSystem: FileSystem,
-  file: string,
-  read: typeof readJournal | typeof readOldJournal,
-): Promise<readonly VerifyFinding[]> {
+  const read = (await isOldJournal(fileSystem, file)) ? readOldJournal : readJournal;
   const look = async (): Promise<readonly VerifyFinding[]> => {
     const found = await read(fileSystem, file);
-    if (!("groups" in found)) return [unusableJournal({ file, ...found })];
-    const broken = found.brokenCopies.map((byte) => brokenJournalCopy(file, byte));
-    const lost = "lost" in found ? found.lost : undefined;
-    return lost === undefined ? broken : [...broken, unusableJournal({ file, ...lost })];
+    if (!("groups" in found)) return findingsOf(file, [], found);
+    return findingsOf(file, found.brokenCopies, "lost" in found ? found.lost : undefined);
   };
   const first = await look();
-  if (first.length === 0) return first;
-  // A running node may be in the middle of a write, so a finding is confirmed by reading again.
-  return (await look()).filter(({ byte }) => first.some((before) => before.byte === byte));
+  return first.length === 0 ? first : seenTwice(first, await look());
+}
+
+function findingsOf(
+  file: string,
+  brokenCopies: readonly number[],
+  fault: JournalFault | undefined,
+): readonly VerifyFinding[] {
+  const broken = brokenCopies.map((byte) => brokenJournalCopy(file, byte));
+  return fault === undefined ? broken : [...broken, unusableJournal({ file, ...fault })];
+}
+
+/** A running node may be in the middle of a write or a restart, so one reading proves nothing. */
+function seenTwice(
+  first: readonly VerifyFinding[],
+  second: readonly VerifyFinding[],
+): readonly VerifyFinding[] {
+  return second.filter(({ byte, what }) =>
+    first.some((before) => before.byte === byte && before.what === what),
+  );
 }

@@ -16,6 +16,7 @@ import { storedBytesOf } from "../compression/inflating-file-system.ts";
 import { type FileSystem, ioError, withFile } from "../disk/file-system.ts";
 import { exists, hashOfFile, readWhole } from "../disk/files.ts";
 import { directoryOf, join, nameOf, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
+import type { LeftGroups } from "../journal/stored-journal.ts";
 import { FrameWalk } from "../log/frame-scan.ts";
 import { SealedSegment, SegmentStatistics } from "../log/sealed-segment.ts";
 import {
@@ -26,6 +27,7 @@ import {
 } from "../snapshots/checkpoint-file.ts";
 import type { Checkpoint, SegmentStatus } from "../types.ts";
 import { holdsSnapshots, isCompactedPath, journaledEntries, summarizeSegments } from "./dump.ts";
+import { Journals } from "./journal-scan.ts";
 import { type SegmentSummary, startOf } from "./segment-scan.ts";
 
 /**
@@ -38,12 +40,14 @@ import { type SegmentSummary, startOf } from "./segment-scan.ts";
 export async function listSegments(
   fileSystem: FileSystem,
   path: string,
+  journals = new Journals(fileSystem),
 ): Promise<readonly SegmentStatus[]> {
+  const left = await journals.leftOf(path);
   const segments = await summarizeSegments(fileSystem, path);
   const found: SegmentStatus[] = [];
   for (const [at, summary] of segments.entries()) {
     const isLast = at === segments.length - 1;
-    const status = sealedStatus(summary) ?? (await openStatus(fileSystem, summary, isLast, path));
+    const status = sealedStatus(summary) ?? (await openStatus(fileSystem, summary, isLast, left));
     if (status !== undefined) found.push(status);
   }
   return found;
@@ -56,14 +60,13 @@ function sealedStatus(summary: SegmentSummary): SegmentStatus | undefined {
 }
 
 /**
- * Describes an unsealed segment by reading its frames up to the first that is not intact. `path` is
- * the directory that may hold the journal.
+ * Describes an unsealed segment by reading its frames up to the first that is not intact.
  */
 async function openStatus(
   fileSystem: FileSystem,
   summary: SegmentSummary,
   isLast: boolean,
-  path: string,
+  left: LeftGroups | undefined,
 ): Promise<SegmentStatus | undefined> {
   const { stem, name, logPath, logBytes } = summary;
   if (logBytes === undefined) return undefined;
@@ -76,7 +79,7 @@ async function openStatus(
       statistics.add(found.position, found.frames);
     bytes = walk.position;
   });
-  const journaled = isLast ? await journaledEntries(fileSystem, path, statistics.last) : [];
+  const journaled = isLast ? journaledEntries(left, statistics.last) : [];
   for (const { frame } of journaled) {
     statistics.add(bytes, FrameBlock.of([frame]));
     bytes += frame.bytes.length;

@@ -16,7 +16,7 @@ import {
   type RepairFinding,
   type VerifyFinding,
 } from "./finding.ts";
-import { checkJournalOf } from "./journal-scan.ts";
+import { Journals } from "./journal-scan.ts";
 import { checkCheckpoints, checkPair, manifestOfFiles } from "./records-scan.ts";
 import { repairCompressed, repairLog } from "./repair-log.ts";
 import type { LogManifest } from "./segment-rules.ts";
@@ -46,7 +46,9 @@ export async function repairDataDirectory(
     const logs = await storedLogs(fileSystem, path);
     if (only === undefined) await repairList(repair, logs);
     const all = [path, ...logs.ready.map((log) => log.path)];
-    for (const directory of only === undefined ? all : [only]) await repairAll(repair, directory);
+    const journals = new Journals(fileSystem);
+    for (const directory of only === undefined ? all : [only])
+      await repairAll(repair, directory, journals);
     return repair.found;
   } finally {
     await lock?.release();
@@ -68,7 +70,7 @@ async function repairList(repair: OfflineRepair, { findings, list }: StoredLogs)
   }
 }
 
-async function repairAll(repair: OfflineRepair, path: string): Promise<void> {
+async function repairAll(repair: OfflineRepair, path: string, journals: Journals): Promise<void> {
   const { fileSystem } = repair;
   const names = (await fileSystem.list(path)) ?? [];
   const noIdentity = "it is unknown which node this disk belongs to: put a copy of the file back";
@@ -81,7 +83,7 @@ async function repairAll(repair: OfflineRepair, path: string): Promise<void> {
   const disks = await lookAtPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
   if (disks.files.some((file) => file.kind !== "absent"))
     await repairRecord(repair, disks, WITHOUT_KNOWN_DISKS);
-  reportJournal(repair, await checkJournalOf(fileSystem, path, stored?.record));
+  reportJournal(repair, await journals.check(path));
   // A node that has not joined a cluster yet has no log.
   if (identity.cluster === undefined) return;
   const directory = join(path, LOG_DIRECTORY);
@@ -113,6 +115,8 @@ async function repairAll(repair: OfflineRepair, path: string): Promise<void> {
 function reportJournal(repair: OfflineRepair, findings: readonly VerifyFinding[] = []): void {
   for (const found of findings) {
     const { file, byte, what, next } = found;
+    // All logs of a node share the journal.
+    if (repair.found.some((before) => before.file === file && before.byte === byte)) continue;
     if (isCorruption(found)) repair.report("stuck", file, `${what}; next: ${next}`, { byte });
     else repair.report("start", file, what, { byte });
   }

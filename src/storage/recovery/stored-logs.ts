@@ -104,7 +104,7 @@ export async function storedIdentity(
 }
 
 /** Lists a directory. Returns undefined if `path` does not exist or is a file. */
-async function namesIn(
+export async function namesIn(
   fileSystem: FileSystem,
   path: string,
 ): Promise<readonly string[] | undefined> {

@@ -1,6 +1,6 @@
 import { FatalError } from "../../common/errors.ts";
 import { isCompactedName, manifestIndex } from "../compaction/manifest.ts";
-import { type FileSystem, ioError } from "../disk/file-system.ts";
+import { type FileSystem, ioError, isAbsent } from "../disk/file-system.ts";
 import { exists } from "../disk/files.ts";
 import { HARD_STATE_FORMAT, type StoredHardState } from "../disk/hard-state.ts";
 import { IDENTITY_FORMAT, initialChain } from "../disk/identity.ts";
@@ -16,7 +16,6 @@ import {
 } from "../disk/layout.ts";
 import { LOG_LIST_FORMAT } from "../disk/log-list.ts";
 import { lookAtPair, readRecordFile, type RecordPair, winnerOf } from "../disk/paired-record.ts";
-import { lostGroup, readOldJournal } from "../journal/old-journal.ts";
 import type { SegmentStart } from "../log/index-entry.ts";
 import { logOrigin, startBehind } from "../log/log-tail.ts";
 import { parseSegmentFileName } from "../log/segment-files.ts";
@@ -26,13 +25,14 @@ import { dumpFrames } from "./dump.ts";
 import { checkCompacted } from "./compacted-file-scan.ts";
 import { checkCompactedLog, checkManifest } from "./compacted-scan.ts";
 import {
+  isCorruption,
   noCounts,
   unfinishedReset,
   unusableJournal,
   type VerifyCounts,
   type VerifyFinding,
 } from "./finding.ts";
-import { checkJournalFile, checkJournalOf } from "./journal-scan.ts";
+import { checkJournalFile, Journals } from "./journal-scan.ts";
 import { LogCheck } from "./log-check.ts";
 import { checkCheckpoints, checkFile, checkPair } from "./records-scan.ts";
 
@@ -51,9 +51,10 @@ export async function* verifyDataDirectory(
   path: string,
   counts: VerifyCounts = noCounts(),
 ): AsyncIterable<VerifyFinding> {
-  yield* verifyPath(fileSystem, path, counts);
+  const journals = new Journals(fileSystem);
+  yield* verifyPath(fileSystem, path, counts, journals);
   for (const log of (await storedLogs(fileSystem, path)).ready)
-    yield* verifyPath(fileSystem, log.path, counts);
+    yield* verifyPath(fileSystem, log.path, counts, journals);
 }
 
 /**
@@ -70,8 +71,9 @@ export async function* verifyPath(
   fileSystem: FileSystem,
   path: string,
   counts: VerifyCounts,
+  journals = new Journals(fileSystem),
 ): AsyncIterable<VerifyFinding> {
-  for await (const finding of findings(fileSystem, path, counts)) {
+  for await (const finding of findings(fileSystem, path, counts, journals)) {
     counts.findings++;
     yield finding;
   }
@@ -81,6 +83,7 @@ async function* findings(
   fileSystem: FileSystem,
   path: string,
   counts: VerifyCounts,
+  journals: Journals,
 ): AsyncIterable<VerifyFinding> {
   const name = nameOf(path);
   if (isRecordFile(name)) {
@@ -107,7 +110,7 @@ async function* findings(
   const names = await fileSystem.list(path);
   if (names === undefined) throw ioError("verify", path, "ENOENT");
   if (names.includes(LOG_DIRECTORY) || names.some(isRecordFile))
-    return yield* checkDirectory(fileSystem, path, names, counts);
+    return yield* checkDirectory(fileSystem, path, names, counts, journals);
   if (!names.some((file) => parseSegmentFileName(file) !== undefined))
     throw new FatalError(
       "config",
@@ -158,11 +161,13 @@ async function* checkDirectory(
   path: string,
   names: readonly string[],
   counts: VerifyCounts,
+  journals: Journals,
 ): AsyncIterable<VerifyFinding> {
+  const journal = await journals.check(path);
   const hardStateNow = () => lookAtPair(fileSystem, path, HARD_STATE_FORMAT, names);
   const identity = await lookAtPair(fileSystem, path, IDENTITY_FORMAT, names);
   const seen = await readConsistentListing(fileSystem, path, hardStateNow);
-  const { hardState, journal, segments, snapshots } = seen;
+  const { hardState, segments, snapshots } = seen;
   yield* checkRecord(identity, "it is unknown which node this disk belongs to", counts);
   yield* checkRecord(hardState, "the node cannot know whether it voted", counts);
   const disks = await lookAtPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
@@ -171,10 +176,8 @@ async function* checkDirectory(
   const logs = await storedLogs(fileSystem, path);
   if (logs.list !== undefined) yield* checkRecord(logs.list, WITHOUT_LOG_LIST, counts);
   yield* logs.findings;
-  if (journal !== undefined) {
-    counts.files++;
-    yield* journal;
-  }
+  if (journal !== undefined && names.includes(JOURNAL_FILE)) counts.files++;
+  yield* journal ?? [];
   const folder = join(path, SNAPSHOT_DIRECTORY);
   const manifest = manifestOf(hardState);
   const firstIndex = manifest && (manifest.firstSegment?.firstIndex ?? 1);
@@ -187,27 +190,40 @@ async function* checkDirectory(
     return yield unfinishedReset(directory, manifest.reset.last.index);
   const facts = { origin: originOf(identity), starts, ...manifest, manifestNow };
   yield* new LogCheck(fileSystem, directory, counts, facts).run(segments);
-  // A running node may have filled and emptied the journal meanwhile, so only a finding that
-  // appears twice is corruption.
-  if (manifest?.oldJournal === true && (await findLostGroup(fileSystem, path)).length > 0)
-    yield* await findLostGroup(fileSystem, path);
+  if (journal !== undefined && segments.length > 0 && !journal.some(isCorruption))
+    yield* await checkJournaled(fileSystem, path, counts, journals);
 }
 
 /**
- * Finds a group whose two copies in the journal of an earlier release are corrupt, and whose
- * entries are in no segment. Such a group makes the start fail.
+ * Counts the entries that only the journal has. In the journal of an earlier release, only they
+ * show whether a corrupt group is in no segment, which makes the start fail.
  */
-async function findLostGroup(
+async function checkJournaled(
   fileSystem: FileSystem,
   path: string,
+  counts: VerifyCounts,
+  journals: Journals,
 ): Promise<readonly VerifyFinding[]> {
-  const file = join(path, JOURNAL_FILE);
-  const found = await readOldJournal(fileSystem, file);
-  if (!("groups" in found) || found.corruptGroup === undefined) return [];
-  let last = 0;
-  for await (const { header } of dumpFrames(fileSystem, path)) last = header?.index ?? last;
-  const lost = lostGroup(found, last);
-  return lost === undefined ? [] : [unusableJournal({ file, ...lost })];
+  const look = async () => {
+    const left = await journals.leftOf(path);
+    if (left === undefined || left.groups.length === 0) return undefined;
+    let [last, frames] = [0, 0];
+    for await (const { file, header } of dumpFrames(fileSystem, path, Infinity, journals)) {
+      last = header?.index ?? last;
+      if (file === left.file) frames++;
+    }
+    const fault = left.faultAt(last);
+    return { frames, finding: fault && unusableJournal({ file: left.file, ...fault }) };
+  };
+  // A running node may delete a segment, or fill and empty the journal, while they are read.
+  const tryLook = () =>
+    look().catch((thrown: unknown) => {
+      if (!isAbsent(thrown)) throw thrown;
+    });
+  const first = await tryLook();
+  counts.journaledFrames += first?.frames ?? 0;
+  const finding = first?.finding && (await tryLook())?.finding;
+  return finding === undefined ? [] : [finding];
 }
 
 function checkRecord<T>(
@@ -221,8 +237,6 @@ function checkRecord<T>(
 
 interface Seen {
   readonly hardState: RecordPair<StoredHardState>;
-  /** What is wrong with the journal. Undefined if no journal is in use. */
-  readonly journal: readonly VerifyFinding[] | undefined;
   readonly segments: readonly string[];
   readonly snapshots: readonly string[];
 }
@@ -231,8 +245,8 @@ interface Seen {
 const MAX_LOOKS = 10;
 
 /**
- * Reads the hard state, the journal, and the names in `log/` and `snapshots/`. It retries if the
- * hard state changes meanwhile, so that all of them describe the same moment.
+ * Reads the hard state and the names in `log/` and `snapshots/`. It retries if the hard state
+ * changes meanwhile, so that all of them describe the same moment.
  */
 async function readConsistentListing(
   fileSystem: FileSystem,
@@ -243,10 +257,9 @@ async function readConsistentListing(
     const before = await hardStateNow();
     const segments = (await fileSystem.list(join(path, LOG_DIRECTORY))) ?? [];
     const snapshots = (await fileSystem.list(join(path, SNAPSHOT_DIRECTORY))) ?? [];
-    const journal = await checkJournalOf(fileSystem, path, manifestOf(before));
     const hardState = await hardStateNow();
     const calm = winnerOf(before)?.generation === winnerOf(hardState)?.generation;
-    if (calm || tries === MAX_LOOKS) return { hardState, journal, segments, snapshots };
+    if (calm || tries === MAX_LOOKS) return { hardState, segments, snapshots };
   }
 }
 

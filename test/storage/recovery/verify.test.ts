@@ -229,9 +229,9 @@ describe("verify, on the journal that a killed node left", () => {
 
   it("says why a start halts when the file is absent or short", async () => {
     const disk = await killedDisk();
-    disk.cut(JOURNAL, 5000);
-    expect(lines(await verify(disk))).toEqual([`damaged ${JOURNAL}:5000: the file ends early`]);
-    await expect(openLog(disk.mount())).rejects.toThrow("byte 5000: the file ends early");
+    disk.cut(JOURNAL, 9000);
+    expect(lines(await verify(disk))).toEqual([`damaged ${JOURNAL}:9000: the file ends early`]);
+    await expect(openLog(disk.mount())).rejects.toThrow("byte 9000: the file ends early");
     disk.kill();
     disk.remove(JOURNAL);
     const what = "absent, although the hard state says that it is in use";

@@ -1,0 +1,120 @@
+import { beforeAll, describe, expect, it } from "vitest";
+import type { SimDisk } from "../../../src/sim/disk/index.ts";
+import { altered, type FileSystem } from "../../../src/storage/disk/file-system.ts";
+import { dataDirectoryOf } from "../../../src/storage/disk/layout.ts";
+import { inspectEntry } from "../../../src/storage/hexdump/structures.ts";
+import { dumpFrames } from "../../../src/storage/recovery/dump.ts";
+import { listSegments } from "../../../src/storage/recovery/list.ts";
+import { repairDataDirectory } from "../../../src/storage/recovery/repair.ts";
+import { verifyDataDirectory } from "../../../src/storage/recovery/verify.ts";
+import { gathered, ManyLogsCluster } from "../../runtime/rescue/many-logs-cluster.ts";
+import { counted, lines, verify } from "../support/written-disk.ts";
+
+const JOURNAL = "n1/journal";
+
+/** A node with three named logs. The last has two records that only the journal has. */
+let killed: SimDisk;
+/** The same node a little later, when the records have moved to their segments. */
+let moved: SimDisk;
+let paths: readonly string[];
+let orders: string;
+
+beforeAll(async () => {
+  const cluster = await new ManyLogsCluster(1, {}, { nodes: 1 }).start();
+  const logs = [];
+  for (const name of ["bills", "prices", "orders"]) logs.push(await cluster.create(name));
+  await cluster.simulation.runFor(3000);
+  for (const log of logs) await cluster.on(log).fill(2);
+  killed = gathered(cluster.simulation.hosts);
+  await cluster.simulation.runFor(3000);
+  moved = gathered(cluster.simulation.hosts);
+  paths = logs.map(({ id }) => `n1/logs/${id}`);
+  orders = paths.at(-1) ?? "";
+});
+
+async function filesOfRecords(fileSystem: FileSystem, path: string): Promise<readonly string[]> {
+  const files: string[] = [];
+  for await (const { file, header } of dumpFrames(fileSystem, path))
+    if (header?.type === "data") files.push(file);
+  return files;
+}
+
+async function journalReadsOfVerify(disk: SimDisk): Promise<number> {
+  const beneath = disk.mount();
+  let reads = 0;
+  const fileSystem = altered(beneath, {
+    open(path, mode) {
+      if (path === JOURNAL) reads++;
+      return beneath.open(path, mode);
+    },
+  });
+  for await (const finding of verifyDataDirectory(fileSystem, "n1")) void finding;
+  return reads;
+}
+
+describe("the offline tools, on named logs with entries in the shared journal", () => {
+  it("show those entries", async () => {
+    const fileSystem = killed.fork().mount();
+    for (const path of [orders, `${orders}/`])
+      expect(await filesOfRecords(fileSystem, path)).toEqual([JOURNAL, JOURNAL]);
+    const [segment] = await listSegments(fileSystem, orders);
+    expect(segment?.nextOffset).toBe(2);
+    const file = `${orders}/log/${segment?.file}`;
+    expect(await inspectEntry(fileSystem, file, segment?.lastIndex ?? 0)).toHaveLength(1);
+    expect(await counted(killed, orders)).toMatchObject({ journaledFrames: 2, findings: 0 });
+  });
+
+  it("show them if the log has lost its hard state, as a start would", async () => {
+    const disk = killed.fork();
+    for (const copy of [0, 1]) disk.remove(`${orders}/hard-state.${copy}`);
+    expect(await filesOfRecords(disk.mount(), orders)).toEqual([JOURNAL, JOURNAL]);
+  });
+
+  it("miss no entry that a running node moves while they read", async () => {
+    for (let opens = 0; opens < 15; opens++) {
+      const [before, after] = [killed.mount(), moved.mount()];
+      let left = opens;
+      const open: FileSystem["open"] = (path, mode) =>
+        (left-- > 0 ? before : after).open(path, mode);
+      expect(await filesOfRecords(altered(before, { open }), orders)).toHaveLength(2);
+    }
+  });
+
+  it("read the journal once for all logs, and twice if it is corrupt", async () => {
+    const disk = killed.fork();
+    expect(await journalReadsOfVerify(disk)).toBe(1);
+    disk.cut(JOURNAL, 20_000);
+    expect(await journalReadsOfVerify(disk)).toBe(2);
+  });
+
+  it("report an absent journal for each log that needs it, and once in a repair", async () => {
+    const disk = killed.fork();
+    disk.remove(JOURNAL);
+    const absent = { kind: "absent", file: JOURNAL, next: expect.stringContaining("balsa rescue") };
+    expect(await verify(disk, orders)).toMatchObject([absent]);
+    expect(await verify(disk, "n1")).toMatchObject([absent, ...paths.map(() => absent)]);
+    for (const only of [undefined, orders])
+      expect(await repairDataDirectory(disk.mount(), "n1", { apply: false, only })).toMatchObject([
+        { kind: "stuck", file: JOURNAL },
+      ]);
+  });
+
+  it("report the directory of a log that was copied without the journal", async () => {
+    const disk = killed.fork();
+    for (const path of disk.files().filter((one) => one.startsWith(orders)))
+      disk.put(path.replace(orders, "home/me/copy"), disk.readFile(path));
+    expect(lines(await verify(disk, "home/me/copy"))).toEqual([
+      expect.stringMatching(/^absent home\/me\/copy: copied .* without that node's journal$/),
+    ]);
+  });
+
+  it.each([
+    ["data/n1/logs/a/", "data/n1"],
+    ["logs/a", "."],
+    ["a", "a/../.."],
+    [".", "./../.."],
+    ["../a", "../a/../.."],
+  ])("find the data directory of %s", (path, dataDirectory) => {
+    expect(dataDirectoryOf(path)).toBe(dataDirectory);
+  });
+});

@@ -16,6 +16,7 @@
  * - 8: `control: version` in named logs.
  * - 8: `control: createQueue`, `deal`, `renewQueue` and `deleteQueue`: queues.
  * - 8: the setting `key.index`.
+ * - 8: idle named logs rest, and send no heartbeats.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
@@ -37,4 +38,5 @@ export const SINCE_VERSION = {
   logs: 7,
   queues: 8,
   keyIndex: 8,
+  rest: 8,
 } as const;

@@ -92,6 +92,7 @@ export function advanceCommitIndex(state: RaftState, leader: LeaderState): void 
   const first = state.commitIndex < leader.noopIndex;
   commitTo(state, index);
   leader.uncommitted.committed(index);
+  leader.activeMs = state.nowMs;
   leader.commitNoticeDueMs = state.nowMs + COMMIT_NOTICE_MS;
   if (first) noopCommitted(state, leader);
 }
@@ -126,14 +127,19 @@ export function commitTo(state: RaftState, index: LogIndex): void {
 export function sendCommitNotices(state: RaftState, leader: LeaderState): void {
   leader.commitNoticeDueMs = undefined;
   for (const [to, follower] of leader.followers)
-    if (needsNotice(state, follower)) sendHeartbeat(state, leader, to, follower);
+    if (needsNotice(state, follower)) sendNotice(state, leader, to, follower);
 }
 
 /** Sends the new commitIndex without delay to the followers at which readers are waiting. */
 export function notifyReaders(state: RaftState, leader: LeaderState): void {
   for (const [to, follower] of leader.followers)
     if (follower.readersWait && needsNotice(state, follower))
-      sendHeartbeat(state, leader, to, follower);
+      sendNotice(state, leader, to, follower);
+}
+
+function sendNotice(state: RaftState, leader: LeaderState, to: NodeId, follower: Progress): void {
+  follower.noticeMs = state.nowMs;
+  sendHeartbeat(state, leader, to, follower);
 }
 
 function needsNotice({ commitIndex, log }: RaftState, { commitSent }: Progress): boolean {

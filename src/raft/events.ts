@@ -80,6 +80,14 @@ export type RaftEvent =
   | { readonly type: "streamClosed"; readonly peer: NodeId }
   /** Data is moving to or from `peer`. On a slow link, heartbeats and answers queue behind it. */
   | { readonly type: "streamBusy"; readonly peer: NodeId }
+  /** All members know the notice of a rest, so this core may rest whenever it leads. */
+  | { readonly type: "restAllowed" }
+  /** `peer` sends no more heartbeats, because its core has begun to rest. */
+  | { readonly type: "leaderRests"; readonly peer: NodeId }
+  /** The node of `peer` was last heard at `atMs`. Only this event does not end a rest. */
+  | { readonly type: "heardAtRest"; readonly peer: NodeId; readonly atMs: number }
+  /** Ends a rest, like any other event, and has no other meaning. */
+  | { readonly type: "woken" }
   /** The disk is completing other writes, so it is not stalled even if this log's writes wait. */
   | { readonly type: "diskBusy" }
   /**

@@ -37,6 +37,8 @@ export class InvariantChecker {
     this.#begin(event);
     for (const effect of effects) this.#follow(effect, after);
     const canAsk = after.role === "leader" || after.role === "follower";
+    if (after.resting && this.#waitingReads.size > 0)
+      broken(`${after.nodeId}: no read waits at a node that rests`);
     if (!canAsk && this.#waitingReads.size > 0)
       broken(`${after.nodeId}: a read waits only at a leader or a follower`);
     this.#before = after;
@@ -107,6 +109,11 @@ const OF_ANY: readonly StateRule[] = [
   ],
   ["no entry is newer than currentTerm", (s) => s.lastTerm <= s.currentTerm],
   ["the first entry follows the one before the log", (s) => s.firstIndex === s.prev.index + 1],
+  [
+    "a node rests only with a leader, and with all its entries on disk and applied",
+    ({ appliedIndex, durableIndex, lastIndex, leaderId, resting }) =>
+      !resting || (leaderId !== undefined && Math.min(appliedIndex, durableIndex) === lastIndex),
+  ],
 ];
 
 const OF_LEADER: readonly StateRule[] = [
@@ -298,6 +305,8 @@ const RULES: readonly StepRule[] = [
   ],
   ["a follower that needs a snapshot is sent no entries", sendsNoEntries, "sendEntries"],
   ["only a follower that needs a snapshot is sent one", sendsOnNeed, "sendSnapshot"],
+  ["a rest is reported, and ends with the next event", reportsRest],
+  ["a leader rests with followers that have its whole log", restsWithEquals, "rest"],
 ];
 
 const ALWAYS = RULES.filter(([, , ...when]) => when.length === 0);
@@ -322,6 +331,19 @@ export function checkStep(step: Step): void {
 function checkStepRules(rules: readonly StepRule[], step: Step): void {
   for (const [sentence, holds] of rules)
     if (!holds(step)) broken(`${step.after.nodeId}: ${sentence} (${step.event.type})`);
+}
+
+function reportsRest(step: Step): boolean {
+  const { after, before, effects, event } = step;
+  if (event.type === "heardAtRest") return after.resting === before.resting && effects.length === 0;
+  return after.resting === effectsOf(step, "rest").length > 0;
+}
+
+function restsWithEquals(step: Step): boolean {
+  const { lastIndex, peers } = step.after;
+  return effectsOf(step, "rest").every(({ silent }) =>
+    peers.every(({ matchIndex, peer }) => matchIndex === lastIndex || silent.includes(peer)),
+  );
 }
 
 function keepsVote({ before, after }: Step): boolean {

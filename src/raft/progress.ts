@@ -46,6 +46,8 @@ export class Progress {
   readRound = 0;
   /** The highest commitIndex that the leader has sent to the follower. */
   commitSent = ZERO_INDEX;
+  /** The time at which the leader last sent the follower a commit notice. */
+  noticeMs = Number.NEGATIVE_INFINITY;
   /** Whether the follower's last answer said that readers are waiting for the next commit. */
   readersWait = false;
   #state: PeerProgressStatus["state"] = "probe";

@@ -25,6 +25,7 @@ import { expireForwardedReads, recvReadIndex, recvReadIndexResult, requestRead }
 import { finishChange, followConfiguration } from "./reconfiguration.ts";
 import { faultyChanged, recordMissing } from "./repair.ts";
 import { firstProbe, recordSent, sendHeartbeats } from "./replication.ts";
+import { heardAtRest, leaderRests, restIfIdle, wake } from "./rest.ts";
 import {
   discard,
   prefixTruncated,
@@ -78,6 +79,7 @@ export class Raft {
     }
     const state = this.#state;
     state.nowMs = Math.max(state.nowMs, nowMs);
+    if (state.resting && event.type !== "heardAtRest") wake(state, event);
     handle(state, event);
     finishChange(state);
     continueTransfer(state);
@@ -130,6 +132,15 @@ function handle(state: RaftState, event: RaftEvent): void {
       return streamClosed(state, event.peer);
     case "streamBusy":
       return streamBusy(state, event.peer);
+    case "restAllowed":
+      state.mayRest = true;
+      return;
+    case "leaderRests":
+      return leaderRests(state, event.peer);
+    case "heardAtRest":
+      return heardAtRest(state, event.peer, event.atMs);
+    case "woken":
+      return;
     case "diskBusy":
       return state.disk.progressed();
     case "peerAdmitted":
@@ -190,6 +201,8 @@ function initialState(config: RaftConfig, random: Random, onDisk: OnDisk): RaftS
     role: { role: "follower", leader: undefined, electionDeadlineMs: 0 },
     mayVote: config.mayVote,
     readersWait: false,
+    mayRest: false,
+    resting: false,
     nowMs: 0,
     confirmedTerm: hardState.currentTerm,
     commitIndex,
@@ -361,6 +374,7 @@ function armDeadline(state: RaftState): void {
 /** Returns the time at which the core next has something to do, or infinity if it has nothing. */
 function nextDeadlineMs(state: RaftState): number {
   const { role } = state;
+  if (state.resting) return Number.POSITIVE_INFINITY;
   switch (role.role) {
     case "follower": {
       const readsMs = role.leader?.reads.nextExpiryMs ?? Number.POSITIVE_INFINITY;
@@ -429,7 +443,8 @@ function leaderTimedOut(state: RaftState, leader: LeaderState): void {
     state.outbox.push({ type: "trace", event: "disk.stalled", facts: { syncedIndex, lastIndex } });
     return stepDown(state);
   }
-  if (state.nowMs >= leader.heartbeatDueMs) sendHeartbeats(state, leader);
+  if (restIfIdle(state, leader)) return;
+  if (state.nowMs >= leader.heartbeatDueMs) sendHeartbeats(state, leader, !leader.reads.underWay);
   else if (state.nowMs >= (leader.commitNoticeDueMs ?? Number.POSITIVE_INFINITY))
     sendCommitNotices(state, leader);
 }

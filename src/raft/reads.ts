@@ -60,6 +60,7 @@ export function noopCommitted(state: RaftState, leader: LeaderState): void {
 }
 
 function beginRound(state: RaftState, leader: LeaderState): void {
+  leader.activeMs = state.nowMs;
   if (!leader.reads.begin()) return;
   sendHeartbeats(state, leader);
   confirmReads(state, leader);

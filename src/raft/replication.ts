@@ -64,14 +64,25 @@ export function recordSent(state: RaftState, { to, term, last, bytes }: Sent): v
   if (follower !== undefined) replicateTo(state, role, to, follower);
 }
 
-export function sendHeartbeats(state: RaftState, leader: LeaderState): void {
+/** @param isRoutine true if nothing waits for the answers, so that a recent notice is enough */
+export function sendHeartbeats(state: RaftState, leader: LeaderState, isRoutine = false): void {
   leader.heartbeatDueMs = state.nowMs + state.config.heartbeatIntervalMs;
   leader.commitNoticeDueMs = undefined;
   for (const [to, follower] of leader.followers) {
-    sendHeartbeat(state, leader, to, follower);
+    if (!isRoutine || !hasFreshNotice(state, follower)) sendHeartbeat(state, leader, to, follower);
     follower.resume();
     replicateTo(state, leader, to, follower);
   }
+}
+
+/** A commit notice replaces a heartbeat for this share of the heartbeat interval. */
+const NOTICE_LASTS = 0.75;
+
+/** Whether the follower has just acknowledged the whole log and learned that it is committed. */
+function hasFreshNotice({ config, log, mayRest, nowMs }: RaftState, follower: Progress): boolean {
+  const { commitSent, matchIndex, noticeMs, state } = follower;
+  if (!mayRest || nowMs - noticeMs > NOTICE_LASTS * config.heartbeatIntervalMs) return false;
+  return state === "replicate" && matchIndex === log.lastIndex && commitSent === log.lastIndex;
 }
 
 /**

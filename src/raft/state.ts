@@ -78,6 +78,8 @@ export interface LeaderState {
   readonly reads: ReadRounds;
   readonly uncommitted: UncommittedBytes;
   heartbeatDueMs: number;
+  /** The time of the last commit, read or end of a rest. */
+  activeMs: number;
   /** When to send the new commitIndex to followers that no other message would reach. */
   commitNoticeDueMs: number | undefined;
   /** Set while the leadership is handed to a follower. Meanwhile nothing is appended. */
@@ -119,6 +121,10 @@ export interface RaftState {
   mayVote: boolean;
   /** Readers wait at this node for the next commit. */
   readersWait: boolean;
+  /** Whether this node may begin a rest when it leads. */
+  mayRest: boolean;
+  /** True while the core has no deadline, and waits for the next event (`rest.ts`). */
+  resting: boolean;
   nowMs: number;
   /**
    * The highest term found on disk or confirmed by a peer. Messages cannot raise the term far

@@ -32,7 +32,9 @@ export interface RaftStatus {
   readonly repairing: boolean;
   /** The follower that this leader hands its leadership to. */
   readonly transferTo: NodeId | undefined;
-  /** The time at which this node campaigns unless it hears from a leader. Undefined on a leader. */
+  /** True while the core sends and expects no heartbeats, because the log is idle. */
+  readonly resting: boolean;
+  /** When this node campaigns unless it hears from a leader. Undefined on a leader and at rest. */
   readonly electionDeadlineMs: number | undefined;
   readonly peers: readonly PeerProgressStatus[];
 }
@@ -78,7 +80,9 @@ export function statusOf(state: RaftState): RaftStatus {
     ready: leader?.ready ?? false,
     repairing: leader?.repair !== undefined,
     transferTo: leader?.transfer?.to,
-    electionDeadlineMs: role.role === "leader" ? undefined : role.electionDeadlineMs,
+    resting: state.resting,
+    electionDeadlineMs:
+      role.role === "leader" || state.resting ? undefined : role.electionDeadlineMs,
     peers: leader === undefined ? [] : followersOf(state, leader),
   };
 }

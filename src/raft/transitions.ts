@@ -137,6 +137,7 @@ export function becomeLeader(state: RaftState): void {
       reads: new ReadRounds(),
       uncommitted: new UncommittedBytes(),
       heartbeatDueMs: state.nowMs + state.config.heartbeatIntervalMs,
+      activeMs: nowMs,
       commitNoticeDueMs: undefined,
       transfer: undefined,
     },

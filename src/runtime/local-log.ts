@@ -169,6 +169,7 @@ export class LocalLog implements LogApi {
    */
   metrics(): readonly MetricFamily[] {
     const peers = new Set<string | undefined>([undefined, ...this.context.members.peers]);
+    this.#replica?.rest.reportContacts();
     return this.registry.collect().map((family) => ({
       ...family,
       samples: family.samples.filter(({ labels }) => peers.has(labels["peer"])),
@@ -265,6 +266,7 @@ export class LocalLog implements LogApi {
         this.context.tracer.trace("stream.opened", { peer });
       },
       streamBusy: (peer) => this.#replica?.core.post({ type: "streamBusy", peer }),
+      leaderRests: (peer) => this.#replica?.core.post({ type: "leaderRests", peer }),
       streamClosed: (peer) => {
         this.context.metrics.peers.streamClosed(peer);
         this.context.tracer.trace("stream.closed", { peer });

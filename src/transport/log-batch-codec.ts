@@ -21,7 +21,12 @@ import {
   toWireHandshake,
   withoutFrames,
 } from "./call-codec.ts";
-import type { LogMessage, Packed, ReceivedLogMessage } from "./logs/log-stream.ts";
+import {
+  type LogMessage,
+  type Packed,
+  pulseAt,
+  type ReceivedLogMessage,
+} from "./logs/log-stream.ts";
 import type { PeerMessage } from "./peer-transport.ts";
 
 export type PackedLogMessage = WireLogMessage & Packed;
@@ -38,7 +43,8 @@ export function packLogMessage(
 ): PackedLogMessage {
   const { kind, body } = contentOf(message, encoder);
   const callId = message.kind === "meet" ? message.callId : 0;
-  return { logId: message.logId, kind, body, callId, bytes: body.length + ENVELOPE_BYTES };
+  const packed = { logId: message.logId, kind, body, callId, bytes: body.length + ENVELOPE_BYTES };
+  return message.kind === "pulse" ? { ...packed, wallMs: message.wallMs } : packed;
 }
 
 function contentOf(message: LogMessage, encoder: AppendEntriesEncoder): Content {
@@ -53,6 +59,10 @@ function contentOf(message: LogMessage, encoder: AppendEntriesEncoder): Content 
       return { kind: "CLOSED", body: NO_BYTES };
     case "unknown":
       return { kind: "UNKNOWN_LOG", body: NO_BYTES };
+    case "rest":
+      return { kind: "REST", body: NO_BYTES };
+    case "pulse":
+      return { kind: "PULSE", body: NO_BYTES };
     default:
       return unreachable(message);
   }
@@ -90,6 +100,7 @@ function raftContentOf(whole: PeerMessage, encoder: AppendEntriesEncoder): Conte
 /** Decodes a batch. It skips messages without a valid log id, and kinds that it does not know. */
 export function unpackLogBatch({ messages }: WireLogBatch): ReceivedLogMessage[] {
   return messages.flatMap((wire): ReceivedLogMessage | [] => {
+    if (wire.kind === "PULSE") return pulseAt(wire.wallMs ?? 0);
     if (!isLogId(wire.logId)) return [];
     try {
       return unpack(wire) ?? [];
@@ -103,6 +114,7 @@ export function unpackLogBatch({ messages }: WireLogBatch): ReceivedLogMessage[]
 function unpack({ logId, kind, callId, body }: WireLogMessage): LogMessage | undefined {
   if (kind === "CLOSED") return { logId, kind: "closed" };
   if (kind === "UNKNOWN_LOG") return { logId, kind: "unknown" };
+  if (kind === "REST") return { logId, kind: "rest" };
   // The library's decoder makes views of the Buffer that it is given.
   const bytes = body as Buffer;
   if (kind === "MEETING") {
@@ -134,6 +146,8 @@ function unpackRaft(kind: Content["kind"], body: Buffer): PeerMessage | undefine
     case "MEETING":
     case "CLOSED":
     case "UNKNOWN_LOG":
+    case "REST":
+    case "PULSE":
     default:
       return undefined;
   }

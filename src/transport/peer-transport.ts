@@ -147,6 +147,8 @@ export interface LogPeerHandler {
   streamOpened(peer: NodeId): void;
   /** Called while data moves between this node and `peer`, and a stream between them is open. */
   streamBusy?(peer: NodeId): void;
+  /** Called when `peer` has begun to rest as the leader of this log. */
+  leaderRests?(peer: NodeId): void;
   /** Called when a stream from or to `peer` has ended. Messages on that stream may be lost. */
   streamClosed(peer: NodeId): void;
   /** Answers a handshake. This method must not fail. */
@@ -193,6 +195,29 @@ export interface LogTransport {
    * progress, the stream breaks, or `signal` aborts.
    */
   installSnapshot(to: NodeId, source: SnapshotSource, signal: AbortSignal): Promise<void>;
+  /** Watches the peers while the log rests. Only the transport of a named log can do that. */
+  rest?(plan: RestPlan): RestWatch;
+  isResting?(): boolean;
+}
+
+/** What a resting log needs from its transport. */
+export interface RestPlan {
+  /** True on the leader, whose transport tells `peers` of the rest and sends the pulses. */
+  readonly leads: boolean;
+  /** The followers that rest too, or the leader. */
+  readonly peers: readonly NodeId[];
+  /** The followers that do not answer. */
+  readonly silent: readonly NodeId[];
+  readonly pulseEveryMs: number;
+  readonly silenceMs: number;
+  /** Called when one of `peers` has been silent for `silenceMs`, or one of `silent` answers. */
+  wake(): void;
+}
+
+export interface RestWatch {
+  /** Returns when the peer's node was last heard, and what its wall clock shows now, if known. */
+  heard(peer: NodeId): { readonly atMs: number; readonly wallMs: number | undefined };
+  end(): void;
 }
 
 /** The transport of a named log. */

@@ -29,6 +29,7 @@ export function fakeStatus(node: FakeNode): NodeStatus {
       firstFaulty: undefined,
       repairing: false,
       transferTo: undefined,
+      resting: false,
       electionDeadlineMs: undefined,
       peers: [],
     },

@@ -88,6 +88,12 @@ export class PeerMetrics {
     }
   }
 
+  /** Counts a sign of life of the peer's node as a message, because the log rests. */
+  heardAtRest(id: NodeId, atMs: number): void {
+    this.#peer(id).heardMs = atMs;
+    if (id === this.#leader) this.#leaderHeardMs = atMs;
+  }
+
   streamOpened(id: NodeId): void {
     this.#peer(id).streams++;
   }

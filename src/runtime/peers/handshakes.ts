@@ -124,6 +124,18 @@ export class Handshakes {
     else schedule.cancel = this.#context.scheduler.after(delayMs, () => this.#ask(peer, schedule));
   }
 
+  /** A resting log skips routine handshakes. A new process of the peer asks for one by calling. */
+  #askRoutinely(peer: NodeId, schedule: PeerSchedule): void {
+    const { scheduler, transport } = this.#context;
+    schedule.cancel?.();
+    schedule.cancel = scheduler.after(HANDSHAKE_EVERY_MS, () => {
+      const isCurrent = this.#running && this.#peers.get(peer) === schedule;
+      const isNeedless = transport.isResting?.() === true && this.#marks.isSettled(peer);
+      if (isCurrent && isNeedless) this.#askRoutinely(peer, schedule);
+      else this.#ask(peer, schedule);
+    });
+  }
+
   #ask(peer: NodeId, schedule: PeerSchedule): void {
     if (!this.#running || schedule.isAsking || this.#peers.get(peer) !== schedule) return;
     const { transport, clock, members, fail } = this.#context;
@@ -145,7 +157,9 @@ export class Handshakes {
         schedule.isAsking = false;
         // The peer is waiting to hear that this node has compared its disk, so tell it soon.
         const hasNews = this.#validation.handshake(peer).compared !== sent.compared;
-        this.#askAfter(peer, schedule, this.#delayMs(peer, schedule, schedule.again || hasNews));
+        const delayMs = this.#delayMs(peer, schedule, schedule.again || hasNews);
+        if (delayMs === HANDSHAKE_EVERY_MS) this.#askRoutinely(peer, schedule);
+        else this.#askAfter(peer, schedule, delayMs);
       })
       .catch(fail);
   }

@@ -1,6 +1,7 @@
 import type { Effect, Raft, RaftEvent, RaftStatus } from "../../raft/index.ts";
 import type { NodeContext, StepObserver } from "../context.ts";
 import type { Core, EventPayload } from "./replica-context.ts";
+import type { Rest } from "./rest.ts";
 
 type RunEffect = (effect: Effect, payload: EventPayload) => void;
 
@@ -16,6 +17,7 @@ const NO_PAYLOAD: EventPayload = {};
 export class CoreLoop implements Core {
   readonly #raft: Raft;
   readonly #context: NodeContext;
+  readonly #rest: Rest;
   readonly #observer: StepObserver | undefined;
   #run: RunEffect = () => undefined;
   #queue: { event: RaftEvent; payload: EventPayload }[] = [];
@@ -23,14 +25,15 @@ export class CoreLoop implements Core {
   #stopped = false;
   #held = false;
 
-  constructor(context: NodeContext, raft: Raft) {
+  constructor(context: NodeContext, raft: Raft, rest: Rest) {
     this.#observer = context.observe?.(raft.status());
     this.#context = context;
     this.#raft = raft;
+    this.#rest = rest;
   }
 
   status(): RaftStatus {
-    return this.#raft.status();
+    return this.#rest.withContacts(this.#raft.status());
   }
 
   /** A description of the stall if the disk hangs, or undefined if it works. */
@@ -56,6 +59,7 @@ export class CoreLoop implements Core {
   /** Pauses the core until `release` is called. Events are queued, and nothing is sent. */
   hold(): void {
     this.#held = true;
+    this.#rest.halt();
   }
 
   /** Resumes the core. It receives `first` before the queued events. */
@@ -68,7 +72,14 @@ export class CoreLoop implements Core {
 
   stop(): void {
     this.#stopped = true;
+    this.#rest.halt();
     this.#queue = [];
+  }
+
+  #step(event: RaftEvent, payload: EventPayload): void {
+    const effects = this.#raft.step(this.#context.clock.nowMs(), event);
+    this.#observer?.(event, effects, this.#raft.status());
+    for (const effect of effects) this.#run(effect, payload);
   }
 
   #drain(): void {
@@ -77,9 +88,9 @@ export class CoreLoop implements Core {
       for (let at = 0; at < this.#queue.length && !this.#stopped; at++) {
         const next = this.#queue[at];
         if (next === undefined) break;
-        const effects = this.#raft.step(this.#context.clock.nowMs(), next.event);
-        this.#observer?.(next.event, effects, this.#raft.status());
-        for (const effect of effects) this.#run(effect, next.payload);
+        if (this.#rest.isResting)
+          for (const event of this.#rest.end()) this.#step(event, NO_PAYLOAD);
+        this.#step(next.event, next.payload);
       }
     } catch (thrown) {
       this.stop();

@@ -35,6 +35,7 @@ export class Deadline {
 
   stop(): void {
     this.#atMs = undefined;
+    this.#timerAtMs = Number.POSITIVE_INFINITY;
     this.#cancel?.();
   }
 

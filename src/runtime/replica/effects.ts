@@ -107,6 +107,8 @@ export class Effects implements Sender {
         return this.#stateChanged(effect);
       case "setDeadline":
         return this.#deadline.set(effect.atMs);
+      case "rest":
+        return this.#rest(effect);
       case "trace":
         return tracer.trace(effect.event, effect.facts);
       default:
@@ -128,6 +130,13 @@ export class Effects implements Sender {
   #sendMessage(to: NodeId, message: PeerMessage): void {
     this.#context.metrics.peers.sent(to, message);
     this.#context.transport.send(to, message);
+  }
+
+  #rest(effect: EffectOf<"rest">): void {
+    const { core, leader, rest } = this.#context;
+    this.#deadline.stop();
+    // The event only wakes the core. A deadline that is due follows, and may have to wait its turn.
+    rest.begin(effect, leader.role === "leader", () => core.post({ type: "woken" }));
   }
 
   #persistHardState({ hardState }: EffectOf<"persistHardState">): void {

@@ -13,6 +13,7 @@ import type { PeerValidation } from "../peers/peer-validation.ts";
 import type { Expectation, Settle } from "./appends/append-api.ts";
 import type { Leadership } from "./leadership.ts";
 import type { LogTime } from "./log-time.ts";
+import type { Rest } from "./rest.ts";
 import type { Unrepaired } from "./unrepaired.ts";
 
 /**
@@ -24,6 +25,7 @@ export interface ReplicaContext extends NodeContext {
   readonly core: Core;
   readonly validation: PeerValidation;
   readonly time: LogTime;
+  readonly rest: Rest;
   readonly leader: Leadership;
   readonly directory: LogDirectory;
   readonly log: WriteAheadLog;

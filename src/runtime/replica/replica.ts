@@ -1,4 +1,5 @@
 import type { LogIndex, NodeId, Term } from "../../common/brand.ts";
+import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import type { FatalError, LogError } from "../../common/errors.ts";
 import { membersOf } from "../../common/membership.ts";
 import { Raft } from "../../raft/index.ts";
@@ -41,6 +42,7 @@ import { Queues } from "./queues/queues.ts";
 import { KeyIndex } from "./reads/key-index.ts";
 import { LogReader } from "./reads/log-reader.ts";
 import type { ReplicaContext } from "./replica-context.ts";
+import { Rest } from "./rest.ts";
 import { FileRepair } from "./snapshots/file-repair.ts";
 import { FileServer } from "./snapshots/file-server.ts";
 import { SnapshotReceiver } from "./snapshots/receiver.ts";
@@ -54,6 +56,7 @@ import { Unrepaired } from "./unrepaired.ts";
 export class Replica implements ReplicaApi {
   readonly core: CoreLoop;
   readonly leader: Leadership;
+  readonly rest: Rest;
   /** The state that follows from the applied entries. */
   readonly state: LogState;
   readonly messages: PeerMessages;
@@ -89,6 +92,7 @@ export class Replica implements ReplicaApi {
   #unrepaired: string | undefined;
   #onApplied: (() => void) | undefined;
   #isDiskLow = false;
+  #mayRest = false;
   #started = false;
   #ended: Promise<void> = Promise.resolve();
 
@@ -99,6 +103,7 @@ export class Replica implements ReplicaApi {
     this.#encryptionKeys = restored.state.encryptionKeys;
     this.core = core;
     this.leader = context.leader;
+    this.rest = context.rest;
     this.state = context.state;
     this.reader = new LogReader(context);
     this.keyIndex = new KeyIndex(context, this.reader, () => this.#cleaner.wake());
@@ -168,12 +173,15 @@ export class Replica implements ReplicaApi {
     // A disk that lost its votes has a new id, which no node counts until the log names it.
     const mayVote = validation.marks.mayVoteAtStart(restored.configurations);
     const config = { ...options, mayVote, membership: founding };
-    const core = new CoreLoop(node, new Raft(config, random));
+    const time = new LogTime(node, validation);
+    const rest = new Rest(node, time);
+    const core = new CoreLoop(node, new Raft(config, random), rest);
     const context: ReplicaContext = {
       ...node,
       core,
       validation,
-      time: new LogTime(node, validation),
+      time,
+      rest,
       leader: new Leadership(node.members),
       directory,
       log,
@@ -433,6 +441,7 @@ export class Replica implements ReplicaApi {
     }
     this.#followKeys();
     this.#followVersion(state.clusterVersion);
+    this.#allowRest(state.clusterVersion);
     this.#followMembers(state.configuration);
     this.proposals.acknowledge(index, term);
     this.transfer.applied(index);
@@ -462,6 +471,13 @@ export class Replica implements ReplicaApi {
     if (version <= this.#context.validation.clusterVersion) return;
     this.#context.tracer.trace("cluster.upgraded", { version });
     this.#context.validation.reachedVersion(version).catch(this.#context.fail);
+  }
+
+  #allowRest(version: number): void {
+    const { core, transport } = this.#context;
+    if (this.#mayRest || version < SINCE_VERSION.rest || transport.rest === undefined) return;
+    this.#mayRest = true;
+    core.post({ type: "restAllowed" });
   }
 
   #followKeys(): void {

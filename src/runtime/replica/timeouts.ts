@@ -1,5 +1,6 @@
 import type { Cancel, Clock, Scheduler } from "../../common/ports.ts";
 import type { RaftEvent, RaftStatus } from "../../raft/index.ts";
+import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { NodeBudgets } from "../budgets.ts";
 import type { Leadership } from "./leadership.ts";
 
@@ -14,6 +15,7 @@ export interface TimeoutsContext {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly core: { post(event: RaftEvent): void; status(): RaftStatus };
+  readonly directory: Pick<LogDirectory, "journal">;
   readonly leader: Leadership;
   readonly options: Readonly<Record<"electionTimeoutMsMin" | "electionTimeoutMsMax", number>>;
 }
@@ -101,12 +103,13 @@ export class TimeoutsInTurns implements Timeouts {
 
   /**
    * Tells the core if the disk is busy but making progress. Writes that wait behind those of other
-   * logs do not mean that the disk hangs.
+   * logs, or for room in the journal, do not mean that the disk hangs.
    */
   #reportBusyDisk(): void {
-    const { syncs } = this.#context.budgets.sharedDisk;
-    if (syncs.areWaiting() && syncs.done() !== this.#syncsDone)
-      this.#context.core.post({ type: "diskBusy" });
+    const { budgets, core, directory } = this.#context;
+    const { syncs } = budgets.sharedDisk;
+    const isWaiting = syncs.areWaiting() || directory.journal.writer?.isFull === true;
+    if (isWaiting && syncs.done() !== this.#syncsDone) core.post({ type: "diskBusy" });
     this.#syncsDone = syncs.done();
   }
 

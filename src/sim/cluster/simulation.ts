@@ -383,15 +383,16 @@ export class Simulation {
     const { nodeId, process, disk } = host;
     const random = this.#randoms.get(nodeId) ?? this.random;
     const mount = disk.mount();
+    const clock = this.time.clock(() => host.wallSkewMs);
     const ports: NodePorts = {
-      clock: this.time.clock(() => host.wallSkewMs),
+      clock,
       scheduler: process.scheduler,
       random: seededRandom(randomInteger(random, 0, 0x7fff_ffff)),
       // The wrapper is used only with compression, because it reads each file's header, which takes
       // time and random draws.
       fileSystem: this.options.compression === true ? inflatingFileSystem(mount) : mount,
       remoteStore: this.remoteStore?.of(nodeId, process),
-      transport: new SimTransport(this.network, nodeId, process),
+      transport: new SimTransport(this.network, nodeId, process, clock),
       encryption: this.encryption?.cipherOf(nodeId, this.time.nowMs),
       trace: (event) => {
         if (!process.alive) return;

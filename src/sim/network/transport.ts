@@ -2,6 +2,7 @@ import { assert } from "../../common/assert.ts";
 import type { NodeId } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
+import type { Clock } from "../../common/ports.ts";
 import type { LogStreamLimits } from "../../transport/logs/log-stream.ts";
 import { type LogCalls, LogMultiplexer } from "../../transport/logs/multiplexer.ts";
 import type {
@@ -32,18 +33,20 @@ export class SimTransport implements PeerTransport {
   readonly #network: SimNetwork;
   readonly #nodeId: NodeId;
   readonly #process: SimProcess;
+  readonly #clock: Clock;
   #endpoint: Endpoint | undefined;
 
-  constructor(network: SimNetwork, nodeId: NodeId, process: SimProcess) {
+  constructor(network: SimNetwork, nodeId: NodeId, process: SimProcess, clock: Clock) {
     this.#network = network;
     this.#nodeId = nodeId;
     this.#process = process;
+    this.#clock = clock;
   }
 
   start(handler: PeerHandler): Promise<void> {
     const [network, process] = [this.#network, this.#process];
     const logs = new LogMultiplexer<SimItem>({
-      clock: { nowMs: () => process.nowMs },
+      clock: this.#clock,
       scheduler: process.scheduler,
       limits: SIM_LIMITS,
       openerOf: (peer) =>

@@ -10,9 +10,11 @@ import {
   type LogStreamContext,
   type LogStreamListener,
   type Packed,
+  pulseAt,
   RECENT_MS,
   type ReceivedLogMessage,
 } from "./log-stream.ts";
+import type { Link } from "./pulses.ts";
 
 /** A log whose leader is the peer. */
 interface Followed {
@@ -34,6 +36,7 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
   /** The logs that have received a request on this stream. Only they may answer on it. */
   readonly #asked = new Set<LogId>();
   readonly #followed = new Map<LogId, Followed>();
+  readonly #link: Link;
   #isOpen = true;
 
   constructor(context: LogStreamContext, peer: NodeId, stream: LogStream<Item>, onEnd: () => void) {
@@ -41,6 +44,7 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
     this.#peer = peer;
     this.#stream = stream;
     this.#onEnd = onEnd;
+    this.#link = context.pulses.link(peer, "from");
     this.#queue = new BatchQueue(context, stream, () => this.abort());
     this.#queue.start();
   }
@@ -63,9 +67,12 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
 
   /** Tells the logs that data is arriving, so that their heartbeats may be queued behind it. */
   dataMoves(): void {
-    const recentMs = this.#context.clock.nowMs() - RECENT_MS;
+    const { clock, handlers, pulses } = this.#context;
+    this.#link.heardMs = clock.nowMs();
+    const recentMs = this.#link.heardMs - RECENT_MS;
     for (const [logId, { heardMs }] of this.#followed)
-      if (heardMs <= recentMs) this.#context.handlers.get(logId)?.streamBusy?.(this.#peer);
+      if (heardMs <= recentMs && !pulses.isResting(logId))
+        handlers.get(logId)?.streamBusy?.(this.#peer);
   }
 
   abort(): void {
@@ -75,6 +82,7 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
   }
 
   received(batch: readonly ReceivedLogMessage[]): void {
+    if (this.#isOpen) this.#link.heardMs = this.#context.clock.nowMs();
     for (const message of batch) if (this.#isOpen) this.#receive(message);
   }
 
@@ -87,6 +95,7 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
   }
 
   #receive(received: ReceivedLogMessage): void {
+    if (received.kind === "pulse") return this.#queue.add(pulseAt(this.#context.clock.wallMs()));
     const { logId } = received;
     const handler = this.#context.handlers.get(logId);
     if (handler === undefined) return this.#queue.add({ logId, kind: "unknown" });
@@ -97,6 +106,9 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
         return this.#meet(handler, received);
       case "closed":
         return void this.#stopFollowing(logId);
+      case "rest":
+        // If the stream does not carry the log, its leader has been told so and will wake.
+        return this.#followed.has(logId) ? handler.leaderRests?.(this.#peer) : undefined;
       case "unknown":
       case "invalid":
         return this.#refuse(logId);

@@ -7,6 +7,7 @@ import type { LogId } from "../../common/log-id.ts";
 import type { Clock, Scheduler, SinceCongested } from "../../common/ports.ts";
 import type { Handshake, LogPeerHandler, PeerMessage } from "../peer-transport.ts";
 import type { ReplicationSpans } from "../replication-spans.ts";
+import type { Pulses } from "./pulses.ts";
 
 /** Requests come from the node that opened the stream, answers from the other one. */
 export type LogMessage = { readonly logId: LogId } & (
@@ -17,7 +18,16 @@ export type LogMessage = { readonly logId: LogId } & (
   | { readonly kind: "closed" }
   /** This answer says that the log is not open on the answering node. */
   | { readonly kind: "unknown" }
+  /** The leader of this log has begun to rest. */
+  | { readonly kind: "rest" }
+  /** A sign of life of the whole node, or the answer to one, with the sender's wall clock. */
+  | { readonly kind: "pulse"; readonly wallMs: number }
 );
+
+/** A pulse is about no single log, so its log id is empty. */
+export function pulseAt(wallMs: number): LogMessage {
+  return { logId: "", kind: "pulse", wallMs: Math.max(0, Math.round(wallMs)) };
+}
 
 /** A received message. The kind `invalid` stands for bytes that could not be decoded. */
 export type ReceivedLogMessage = LogMessage | { readonly logId: LogId; readonly kind: "invalid" };
@@ -68,13 +78,14 @@ export const LOG_STREAM_LIMITS: LogStreamLimits = {
 
 /** What all streams of a node share. */
 export interface LogStreamContext {
-  readonly clock: Pick<Clock, "nowMs">;
+  readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly limits: LogStreamLimits;
   /** If omitted, entries are not traced. */
   readonly newSpans?: ((log: string | undefined) => ReplicationSpans) | undefined;
   /** The logs that are open here. */
   readonly handlers: ReadonlyMap<LogId, LogPeerHandler>;
+  readonly pulses: Pulses;
 }
 
 /** A log that got a message within this time needs no other sign of life. */

@@ -8,6 +8,8 @@ import {
   type LogPeerHandler,
   type LogTransport,
   type PeerMessage,
+  type RestPlan,
+  type RestWatch,
 } from "../peer-transport.ts";
 import { IncomingStream } from "./incoming-stream.ts";
 import type {
@@ -18,13 +20,15 @@ import type {
   Packed,
 } from "./log-stream.ts";
 import { OutgoingStream } from "./outgoing-stream.ts";
+import { Pulses } from "./pulses.ts";
 
 /** The calls that do not use the shared streams, because they are rare and large. */
 export type LogCalls = Pick<LogTransport, "fetch" | "fetchPiece" | "installSnapshot">;
 
 export type OpenStream<Item extends Packed> = (listener: OutgoingListener) => LogStream<Item>;
 
-interface MultiplexerPorts<Item extends Packed> extends Omit<LogStreamContext, "handlers"> {
+interface MultiplexerPorts<Item extends Packed>
+  extends Omit<LogStreamContext, "handlers" | "pulses"> {
   /**
    * Returns a function that opens a stream to `peer`. While no stream can be opened, it returns
    * undefined, and messages are dropped.
@@ -32,6 +36,9 @@ interface MultiplexerPorts<Item extends Packed> extends Omit<LogStreamContext, "
   openerOf(peer: NodeId): OpenStream<Item> | undefined;
   callsOf(logId: LogId): LogCalls;
 }
+
+/** A closed channel hears nothing. */
+const NO_WATCH: RestWatch = { heard: () => ({ atMs: 0, wallMs: undefined }), end: () => undefined };
 
 /**
  * Carries the messages of all named logs over one stream for each ordered pair of nodes. To each
@@ -48,7 +55,8 @@ export class LogMultiplexer<Item extends Packed> {
   constructor(ports: MultiplexerPorts<Item>) {
     const { clock, scheduler, limits, newSpans } = ports;
     this.#ports = ports;
-    this.#context = { clock, scheduler, limits, newSpans, handlers: this.#handlers };
+    const pulses = new Pulses(clock, scheduler, (peer) => this.#streamTo(peer)?.pulse());
+    this.#context = { clock, scheduler, limits, newSpans, handlers: this.#handlers, pulses };
   }
 
   open(logId: LogId, handler: LogPeerHandler): LogChannel {
@@ -70,6 +78,8 @@ export class LogMultiplexer<Item extends Packed> {
         if (stream === undefined) throw new LogError("UNAVAILABLE", `${peer} cannot be reached`);
         return stream.meet(logId, ours, timeoutMs);
       },
+      rest: (plan) => (isOpen() ? this.#rest(logId, plan) : NO_WATCH),
+      isResting: () => this.#context.pulses.isResting(logId),
       close: () => {
         if (isOpen()) this.#forget(logId);
         isClosed = true;
@@ -113,6 +123,7 @@ export class LogMultiplexer<Item extends Packed> {
   close(): void {
     this.#closed = true;
     this.#handlers.clear();
+    this.#context.pulses.close();
     this.endStreams();
   }
 
@@ -121,7 +132,13 @@ export class LogMultiplexer<Item extends Packed> {
     else this.#streamTo(to)?.send(logId, message);
   }
 
+  #rest(logId: LogId, plan: RestPlan): RestWatch {
+    if (plan.leads) for (const peer of plan.peers) this.#outgoing.get(peer)?.rest(logId);
+    return this.#context.pulses.watch(logId, plan);
+  }
+
   #forget(logId: LogId): void {
+    this.#context.pulses.forget(logId);
     this.#handlers.delete(logId);
     for (const stream of [...this.#outgoing.values(), ...this.#incoming.values()])
       stream.forget(logId);

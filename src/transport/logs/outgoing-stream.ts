@@ -11,9 +11,11 @@ import {
   type LogStreamContext,
   type OutgoingListener,
   type Packed,
+  pulseAt,
   RECENT_MS,
   type ReceivedLogMessage,
 } from "./log-stream.ts";
+import type { Link } from "./pulses.ts";
 
 /** A log that this node leads, and whose AppendEntries the stream carries. */
 interface Led {
@@ -41,6 +43,7 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
   readonly #queue: BatchQueue<Item>;
   readonly #led = new Map<LogId, Led>();
   readonly #handshakes = new Map<number, PendingHandshake>();
+  readonly #link: Link;
   #lastCallId = 0;
   #state: "opening" | "open" | "ended" = "opening";
 
@@ -53,6 +56,7 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
     this.#context = context;
     this.#peer = peer;
     this.#onEnd = onEnd;
+    this.#link = context.pulses.link(peer, "to");
     this.#stream = open(this);
     this.#queue = new BatchQueue(context, this.#stream, () => this.abort());
   }
@@ -81,6 +85,15 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
     return answered.promise;
   }
 
+  /** Tells the follower of a log that its leader has begun to rest. */
+  rest(logId: LogId): void {
+    this.#queue.add({ logId, kind: "rest" });
+  }
+
+  pulse(): void {
+    this.#queue.add(pulseAt(this.#context.clock.wallMs()));
+  }
+
   /** Ends the AppendEntries of one log, and tells its follower. */
   stopLeading(logId: LogId): void {
     if (this.#release(logId)) this.#queue.add({ logId, kind: "closed" });
@@ -95,10 +108,12 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
   /** Tells the logs that data is moving, so that their answers may be queued behind it. */
   dataMoves(): void {
     if (this.#state !== "open") return;
-    const recentMs = this.#context.clock.nowMs() - RECENT_MS;
+    const { clock, handlers, pulses } = this.#context;
+    this.#link.heardMs = clock.nowMs();
+    const recentMs = this.#link.heardMs - RECENT_MS;
     for (const [logId, { answeredMs = recentMs, isUnknown }] of this.#led)
-      if (!isUnknown && answeredMs <= recentMs)
-        this.#context.handlers.get(logId)?.streamBusy?.(this.#peer);
+      if (!isUnknown && answeredMs <= recentMs && !pulses.isResting(logId))
+        handlers.get(logId)?.streamBusy?.(this.#peer);
   }
 
   abort(): void {
@@ -115,6 +130,7 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
   }
 
   received(batch: readonly ReceivedLogMessage[]): void {
+    if (this.#state === "open") this.#link.heardMs = this.#context.clock.nowMs();
     for (const message of batch) if (this.#state === "open") this.#receive(message);
   }
 
@@ -140,6 +156,9 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
         return void this.#release(logId);
       case "unknown":
         return this.#isUnknown(logId);
+      case "pulse":
+        return this.#link.pulseAnswered(received.wallMs - this.#context.clock.nowMs());
+      case "rest":
       case "invalid":
         return this.stopLeading(logId);
       default:

@@ -29,6 +29,8 @@ export interface WireLogMessage {
   readonly body: Uint8Array;
   /** A handshake and its answer have the same call id. */
   readonly callId: number;
+  /** In a pulse, the sender's wall clock in milliseconds since 1970. */
+  readonly wallMs?: number | undefined;
 }
 
 /** Most kinds name the message in `body`. */
@@ -43,7 +45,9 @@ export type WireKind =
   | "READ_INDEX_RESPONSE"
   | "MEETING"
   | "CLOSED"
-  | "UNKNOWN_LOG";
+  | "UNKNOWN_LOG"
+  | "REST"
+  | "PULSE";
 
 export interface WireMeeting {
   readonly nodeId: string;

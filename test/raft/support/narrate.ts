@@ -111,6 +111,14 @@ export function describeEvent(event: RaftEvent): string {
       return `sees the stream of ${event.peer} close`;
     case "streamBusy":
       return `sees data move on the stream of ${event.peer}`;
+    case "restAllowed":
+      return "may rest";
+    case "leaderRests":
+      return `learns that ${event.peer} rests`;
+    case "heardAtRest":
+      return `has heard the node of ${event.peer}`;
+    case "woken":
+      return "is woken";
     case "diskBusy":
       return "sees its disk finish other writes";
     case "peerAdmitted":
@@ -191,6 +199,10 @@ export function describeEffect(effect: Effect): string | undefined {
       return `does not hand over: ${effect.reason}`;
     case "stateChanged":
       return `is ${effect.role} in term ${effect.term}, leader ${effect.leaderId ?? "-"}`;
+    case "rest": {
+      const without = effect.silent.length === 0 ? "" : `, without ${effect.silent.join(" ")}`;
+      return `rests with ${effect.peers.join(" ")}${without}`;
+    }
     case "setDeadline":
       return undefined;
     case "trace": {

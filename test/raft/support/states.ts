@@ -29,6 +29,7 @@ export const FOLLOWER: RaftStatus = {
   ready: false,
   repairing: false,
   transferTo: undefined,
+  resting: false,
   electionDeadlineMs: 500,
   peers: [],
 };

@@ -267,6 +267,9 @@ export class TestNode {
       case "setDeadline":
         this.deadlineMs = effect.atMs;
         return;
+      case "rest":
+        this.deadlineMs = Number.POSITIVE_INFINITY;
+        return;
       case "membersChanged":
         return this.#followMembers(effect);
       case "transferFailed":

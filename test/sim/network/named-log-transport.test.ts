@@ -18,7 +18,12 @@ function twoNodes() {
   const time = new VirtualTime();
   const network = new SimNetwork(time, seededRandom(1));
   const start = (nodeId: string) => {
-    const transport = new SimTransport(network, nodeId, new SimProcess(time));
+    const transport = new SimTransport(
+      network,
+      nodeId,
+      new SimProcess(time),
+      time.clock(() => 0),
+    );
     const node = new RecordingHandler(identityOf(nodeId), ADDRESSES);
     void transport.start(node);
     const handler = new RecordingHandler(identityOf(nodeId));

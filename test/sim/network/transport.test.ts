@@ -17,7 +17,12 @@ function twoNodes(seed = 1) {
   const network = new SimNetwork(time, seededRandom(seed));
   const start = (nodeId: string) => {
     const process = new SimProcess(time);
-    const transport = new SimTransport(network, nodeId, process);
+    const transport = new SimTransport(
+      network,
+      nodeId,
+      process,
+      time.clock(() => 0),
+    );
     const handler = new RecordingHandler(identityOf(nodeId));
     void transport.start(handler);
     return { transport, handler, process };

@@ -32,6 +32,9 @@ import { decideRetention, type FollowerPosition, hasRecords } from "./retention.
 /** How often the retention rules are checked. They are also checked when a segment is sealed. */
 const CHECK_EVERY_MS = 1000;
 
+/** A resting log gives the cleaner no new work, so only one in this many checks starts a pass. */
+const CHECKS_PER_PASS_AT_REST = 10;
+
 /**
  * A check looks at all segments, so a long log is checked less often. For every this many segments
  * in the log, one seal goes without a check.
@@ -66,6 +69,7 @@ export class LogMaintenance implements MaintenanceApi {
   /** True while entries that the retention rules proposed are not applied yet. */
   #proposed = false;
   #sealsWithoutCheck = 0;
+  #checksAtRest = 0;
   #cancel: Cancel | undefined;
   #stopped = false;
 
@@ -266,13 +270,15 @@ export class LogMaintenance implements MaintenanceApi {
   }
 
   #checkLater(): void {
-    const { scheduler, leader, time } = this.#context;
+    const { scheduler, leader, rest, time } = this.#context;
     this.#cancel = scheduler.after(CHECK_EVERY_MS, () => {
       if (this.#stopped) return;
       // Work that failed earlier may succeed now.
-      this.#cleaner.wake();
+      if (!rest.isResting || ++this.#checksAtRest % CHECKS_PER_PASS_AT_REST === 0)
+        this.#cleaner.wake();
       this.#tier.wake();
       if (leader.role === "leader") {
+        rest.reportContacts();
         time.askOthers();
         this.#keepTime();
         this.#keepKey();

@@ -278,11 +278,11 @@ export class MemberChanges implements MembersApi {
     const { core, nodeId, scheduler } = this.#context;
     this.#cancel?.();
     if (!this.#proposals.open) return;
-    const { commitIndex, configuration, peers } = core.status();
+    const { commitIndex, configuration, peers, resting } = core.status();
     const { learners = [], outgoing, preferred = [], promotions = [] } = configuration.membership;
     // Before the first change the log names no members, so nothing can be due.
     if (configuration.index === 0 && preferred.length === 0) return;
-    const isQuiet = learners.length === 0 && (preferred[0] ?? nodeId) === nodeId;
+    const isQuiet = learners.length === 0 && (resting || (preferred[0] ?? nodeId) === nodeId);
     const everyMs = isQuiet ? CORRECT_EVERY_MS : LOOK_EVERY_MS;
     this.#cancel = scheduler.after(everyMs, () => this.advance());
     this.#observe(learners, peers);

@@ -1,0 +1,86 @@
+/**
+ * A core with nothing to do rests: it has no deadline and sends no heartbeats. The runner watches
+ * the other nodes meanwhile, and the next event wakes the core (docs/internals/raft.md).
+ */
+import type { NodeId } from "../common/brand.ts";
+import { acknowledge, rejectOldLeader } from "./append-entries.ts";
+import type { RaftEvent } from "./events.ts";
+import type { Progress } from "./progress.ts";
+import { hasQuorum, type LeaderState, type RaftState } from "./state.ts";
+import { randomElectionDeadlineMs } from "./transitions.ts";
+
+/** Begins to rest if the log was idle for an election timeout. @returns whether it did. */
+export function restIfIdle(state: RaftState, leader: LeaderState): boolean {
+  const { config, nowMs } = state;
+  if (!state.mayRest || nowMs - leader.activeMs < config.electionTimeoutMsMin) return false;
+  if (!leader.ready || leader.transfer !== undefined || leader.reads.underWay) return false;
+  if (!isSettled(state)) return false;
+  const peers: NodeId[] = [];
+  const silent: NodeId[] = [];
+  for (const [peer, follower] of leader.followers) {
+    if (nowMs - follower.lastContactMs > config.electionTimeoutMsMax) silent.push(peer);
+    else if (needsNothing(state, follower)) peers.push(peer);
+    else return false;
+  }
+  if (!hasQuorum(state, (voter) => !silent.includes(voter))) return false;
+  rest(state, peers, silent);
+  return true;
+}
+
+/** Whether every entry is intact, on disk, committed and applied, and the disk has room. */
+function isSettled({ appliedIndex, disk, hardState, installing, log, outbox }: RaftState): boolean {
+  if (appliedIndex !== log.lastIndex || log.durableIndex !== log.lastIndex) return false;
+  return installing === undefined && !disk.low && outbox.isDurable(hardState);
+}
+
+function needsNothing({ config, log, nowMs }: RaftState, follower: Progress): boolean {
+  const { commitSent, diskLow, firstFaulty, lastContactMs, matchIndex, state } = follower;
+  if (state !== "replicate" || diskLow || firstFaulty !== undefined) return false;
+  const answers = nowMs - lastContactMs < config.electionTimeoutMsMin;
+  return answers && matchIndex === log.lastIndex && commitSent === log.lastIndex;
+}
+
+/** Rests with the leader. A node that cannot rest answers instead, which wakes the leader. */
+export function leaderRests(state: RaftState, peer: NodeId): void {
+  const { role } = state;
+  if (role.role !== "follower" || role.leader?.leaderId !== peer)
+    return rejectOldLeader(state, peer);
+  const { reads, streamOpen } = role.leader;
+  if (streamOpen && reads.nextExpiryMs === undefined && isSettled(state)) rest(state, [peer], []);
+  else acknowledge(state, role.leader);
+}
+
+function rest(state: RaftState, peers: readonly NodeId[], silent: readonly NodeId[]): void {
+  state.resting = true;
+  state.armedMs = undefined;
+  state.outbox.push({ type: "rest", peers, silent });
+}
+
+/** Counts a sign of life of the peer's node as the last heartbeat, or as the last answer. */
+export function heardAtRest(state: RaftState, peer: NodeId, atMs: number): void {
+  const { nowMs, resting, role } = state;
+  if (!resting) return;
+  if (role.role === "leader") {
+    const follower = role.followers.get(peer);
+    if (follower !== undefined) follower.lastContactMs = Math.max(follower.lastContactMs, atMs);
+  } else if (role.role === "follower" && role.leader?.leaderId === peer) {
+    role.leader.contactMs = Math.max(role.leader.contactMs, atMs);
+    role.electionDeadlineMs = randomElectionDeadlineMs(state) - (nowMs - role.leader.contactMs);
+  }
+}
+
+/** Ends the rest before `event` is handled. A follower wakes its leader, too. */
+export function wake(state: RaftState, event: RaftEvent): void {
+  const { config, nowMs, role } = state;
+  state.resting = false;
+  if (role.role === "leader") {
+    role.activeMs = nowMs;
+    // After a pause of this process the contacts are old, so CheckQuorum is due at once.
+    const contactsMs = [...role.followers.values()].map(({ lastContactMs }) => lastContactMs);
+    const sinceMs = contactsMs.length === 0 ? nowMs : Math.max(...contactsMs);
+    role.heartbeatDueMs = sinceMs + config.heartbeatIntervalMs;
+  } else if (role.role === "follower" && role.leader !== undefined) {
+    const isLeaderAwake = event.type === "received" && event.from === role.leader.leaderId;
+    if (!isLeaderAwake) acknowledge(state, role.leader);
+  }
+}

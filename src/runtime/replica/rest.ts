@@ -1,0 +1,75 @@
+import type { NodeId } from "../../common/brand.ts";
+import type { Effect, RaftEvent, RaftStatus } from "../../raft/index.ts";
+import type { RestWatch } from "../../transport/peer-transport.ts";
+import type { NodeContext } from "../context.ts";
+import type { LogTime } from "./log-time.ts";
+
+/**
+ * Connects a resting core with the pulses of its node (docs/internals/raft.md). A resting log
+ * receives nothing, so whoever needs its last contacts gets those of the node from here.
+ */
+export class Rest {
+  readonly #context: NodeContext;
+  readonly #time: LogTime;
+  #current: { readonly peers: readonly NodeId[]; readonly watch: RestWatch } | undefined;
+  #hasLed = false;
+
+  constructor(context: NodeContext, time: LogTime) {
+    this.#context = context;
+    this.#time = time;
+  }
+
+  get isResting(): boolean {
+    return this.#current !== undefined;
+  }
+
+  /** Carries out the effect `rest`. `wake` must give the core an event. */
+  begin(
+    { peers, silent }: Extract<Effect, { type: "rest" }>,
+    leads: boolean,
+    wake: () => void,
+  ): void {
+    const { options, transport } = this.#context;
+    const { electionTimeoutMsMin: silenceMs, heartbeatIntervalMs: pulseEveryMs } = options;
+    const watch = transport.rest?.({ leads, peers, silent, pulseEveryMs, silenceMs, wake });
+    this.#current = watch && { peers, watch };
+    this.#hasLed ||= leads;
+  }
+
+  /** Ends the rest. Returns the events that the core needs before the one that wakes it. */
+  end(): readonly RaftEvent[] {
+    if (this.#current === undefined) return [];
+    const { peers, watch } = this.#current;
+    this.reportContacts();
+    this.#current = undefined;
+    watch.end();
+    return peers.map((peer) => ({ type: "heardAtRest", peer, atMs: watch.heard(peer).atMs }));
+  }
+
+  /** Called when the core takes no more steps for now. The node's pulses must not speak for it. */
+  halt(): void {
+    this.#current?.watch.end();
+    if (this.#hasLed) this.#context.transport.closeStreams();
+  }
+
+  /** Gives the metrics and the log time what they would have learned from heartbeats. */
+  reportContacts(): void {
+    if (this.#current === undefined) return;
+    const { peers, watch } = this.#current;
+    for (const peer of peers) {
+      const { atMs, wallMs } = watch.heard(peer);
+      this.#context.metrics.peers.heardAtRest(peer, atMs);
+      if (wallMs !== undefined) this.#time.heard(peer, wallMs);
+    }
+  }
+
+  /** Returns the core's status with the last contacts of the node. */
+  withContacts(status: RaftStatus): RaftStatus {
+    if (this.#current === undefined || status.peers.length === 0) return status;
+    const { peers: resting, watch } = this.#current;
+    const peers = status.peers.map((one) =>
+      resting.includes(one.peer) ? { ...one, lastContactMs: watch.heard(one.peer).atMs } : one,
+    );
+    return { ...status, peers };
+  }
+}

@@ -27,6 +27,9 @@ import { wireCondition } from "./conditions.ts";
 /** A generous estimate of the bytes that sequence, tags and lengths add to each append. */
 const APPEND_ENVELOPE_BYTES = 32;
 
+/** With this many unanswered batches of its other producers, a client counts as congested. */
+const CONGESTED_BATCHES = 32;
+
 /**
  * Sends queued appends at the end of the tick, or after `lingerMs`. It sends only while the stream
  * is writable and fewer than `maxInFlight` batches are unacknowledged.
@@ -107,14 +110,24 @@ export class BatchSender {
     const { lingerMs, maxInFlight } = this.#limits;
     if (this.#buffer.queued === 0 || this.#buffer.sentBatches >= maxInFlight) return false;
     if (this.#buffer.awaitsCondition) return false;
-    if (lingerMs === 0 || this.#flushing > 0 || this.#lingered || this.#buffer.batchReady)
-      return true;
+    if (this.#flushing > 0 || this.#buffer.batchReady) return true;
+    if (this.#waitsForAnswer()) return false;
+    if (lingerMs === 0 || this.#lingered) return true;
     this.#cancelLinger ??= this.#context.scheduler.after(lingerMs, () => {
       this.#cancelLinger = undefined;
       this.#lingered = true;
       this.schedule();
     });
     return false;
+  }
+
+  /**
+   * Whether to gather appends until the previous batch is answered. Appends that are spread over
+   * many producers would otherwise never share a batch, however long they queue at the nodes.
+   */
+  #waitsForAnswer(): boolean {
+    const own = this.#buffer.sentBatches;
+    return own > 0 && this.#context.unanswered.batches - own >= CONGESTED_BATCHES;
   }
 }
 
@@ -126,6 +139,9 @@ export class AppendStream {
   readonly #buffer: AppendBuffer;
   readonly #sender: BatchSender;
   readonly #clock: Clock;
+  readonly #unanswered: ClientContext["unanswered"];
+  /** The share of this stream in `#unanswered`. */
+  #counted = 0;
   readonly #call: ClientStream<AppendStreamRequest>;
   readonly #opened: Deferred<ProducerOpened> = deferred();
   readonly #ended: Deferred<LogError> = deferred();
@@ -135,7 +151,7 @@ export class AppendStream {
   #acknowledged = false;
 
   constructor(
-    { clock }: ClientContext,
+    { clock, unanswered }: ClientContext,
     address: string,
     channel: Channel,
     open: OpenProducer,
@@ -144,6 +160,7 @@ export class AppendStream {
   ) {
     this.address = address;
     this.#clock = clock;
+    this.#unanswered = unanswered;
     this.heardMs = clock.nowMs();
     this.#buffer = buffer;
     this.#sender = sender;
@@ -195,6 +212,7 @@ export class AppendStream {
       ...wireCondition(expect),
     }));
     this.#writable = this.#call.write({ open: null, appends });
+    this.#count();
   }
 
   /**
@@ -232,7 +250,14 @@ export class AppendStream {
         );
     }
     for (const failure of failures) this.#fail(failure);
+    this.#count();
     this.#sender.schedule();
+  }
+
+  #count(): void {
+    const batches = this.#over ? 0 : this.#buffer.sentBatches;
+    this.#unanswered.batches += batches - this.#counted;
+    this.#counted = batches;
   }
 
   #fail(failure: AppendFailure): void {
@@ -247,6 +272,7 @@ export class AppendStream {
   #end(reason: LogError): void {
     if (this.#over) return;
     this.#over = true;
+    this.#count();
     this.#opened.reject(reason);
     this.#ended.resolve(reason);
   }

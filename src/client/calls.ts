@@ -42,6 +42,8 @@ export interface ClientContext extends Omit<ClientPorts, "network"> {
    */
   readonly forLog: (name: string, id?: string) => ClientContext;
   readonly policy: RetryPolicy;
+  /** Counts the batches that the producers of all logs have sent and that await their answer. */
+  readonly unanswered: { batches: number };
   /**
    * The highest end of the log that this client has seen in acknowledgements and reads. A node
    * answers a local read with `session: true` only when it has reached this offset.

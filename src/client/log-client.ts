@@ -88,7 +88,8 @@ export async function openClient(
     network.close();
   };
   const binding = new ClusterBinding({ network, scheduler, endpoints, clusterId, end });
-  const context = firstContext({ ...ports, endpoints, policy, closing: closing.signal }, binding);
+  const shared = { endpoints, policy, closing: closing.signal, unanswered: { batches: 0 } };
+  const context = firstContext({ ...ports, ...shared }, binding);
   const news = new MemberNews();
   network.onMembersChanged?.((address) => news.announced(address));
   try {

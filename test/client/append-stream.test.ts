@@ -37,6 +37,34 @@ afterEach(async () => {
   await cluster[Symbol.asyncDispose]();
 });
 
+describe("A producer whose client has many unanswered batches", () => {
+  async function appendInTurns(other: Producer<string>) {
+    const acks = [];
+    for (const value of ["x", "y", "z"]) {
+      acks.push(other.append({ value }));
+      await new Promise(setImmediate);
+    }
+    n1.autoCommit = true;
+    n1.commitAll();
+    return (await Promise.all(acks)).map(({ index }) => index);
+  }
+
+  it.each([
+    [32, 2],
+    [31, 3],
+  ])("beside %i of them, sends three appends in %i batches", async (unanswered, batches) => {
+    const other = client.producer<string>({ codec: codecs.text });
+    await other.append({ value: "first" });
+    n1.autoCommit = false;
+    const waiting = Array.from({ length: unanswered }, () => producer.append({ value: "b" }));
+    await until(() => n1.nextOffset === 2 + unanswered);
+    expect(new Set(await appendInTurns(other)).size).toBe(batches);
+    await Promise.all(waiting);
+    n1.autoCommit = false;
+    expect(new Set(await appendInTurns(other)).size).toBe(3);
+  });
+});
+
 // The silent node answers pings and keeps its streams: only the other nodes know the new leader.
 describe("An append whose leader is silent", () => {
   it("goes to the leader of a newer term, which the old leader does not know", async () => {

@@ -35,8 +35,8 @@ export interface ProducerOptions<V = string | Uint8Array> {
   readonly codec?: Codec<V> | undefined;
   /**
    * How long an append waits for others to share its batch. With the default of 0, appends share a
-   * batch only if they are made in the same tick, while `maxInFlight` batches are in flight, or while
-   * other producers of the client have many batches in flight.
+   * batch only if they are made in the same tick, while `maxInFlight` batches are in flight, or
+   * while other producers of the client have many batches in flight.
    */
   readonly lingerMs?: number | undefined;
   /** The largest batch that the producer forms from appends, in encoded bytes. Default 256 KiB. */

@@ -68,9 +68,9 @@ export const RESERVED_FILES = 128;
 /** The part of the reserved descriptors that the named logs together may keep open for writing. */
 export const MIN_NAMED_LOG_FILES = 16;
 /**
- * Named logs keep up to this many files open if the connections leave room. A busy log needs three.
+ * Named logs keep up to this many files open if the connections leave room. A busy log needs two.
  */
-export const MAX_NAMED_LOG_FILES = 192;
+export const MAX_NAMED_LOG_FILES = 256;
 /**
  * The smallest limit of open files with which a node starts: its own files and some connections.
  */

@@ -1,4 +1,4 @@
-import { setFlagsFromString } from "node:v8";
+import { getHeapSpaceStatistics, setFlagsFromString } from "node:v8";
 
 /*
  * These flags are set in the running process, so they apply however it was started. That works
@@ -7,10 +7,11 @@ import { setFlagsFromString } from "node:v8";
  *
  * No `MALLOC_*` variable is set: every node would need one, for a twentieth of its memory.
  */
+const YOUNG_GENERATION = /semi.space/;
 const V8_FLAGS: readonly (readonly [flag: string, unlessGiven: RegExp])[] = [
   // The young generation keeps the 1 or 2 MiB that it has at the start. V8 frees the buffers of
   // messages when it collects it, so a larger one holds many more of them.
-  ["--semi-space-growth-factor=1", /semi.space/],
+  ["--semi-space-growth-factor=1", YOUNG_GENERATION],
   // V8 starts a full collection for every 64 MB of buffers. Marking the small heap at once costs
   // less than marking it in steps.
   ["--no-incremental-marking", /incremental.marking/],
@@ -26,7 +27,34 @@ const V8_FLAGS: readonly (readonly [flag: string, unlessGiven: RegExp])[] = [
  * node's modules are loaded. What the user has told Node.js about the same matter wins.
  */
 export function setV8Flags(): void {
-  const given = [...process.execArgv, process.env["NODE_OPTIONS"]].join(" ");
-  for (const [flag, unlessGiven] of V8_FLAGS)
-    if (!unlessGiven.test(given)) setFlagsFromString(flag);
+  for (const [flag, unlessGiven] of V8_FLAGS) if (!isGiven(unlessGiven)) setFlagsFromString(flag);
+}
+
+const MANY_LOGS = 16;
+const YOUNG_BYTES_FOR_MANY_LOGS = 8 << 20;
+const CHECK_EVERY_MS = 1000;
+
+/**
+ * Lets the young generation grow while the node has many logs. What a log keeps from one append to
+ * the next then lives longer, and would survive a small young generation. That makes collections
+ * slow, and fills the old generation with garbage.
+ */
+export function fitYoungGeneration(countLogs: () => number): void {
+  if (isGiven(YOUNG_GENERATION)) return;
+  const fit = (): void => {
+    const wantedBytes = countLogs() >= MANY_LOGS ? YOUNG_BYTES_FOR_MANY_LOGS : 0;
+    const factor = Math.max(1, Math.round(wantedBytes / youngBytes()));
+    setFlagsFromString(`--semi-space-growth-factor=${factor}`);
+  };
+  fit();
+  setInterval(fit, CHECK_EVERY_MS).unref();
+}
+
+function youngBytes(): number {
+  const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === "new_space");
+  return young === undefined ? Infinity : young.space_used_size + young.space_available_size;
+}
+
+function isGiven(flag: RegExp): boolean {
+  return flag.test([...process.execArgv, process.env["NODE_OPTIONS"]].join(" "));
 }

@@ -5,17 +5,18 @@ import { describe, expect, it } from "vitest";
 const FLAGS = new URL("../../dist/server/v8-flags.js", import.meta.url);
 
 /** Keeps objects alive for a while, which makes V8 grow its young generation. */
-const SCRIPT = `
+const script = (logs: number) => `
   import { getHeapSpaceStatistics } from "node:v8";
-  import { setV8Flags } from ${JSON.stringify(FLAGS)};
+  import { fitYoungGeneration, setV8Flags } from ${JSON.stringify(FLAGS)};
   setV8Flags();
+  fitYoungGeneration(() => ${logs});
   const kept = [];
   for (let at = 0; at < 1e6; at++) kept[at % 50_000] = { at, list: [at] };
   const young = getHeapSpaceStatistics().find((space) => space.space_name === "new_space");
   console.log((young.space_used_size + young.space_available_size) / 2 ** 20);`;
 
-async function youngMebibytes(...nodeFlags: readonly string[]): Promise<number> {
-  const words = [...nodeFlags, "--input-type=module", "--eval", SCRIPT];
+async function youngMebibytes(logs: number, ...nodeFlags: readonly string[]): Promise<number> {
+  const words = [...nodeFlags, "--input-type=module", "--eval", script(logs)];
   const { stdout, stderr } = await promisify(execFile)(process.execPath, words);
   // V8 would report an unknown flag on stderr.
   expect(stderr).toBe("");
@@ -24,10 +25,14 @@ async function youngMebibytes(...nodeFlags: readonly string[]): Promise<number> 
 
 describe("the flags of V8", () => {
   it("keep the young generation small", async () => {
-    expect(await youngMebibytes()).toBeLessThanOrEqual(2);
+    expect(await youngMebibytes(1)).toBeLessThanOrEqual(2);
+  });
+
+  it("let it grow for a node with many logs", async () => {
+    expect(await youngMebibytes(100)).toBeGreaterThan(4);
   });
 
   it("leave the young generation alone if the user has set its size", async () => {
-    expect(await youngMebibytes("--max-semi-space-size=8")).toBeGreaterThan(2);
+    expect(await youngMebibytes(1, "--max-semi-space-size=8")).toBeGreaterThan(2);
   });
 });

@@ -14,6 +14,7 @@ import {
   encodePlainRequest,
   encodePlainResponse,
 } from "./codecs/append-stream.ts";
+import { decodePlainBatch, encodePlainBatch } from "./codecs/log-batch.ts";
 import type { LogService } from "./messages/log-messages.ts";
 import { checked, type Method } from "./method.ts";
 import type { RaftService } from "./messages/raft-messages.ts";
@@ -108,7 +109,7 @@ export function raftService(): RaftService {
  * `encodeAppendEntries` itself, so that frames are copied only once.
  */
 function withPlainReplication(service: RaftService): RaftService {
-  const method = service.AppendEntries;
+  const { AppendEntries: method, Logs: logs } = service;
   return {
     ...service,
     AppendEntries: {
@@ -117,6 +118,13 @@ function withPlainReplication(service: RaftService): RaftService {
       responseSerialize: (message) =>
         encodePlainResult(message) ?? method.responseSerialize(message),
       responseDeserialize: (bytes) => decodePlainResult(bytes) ?? method.responseDeserialize(bytes),
+    },
+    Logs: {
+      ...logs,
+      requestSerialize: (batch) => encodePlainBatch(batch) ?? logs.requestSerialize(batch),
+      requestDeserialize: (bytes) => decodePlainBatch(bytes) ?? logs.requestDeserialize(bytes),
+      responseSerialize: (batch) => encodePlainBatch(batch) ?? logs.responseSerialize(batch),
+      responseDeserialize: (bytes) => decodePlainBatch(bytes) ?? logs.responseDeserialize(bytes),
     },
   };
 }

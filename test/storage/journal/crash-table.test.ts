@@ -10,6 +10,7 @@ import {
   DEFAULT,
   diskIsIdle,
   expectKept,
+  fullJournal,
   idOf,
   JournalNode,
   newNode,
@@ -95,6 +96,11 @@ describe("a crash at any disk operation loses nothing of logs that share a journ
     expect(labels).toContain(`write data/journal 0+${SLOT_BYTES}`);
   });
 
+  it("when a full journal has room again, and reuses the slots at once", async () => {
+    const { disk, node, resume } = await fullJournal();
+    await survivesEveryCrash(disk, node, async () => resume());
+  });
+
   it("when a large group takes the entries of the journal along to its segment", async () => {
     const { disk, node } = await busyNode();
     await survivesEveryCrash(disk, node, async () => {
@@ -137,16 +143,18 @@ describe("a crash at any disk operation loses nothing of logs that share a journ
     });
   });
 
-  it("when a log is reset during its move, while another fills the journal", async () => {
+  it("when a log is reset just before its move, while another fills the journal", async () => {
     const disk = new SimDisk();
     const node = await newNode(disk, [A]);
     await node.append(100, A);
     const start = await node.log(A).receiveSnapshot();
-    const resumeMove = node.stall(segmentsOf(A));
+    // The move waits behind a group, and the reset discards its entries before it begins.
+    const resumeGroup = node.stall(/journal$/);
+    await node.append(100, A);
     const resumeReset = node.stall(new RegExp(`${A}/hard-state`));
     node.timers.fire();
     const reset = node.log(A).reset(start);
-    resumeMove();
+    resumeGroup();
     await goRound(node);
     await survivesEveryCrash(disk, node, async () => {
       await node.append(100, DEFAULT);

@@ -14,11 +14,13 @@ import {
   DEFAULT,
   diskIsIdle,
   expectKept,
+  fullJournal,
   idOf,
   JournalNode,
   newNode,
   segmentsOf,
   TINY_SLOTS,
+  TOO_LARGE,
   TWO_SLOTS,
 } from "./support/journal-node.ts";
 
@@ -36,18 +38,6 @@ async function operationsOf(disk: SimDisk, act: () => Promise<unknown>): Promise
 /** The lengths of the writes of frames among these operations. */
 function frameWrites(labels: readonly string[]): number[] {
   return labels.flatMap((label) => /^write .*\.log \d+\+(\d+)$/.exec(label)?.[1] ?? []).map(Number);
-}
-
-/** Fills the journal with groups of B, behind a group of A whose move does not end. */
-async function fullJournal() {
-  const disk = new SimDisk();
-  const node = await newNode(disk);
-  await node.append(100, A);
-  const resume = node.stall(segmentsOf(A));
-  for (let records = 0; records < TINY_SLOTS; records++)
-    if (node.log(B).isDurable) await node.append(TWO_SLOTS, B);
-  expect(node.journal.isFull).toBe(true);
-  return { disk, node, resume };
 }
 
 async function crashed(ids: readonly LogId[] = [A, B]) {
@@ -78,6 +68,15 @@ describe("the groups of many logs", () => {
     const resume = node.stall(/journal$/);
     for (const id of [A, B, DEFAULT]) await node.append(100, id);
     expect(await operationsOf(disk, async () => resume())).toHaveLength(4);
+    await node.settle();
+  });
+
+  it("are not acknowledged before the index entries of an earlier large group", async () => {
+    const node = await newNode(new SimDisk());
+    const resume = node.stall(/\.index$/);
+    for (const bytes of [TOO_LARGE, 100]) await node.append(bytes, A);
+    expect(node.log(A).log.durable).toBe(1);
+    resume();
     await node.settle();
   });
 
@@ -177,6 +176,20 @@ describe("a start", () => {
     expect(node.root.journal.writer).toBeDefined();
   });
 
+  it("goes on without a journal if the disk fills up while the new one is made", async () => {
+    const { disk, promises } = await crashed();
+    disk.fault({ operation: "write", path: /journal$/, effect: "fail", code: "ENOSPC" });
+    const node = await new JournalNode(disk.mount(), promises).start();
+    await node.append(100, DEFAULT, A);
+    await node.settle();
+    expect(disk.files()).not.toContain("data/journal");
+    await node.startJournal();
+    await node.append(100, DEFAULT, A);
+    expect(disk.files()).toContain("data/journal");
+    disk.crash(ALL_LOST);
+    await expectKept(disk, node.promises);
+  });
+
   it.each([
     ["the default log", ["data"]],
     ["a named log", [`data/logs/${A}`]],
@@ -251,7 +264,8 @@ describe("a move of entries that were all cut", () => {
     await diskIsIdle();
     const resume = node.stall(/journal$/);
     node.timers.fire();
-    for (const bytes of [100, 200, MAX_JOURNALED_GROUP_BYTES]) await node.append(bytes, A);
+    for (const bytes of [100, TOO_LARGE]) await node.append(bytes, A);
+    expect(node.log(A).log.durable).toBe(1);
     resume();
     await node.settle();
     await node.close();

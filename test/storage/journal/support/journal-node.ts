@@ -3,7 +3,7 @@ import { expect } from "vitest";
 import { DEFAULT_LOG, type LogId } from "../../../../src/common/log-id.ts";
 import { seededRandom } from "../../../../src/common/ports.ts";
 import { deferred } from "../../../../src/common/promises.ts";
-import { ALL_LOST, type SimDisk } from "../../../../src/sim/disk/index.ts";
+import { ALL_LOST, SimDisk } from "../../../../src/sim/disk/index.ts";
 import { StorageBudgets } from "../../../../src/storage/budgets.ts";
 import { altered, type FileSystem } from "../../../../src/storage/disk/file-system.ts";
 import { type DataDirectory, openDataDirectory } from "../../../../src/storage/index.ts";
@@ -208,6 +208,18 @@ export async function newNode(
   for (const log of node.logs.values()) log.append();
   await node.settle();
   return node;
+}
+
+/** Fills the journal with groups of B, behind a group of A whose move does not end. */
+export async function fullJournal() {
+  const disk = new SimDisk();
+  const node = await newNode(disk);
+  await node.append(100, A);
+  const resume = node.stall(segmentsOf(A));
+  for (let records = 0; records < TINY_SLOTS; records++)
+    if (node.log(B).isDurable) await node.append(TWO_SLOTS, B);
+  expect(node.journal.isFull).toBe(true);
+  return { disk, node, resume };
 }
 
 /** Checks the promises, and then that a power loss takes back nothing that this start found. */

@@ -1,4 +1,5 @@
 import { X509Certificate } from "node:crypto";
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { copyFileSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { createConnection, type Socket } from "node:net";
 import { tmpdir } from "node:os";
@@ -7,6 +8,9 @@ import { Duplex } from "node:stream";
 import { connect as connectTls } from "node:tls";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { filesOf, LocalCluster, runBalsa } from "../../scripts/local-cluster/local-cluster.ts";
+import type { ClusterArguments } from "../../src/cli/connection/cluster-client.ts";
+import { ClusterConnection } from "../../src/cli/connection/cluster-connection.ts";
+import { observe } from "../../src/cli/health/observed.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 import { codecs, connect, type TlsFiles } from "../../src/index.ts";
 import { credentialsOf } from "../../src/wire/grpc/grpc-internals.ts";
@@ -18,7 +22,7 @@ import { eventually, PATIENT } from "../support/until.ts";
 
 const ACCESS = `
 clients:
-  admin: [read, append, admin]
+  admin: [read:*, append, admin]
   reader: [read]
 `;
 /** The number of appends that shows that all nodes still take part. */
@@ -163,6 +167,24 @@ describe("a cluster with TLS", () => {
     expect(cluster.casualties()).toEqual([]);
     await using client = await connectAs(filesOf(certificates, "admin"));
     expect((await client.offsets()).highWatermark).toBe(1);
+  });
+
+  it("is checked without a handshake for each log, which a node would refuse", async () => {
+    await using client = await connectAs(filesOf(certificates, "admin"));
+    await Promise.all(Array.from({ length: 30 }, (_, at) => client.logs.create(`log-${at}`)));
+    await cluster.balsa("wait", "--for", "healthy");
+    const identity = filesOf(certificates, "admin");
+    const flags = { tlsCa: identity.ca, tlsCert: identity.cert, tlsKey: identity.key };
+    const args = { endpoints: cluster.endpoints, timeout: 60_000 } as ClusterArguments;
+    let opened = 0;
+    const count = () => void opened++;
+    subscribe("net.client.socket", count);
+    const { named = [] } = await observe({ ...args, connection: new ClusterConnection(flags) });
+    unsubscribe("net.client.socket", count);
+    expect(named).toHaveLength(30);
+    expect(named.flatMap(({ unconfirmed }) => unconfirmed ?? [])).toEqual([]);
+    expect(opened).toBeGreaterThan(0);
+    expect(opened).toBeLessThan(30);
   });
 
   it("serves clients, and takes a node back, during a flood of handshakes", async () => {

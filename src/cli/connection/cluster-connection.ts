@@ -4,6 +4,7 @@ import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { variablesIn } from "../../runtime/config/variables.ts";
 import { statusWithSegments } from "../../wire/answers/segment-pages.ts";
+import type { CallAccess, NodeConnections } from "../../wire/grpc/calls.ts";
 import type { StatusRequest, WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import type { Access } from "../../wire/tls/identity.ts";
 import { invalidValue } from "../failure.ts";
@@ -37,6 +38,7 @@ export class ClusterConnection {
   readonly #args: IdentityArguments;
   readonly #tokenFiles = new TokenFiles();
   #access: Promise<Access> | undefined;
+  #shared: NodeConnections | undefined;
   #clusterId: string | undefined;
   /** The ids of the running nodes whose advertised address is not an endpoint, by that address. */
   #advertisers: ReadonlyMap<string, string> = new Map();
@@ -87,7 +89,7 @@ export class ClusterConnection {
    * @param logId the log that the calls concern; if omitted, the default log
    * @throws LogError INVALID_ARGUMENT if a file with credentials cannot be used
    */
-  async access(logId?: LogId): Promise<Access> {
+  async access(logId?: LogId): Promise<CallAccess> {
     this.#access ??= import("../../wire/tls/identity.ts").then(({ accessOf }) =>
       accessOf(this.identity()),
     );
@@ -95,11 +97,28 @@ export class ClusterConnection {
     return {
       ...(await this.#access),
       logId,
+      shared: this.#shared,
       get clusterId(): string | undefined {
         return currentClusterId();
       },
       explain: (address, error) => this.explainAdvertised(address, error),
     };
+  }
+
+  /**
+   * Lets the direct calls of `work` share one connection to each node. A node limits how fast an
+   * address may begin TLS handshakes, and would refuse some of a hundred. Calls must not overlap.
+   */
+  async sharing<T>(work: () => Promise<T>): Promise<T> {
+    const calls = await import("../../wire/grpc/calls.ts");
+    const shared = new calls.NodeConnections(await this.access());
+    this.#shared = shared;
+    try {
+      return await work();
+    } finally {
+      this.#shared = undefined;
+      shared.close();
+    }
   }
 
   /** Names the advertised address as the cause when a node is up but cannot be reached there. */

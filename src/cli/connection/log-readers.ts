@@ -30,18 +30,20 @@ export async function askReaders(
   });
   const { address, logs } = await Promise.any(lists).catch(() => ({ address: "", logs: [] }));
   const readers: string[] = [];
-  for (const log of logs.filter(({ id }) => id !== source)) {
-    const access = await connection.access(log.id);
-    const [groups, queues] = await Promise.all([
-      callNode(address, Names, { local: true }, timeoutMs, access).catch(() => undefined),
-      callNode(address, Queues, { local: true }, timeoutMs, access).catch(() => undefined),
-    ]);
-    const all = [
-      ...(groups?.names ?? []),
-      ...(queues?.queues ?? []).map((queue) => ({ ...queue, kind: "queue" })),
-    ];
-    for (const { kind, name = "(encrypted)" } of all.filter((one) => one.source?.id === source))
-      readers.push(`the ${kind} ${printable(name)} of the log ${log.name}`);
-  }
+  await connection.sharing(async () => {
+    for (const log of logs.filter(({ id }) => id !== source)) {
+      const access = await connection.access(log.id);
+      const [groups, queues] = await Promise.all([
+        callNode(address, Names, { local: true }, timeoutMs, access).catch(() => undefined),
+        callNode(address, Queues, { local: true }, timeoutMs, access).catch(() => undefined),
+      ]);
+      const all = [
+        ...(groups?.names ?? []),
+        ...(queues?.queues ?? []).map((queue) => ({ ...queue, kind: "queue" })),
+      ];
+      for (const { kind, name = "(encrypted)" } of all.filter((one) => one.source?.id === source))
+        readers.push(`the ${kind} ${printable(name)} of the log ${log.name}`);
+    }
+  });
   return readers;
 }

@@ -32,7 +32,7 @@ interface ObservedLog extends Observed {
   readonly name: string;
 }
 
-/** So many logs are asked at the same time, each over a connection of its own. */
+/** So many logs are asked at the same time. */
 const LOGS_AT_ONCE = 10;
 
 export function isDown({ role }: WireNodeStatus): boolean {
@@ -56,6 +56,10 @@ export async function observe(args: ClusterArguments): Promise<Observed> {
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
   const nodes = await args.connection.askStatus(endpoints, args.timeout);
+  return args.connection.sharing(() => observeLogs(nodes, args));
+}
+
+async function observeLogs(nodes: Observed["nodes"], args: ClusterArguments): Promise<Observed> {
   const [metrics, ofDefault, { logs, unseen }] = await Promise.all([
     askMetrics(nodes, args),
     askLeader(nodes, undefined, args),

@@ -125,9 +125,13 @@ function sendingToken(token: () => string): Interceptor {
     });
 }
 
+export interface CallAccess extends Access {
+  /** The connections that several calls share. If omitted, each call has one of its own. */
+  readonly shared?: NodeConnections | undefined;
+}
+
 /**
- * Makes one call to the node at `address`, over a connection of its own. Its time does not run out
- * while a slow link moves data.
+ * Makes one call to the node at `address`. Its time does not run out while a slow link moves data.
  * @throws LogError
  */
 export async function callNode<Request, Response>(
@@ -135,11 +139,11 @@ export async function callNode<Request, Response>(
   method: Method<Request, Response>,
   request: Request,
   timeoutMs: number,
-  access?: Access,
+  access?: CallAccess,
 ): Promise<Response> {
-  const connections = new NodeConnections(access);
+  const connections = access?.shared ?? new NodeConnections(access);
   const limit = new AbortController();
-  const sinceCongested = () => connections.sinceCongested();
+  const sinceCongested = () => connections.sinceCongested(address);
   const cancel = afterCongestion(backgroundScheduler, timeoutMs, sinceCongested, () =>
     limit.abort(new LogError("TIMEOUT", `${address}: no answer within ${timeoutMs} ms`)),
   );
@@ -151,6 +155,6 @@ export async function callNode<Request, Response>(
     throw access?.explain?.(address, LogError.from(thrown)) ?? thrown;
   } finally {
     cancel();
-    connections.close();
+    if (access?.shared === undefined) connections.close();
   }
 }

@@ -14,6 +14,7 @@ export const LONGEST_TESTS: readonly string[] = [
   "test/cluster/shop.test.ts",
   "test/cluster/tls.test.ts",
   "test/compatibility/data.test.ts",
+  "test/compatibility/journal-data.test.ts",
   "test/compatibility/named-logs-data.test.ts",
   "test/compatibility/surface.test.ts",
   "test/containers/cluster.test.ts",

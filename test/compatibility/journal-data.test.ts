@@ -1,0 +1,124 @@
+import { createHash } from "node:crypto";
+import { mkdtempSync, readdirSync, readFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { LocalCluster, runBalsa } from "../../scripts/local-cluster/local-cluster.ts";
+import { SINCE_VERSION } from "../../src/common/cluster-version.ts";
+import { codecs, connect } from "../../src/index.ts";
+import { ProcessCluster } from "../support/cluster.ts";
+import { PreviousRelease, RELEASES } from "../support/previous-release.ts";
+import { eventually, PATIENT } from "../support/until.ts";
+
+/** One node that is killed and started again with different programs. */
+class KilledNode {
+  /** The values that each log has acknowledged. */
+  readonly #values: ReadonlyMap<string, string[]>;
+  readonly #nodes: LocalCluster;
+
+  constructor(nodes: LocalCluster, logs: readonly string[]) {
+    this.#nodes = nodes;
+    this.#values = new Map(logs.map((name) => [name, []]));
+  }
+
+  get directory(): string {
+    return this.#nodes.node("n1").dataDirectory;
+  }
+
+  /** Starts the node, and checks that each log has all its records. */
+  async opensWhole(program?: string): Promise<void> {
+    this.#nodes.start("n1", program);
+    await this.#nodes.waitForLeader();
+    await using client = await this.#connect();
+    for (const [name, values] of this.#values) {
+      const log = name === "default" ? client : client.log(name);
+      const found = [];
+      for await (const { value } of log.tail({ from: "start", to: "end", codec: codecs.text }))
+        found.push(value);
+      expect(found).toEqual(values);
+    }
+  }
+
+  /**
+   * Kills the node when each log has a record that only a journal has. Records stay there for half
+   * a second, so a busy machine may need several attempts.
+   */
+  async killWithJournals(program?: string): Promise<void> {
+    await eventually("every log has a record that only a journal has", async () => {
+      await this.appendAndKill();
+      if (await this.#endsInJournals()) return true;
+      await this.opensWhole(program);
+      return false;
+    });
+    const verdicts = (await runBalsa("verify", this.directory)).trim().split("\n");
+    const counted = verdicts.filter((line) => /: ok: .* only in the journal/.test(line));
+    expect(counted).toHaveLength(this.#values.size);
+  }
+
+  async appendAndKill(): Promise<void> {
+    await using client = await this.#connect();
+    const producers = [...this.#values].map(([name, values]) => {
+      const log = name === "default" ? client : client.log(name);
+      return { values, producer: log.producer({ codec: codecs.text }) };
+    });
+    // A release creates the journal of a named log only after its first records.
+    for (let round = 0; round < 5; round++)
+      await Promise.all(
+        producers.map(async ({ producer, values }) => {
+          const value = `record ${values.length}`;
+          await producer.append({ value });
+          values.push(value);
+        }),
+      );
+    await this.#nodes.kill("n1", "SIGKILL");
+  }
+
+  async #endsInJournals(): Promise<boolean> {
+    for (const [name, values] of this.#values) {
+      const dumped = await runBalsa("dump", this.directory, "--log", name, "--records");
+      expect(dumped).toContain(values.at(-1));
+      const [, ofJournal = ""] = dumped.split(/\/journal\n/);
+      if (!ofJournal.includes(values.at(-1) ?? "")) return false;
+    }
+    return true;
+  }
+
+  #connect() {
+    return connect({ endpoints: [this.#nodes.node("n1").clientAddress], retry: PATIENT });
+  }
+}
+
+/** Returns a hash of each file. A start that is refused replaces only the lock of the dead node. */
+function filesIn(directory: string): Record<string, string> {
+  const files = readdirSync(directory, { recursive: true, withFileTypes: true })
+    .filter((file) => file.isFile() && !/^(LOCK|node\.ndjson)/.test(file.name))
+    .map(({ name, parentPath }) => join(parentPath, name));
+  const hashOf = (path: string) => createHash("sha1").update(readFileSync(path)).digest("hex");
+  return Object.fromEntries(files.map((path) => [path, hashOf(path)]));
+}
+
+describe.each(RELEASES)("a directory of release $commit", ({ commit, clusterVersion }) => {
+  it("opens with the entries in its journals, and goes back only after a clean stop", async () => {
+    const { program } = new PreviousRelease(commit);
+    const directory = mkdtempSync(join(tmpdir(), "balsa-journals-"));
+    const nodes = await LocalCluster.create({ directory, size: 1 });
+    await using cluster = await ProcessCluster.run(nodes, program);
+    const named = clusterVersion >= SINCE_VERSION.logs ? ["orders"] : [];
+    for (const name of named) await cluster.balsa("log", "create", name);
+    const node = new KilledNode(nodes, ["default", ...named]);
+    // The first release has no journal.
+    await (clusterVersion === 1 ? node.appendAndKill() : node.killWithJournals(program));
+    await node.opensWhole();
+
+    await node.killWithJournals();
+    const before = filesIn(node.directory);
+    nodes.start("n1", program);
+    const refusal = await eventually("the release has ended", () => cluster.casualties()[0]);
+    expect(refusal).toMatch(/hard-state\.0 has format version 3.*nothing was changed/);
+    expect(filesIn(node.directory)).toEqual(before);
+
+    await node.opensWhole();
+    await cluster.stopNode("n1");
+    await node.opensWhole(program);
+  });
+});

@@ -285,12 +285,13 @@ groups:
           fix: "`balsa certs renew` makes new ones; copy them over the old files"
       - alert: BalsaSyncsSlow
         expr: >-
-          histogram_quantile(0.99, rate(balsa_wal_fsync_duration_seconds_bucket[5m])) > 0.5
+          (histogram_quantile(0.99, rate(balsa_wal_fsync_duration_seconds_bucket[5m])) > 0.5
+          or on(instance) rate(balsa_wal_journal_full_total[5m]) > 0)
           unless on(instance) balsa_problem{kind=~"diskSlow|diskStalled"}
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: The disk of {{ $labels.instance }} needs more than half a second for a sync
+          summary: The disk of {{ $labels.instance }} needs more than half a second for a sync, or cannot keep up with the journal
           fix: See what else uses this disk
 
       - record: balsa:commits_slow

@@ -125,6 +125,11 @@ export class LogNode implements NodeApi {
       () => this.#default.status(),
       () => this.#space.freeBytes,
     );
+    registry.counted(
+      "balsa_wal_journal_full_total",
+      "Times that appends found the journal full, and had to wait for the disk.",
+      () => directory.journal.writer?.timesFull ?? 0,
+    );
     addReadinessGauges(registry, this, validation.handshakes);
     context.members.onChange(() => {
       this.#notAdded = undefined;

@@ -5,6 +5,7 @@ import {
   type File,
   type FileSystem,
 } from "../../storage/disk/file-system.ts";
+import { JOURNAL_FILE, nameOf } from "../../storage/disk/layout.ts";
 import { doublingBounds, type NodeMetrics } from "./metrics.ts";
 
 /** Buckets from 50 µs (faster than any disk syncs) to 1.6 s (far too slow for a cluster). */
@@ -13,8 +14,8 @@ const SYNC_SECONDS = doublingBounds(50e-6, 16);
 const WRITE_BYTES = doublingBounds(256, 19);
 
 /**
- * Wraps a file system to measure the writes to the `.log` files of segments. All other calls are
- * passed through. The simulator does not use this wrapper.
+ * Wraps a file system to measure the writes to the `.log` files of segments and to the journal.
+ * All other calls are passed through. The simulator does not use this wrapper.
  */
 export function measuredFileSystem(
   beneath: FileSystem,
@@ -23,7 +24,7 @@ export function measuredFileSystem(
 ): FileSystem {
   const syncing = metrics.histogram(
     "balsa_wal_fsync_duration_seconds",
-    "Time until the disk had each write into a segment's log file.",
+    "Time until the disk had each write into the journal or a segment's log file.",
     SYNC_SECONDS,
   );
   const writing = metrics.histogram(
@@ -51,17 +52,17 @@ export function measuredFileSystem(
     batches.observe(bytes);
     all.value += bytes;
   };
-  const measured = (file: File): File => ({
+  const measured = (file: File, count: typeof written): File => ({
     path: file.path,
     size: () => file.size(),
     read: (into, position) => file.read(into, position),
     async write(chunks, position) {
-      written(chunks, await timed(file.write(chunks, position)));
+      count(chunks, await timed(file.write(chunks, position)));
     },
     async writeAndSync(chunks, position) {
       const seconds = await timed(file.writeAndSync(chunks, position));
       syncing.observe(seconds);
-      written(chunks, seconds);
+      count(chunks, seconds);
     },
     sync: async () => syncing.observe(await timed(file.sync())),
     truncate: (length) => file.truncate(length),
@@ -70,7 +71,10 @@ export function measuredFileSystem(
   return altered(beneath, {
     async open(path, mode, writes) {
       const file = await beneath.open(path, mode, writes);
-      return mode === "read" || !path.endsWith(".log") ? file : measured(file);
+      if (mode === "read") return file;
+      if (path.endsWith(".log")) return measured(file, written);
+      // The entries of the journal are counted when they move to their segments.
+      return nameOf(path) === JOURNAL_FILE ? measured(file, () => undefined) : file;
     },
   });
 }

@@ -27,6 +27,7 @@ export class JournalWriter {
   /** Whether the newest record says that some slots are needed. */
   #declaresHolds = false;
   #isFull = false;
+  #timesFull = 0;
   #isStopping = false;
   #failure: { readonly thrown: unknown } | undefined;
 
@@ -41,6 +42,11 @@ export class JournalWriter {
   /** Whether groups wait until logs have moved older entries. */
   get isFull(): boolean {
     return this.#isFull;
+  }
+
+  /** How often a group has found the journal full. */
+  get timesFull(): number {
+    return this.#timesFull;
   }
 
   get hasFailed(): boolean {
@@ -100,7 +106,9 @@ export class JournalWriter {
     const { holds, ring } = this;
     const { oldest } = holds;
     const taken = this.#take(ring.room(oldest));
+    const wasFull = this.#isFull;
     this.#isFull = taken.length === 0 && this.#waiting.length > 0;
+    if (this.#isFull && !wasFull) this.#timesFull++;
     if (this.#isFull) return this.#waitForRoom();
     if (taken.length === 0 && !this.#isRestDue()) return;
     for (const { user } of taken) holds.add(user);

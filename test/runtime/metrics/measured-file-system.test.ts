@@ -37,6 +37,16 @@ describe("the measured file system", () => {
     expect(values()["balsa_wal_fsync_duration_seconds_sum"]).toBeCloseTo(0.00006);
   });
 
+  it("measures the syncs of the journal, but not its bytes", async () => {
+    const { disk, values } = await measured();
+    const file = await disk.open("/d/journal", "create", "synced");
+    await file.writeAndSync([new Uint8Array(8192)], 0);
+    expect(values()).toMatchObject({
+      balsa_wal_fsync_duration_seconds_count: 1,
+      balsa_wal_written_bytes_total: 0,
+    });
+  });
+
   it("does not count a separate sync as a write", async () => {
     const { disk, values } = await measured();
     const file = await disk.open(SEGMENT, "create");

@@ -93,6 +93,7 @@ describe("a full journal", () => {
   it("makes a named log wait until the oldest entries have moved", async () => {
     const { node, resume } = await fullJournal();
     expect(node.log(B).isDurable).toBe(false);
+    expect(node.journal.timesFull).toBe(1);
     resume();
     await node.settle();
     expect(node.journal.isFull).toBe(false);

@@ -26,8 +26,8 @@ export function recoveryLines(operations: readonly Facts[]): readonly RecoveryLi
     const end = Number(position) + Number(bytes);
     const range = `${operation} ${bytes} bytes of ${file}, from byte ${position}`;
     if (file === JOURNAL) {
-      const text = "go through the journal of small writes, and begin a new one";
-      if (lines.at(-1)?.text !== text) lines.push({ text, changes: true });
+      const text = "read the journal, for small writes that are not in a segment yet";
+      if (lines.at(-1)?.text !== text) tell(text);
     } else if (operation === "truncate") tell(`cut ${file} ${detail} bytes`);
     else if (bytes === undefined) tell(`${operation} ${file} ${detail}`.trim());
     else if (!file.endsWith(".log") || file === active) tell(range);

@@ -5,6 +5,8 @@ import type { Scenario, Variant } from "./scenario.ts";
 /** Segments are so small that they fill up and are deleted within seconds. */
 const SEGMENT_BYTES = 1800;
 const RETAINED_SEGMENTS = 5;
+/** The smallest journal takes groups of 4 KB, so a hundred records count as a large batch. */
+const JOURNAL_BYTES = 64 << 10;
 
 const KEEP_LITTLE: Partial<LogSettings> = { retentionBytes: RETAINED_SEGMENTS * SEGMENT_BYTES };
 
@@ -35,6 +37,7 @@ export function sandboxOptions({ nodes, variant }: Scenario): SimulationOptions 
     nodes,
     founders: nodes,
     segmentBytes: SEGMENT_BYTES,
+    journalBytes: JOURNAL_BYTES,
     maxInflightMessages: 4,
     maxAppendEntriesBytes: 2048,
     maxUncommittedBytes: 1 << 16,

@@ -19,7 +19,8 @@ const DELAY_MS_MAX = 22;
 const APPENDS_AT_ONCE = 12;
 const CONSUMED_AT_ONCE = 10;
 /**
- * A batch of this many records is too large for the journal, and goes straight into its segment.
+ * A batch of this many records is too large for the sandbox's journal, and goes straight into its
+ * segment.
  */
 const TORN_RECORDS = 100;
 /** The number and size of the batches with which some variants fill their log at the start. */

@@ -114,8 +114,8 @@ export const RECOVERY: Lesson = {
     "lacks (paper, Figure 2 and 5.3). How to read a file after a crash is not part of Raft.",
   balsa:
     "The index entry as the proof that an entry was synced, and that a lost index is rebuilt. " +
-    "Small writes are acknowledged earlier, once two copies are in a journal: a start gets " +
-    "them from there.",
+    "Small writes are acknowledged earlier, once two copies are in the node's journal. " +
+    "After a crash, the node gets them from there.",
   steps: [
     {
       text: "Tear a write: a client appends a large batch, and one node loses power half way.",

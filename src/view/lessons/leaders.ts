@@ -350,8 +350,9 @@ export const SPLIT_VOTE: Lesson = {
   minutes: 4,
   text:
     "Here are five nodes, so a majority is three. At the beginning the leader is killed for you. " +
-    "Two of the others notice it at nearly the same moment, and both ask for votes. Each node " +
-    "has one vote in each term: for the first that asks, if its log is up to date.",
+    "Then n1 and n2 time out together. For a moment they cannot hear each other, so both ask " +
+    "for votes. Each node has one vote in each term: for the first that asks, if its log is up " +
+    "to date.",
   watchFor: [
     "Play slowly, or step by step. Votes travel between the circles: green is yes, red is no.",
     "Count the votes of the two candidates, drawn with a dashed circle. Each also votes for " +
@@ -373,8 +374,8 @@ export const SPLIT_VOTE: Lesson = {
     "A term may end without a leader. Random election timeouts make a second split unlikely " +
     "(paper, 5.2).",
   balsa:
-    "A node that grants a pre-vote holds back for a moment, so splits are rare here. This run " +
-    "was chosen from more than a thousand.",
+    "A node that grants a pre-vote holds back for a moment. So splits are rare if all nodes " +
+    "hear each other.",
   steps: [
     {
       text: "Play slowly, until two nodes are candidates in the same term.",
@@ -392,8 +393,20 @@ export const SPLIT_VOTE: Lesson = {
         now.readyLeader !== undefined && now.termOf(now.readyLeader) > (splitTermOf(begin) ?? 0),
     },
   ],
-  // This seed was found by trial. If the nodes draw other random numbers, a new one is needed.
-  scenario: { seed: 1768, nodes: 5, actions: [{ atMs: 2600, verb: "kill", node: "leader" }] },
+  // About one seed in 25 splits the votes evenly. If the timing changes, a new one is needed.
+  scenario: {
+    seed: 2,
+    nodes: 5,
+    variant: "quiet",
+    actions: [
+      { atMs: 2590, verb: "cut", node: "n1", to: "n2" },
+      { atMs: 2590, verb: "cut", node: "n2", to: "n1" },
+      { atMs: 2600, verb: "kill", node: "leader" },
+      { atMs: 2625, verb: "time-out", node: "n1" },
+      { atMs: 2625, verb: "time-out", node: "n2" },
+      { atMs: 2720, verb: "reconnect" },
+    ],
+  },
   startMs: 2500,
   speed: "1/50",
   onRealNodes: false,

@@ -21,7 +21,7 @@ export class Link {
 }
 
 /**
- * Watches the other nodes for all logs that rest (docs/internals/wire.md). One pulse to each peer
+ * Watches the other nodes for all logs that rest (docs/internals/raft.md). One pulse to each peer
  * replaces the heartbeats of all resting logs that this node leads.
  */
 export class Pulses {

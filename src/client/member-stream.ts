@@ -10,8 +10,10 @@ import type {
   JoinGroupResponse,
 } from "../wire/messages/log-messages.ts";
 import type { AppendAck } from "./append-buffer.ts";
+import { changed } from "./binding.ts";
 import type { ClientContext } from "./calls.ts";
 import { type AppendExpectation, wireCondition } from "./conditions.ts";
+import { ResultStream } from "./result-stream.ts";
 
 /** Heartbeats are frequent, so that nearly all of the lease is left if the process is paused. */
 const HEARTBEAT_MS = 250;
@@ -38,6 +40,9 @@ export class MemberStream {
   readonly #life = new Scope();
   /** The number of unanswered appends. */
   #appends = 0;
+  /** True if an append has succeeded since the last heartbeat. */
+  #isBusy = false;
+  #results: ResultStream | undefined;
   #commit: (Deferred<void> & { readonly next: number }) | undefined;
   #cancelSign: Cancel | undefined;
 
@@ -83,7 +88,41 @@ export class MemberStream {
   }
 
   /** Appends the batch and moves the group to `next`, both in one entry of the log. */
-  async append(
+  async append(results: Results, next: number, signal: AbortSignal): Promise<AppendAck> {
+    const { batch, expect, recordCount } = results;
+    let streamed: AppendAck | LogError | undefined;
+    this.#appends++;
+    try {
+      // A false condition is an ordinary outcome, which must not cost two attempts.
+      const stream = expect === undefined && !signal.aborted ? this.#resultStream() : undefined;
+      if (stream) streamed = await stream.append({ batch, recordCount, sequence: next }, signal);
+      // A failed append is repeated as a call, because only a call has the complete error. The
+      // leader recognizes a duplicate.
+      const ack =
+        streamed === undefined || streamed instanceof LogError
+          ? await this.#callAppend(results, next, signal)
+          : streamed;
+      this.#isBusy = true;
+      return ack;
+    } catch (thrown) {
+      if (!(streamed instanceof LogError) || streamed.outcome !== "unknown") throw thrown;
+      const error = LogError.from(thrown);
+      throw changed(error, error.message, { outcome: "unknown" });
+    } finally {
+      this.#appends--;
+    }
+  }
+
+  /** Returns the stream for appends. It is opened when one append closely follows another. */
+  #resultStream(): ResultStream | undefined {
+    if (this.#results?.isOver === false) return this.#results;
+    if (!this.#isBusy || this.#life.signal.aborted) return undefined;
+    const { producerEpoch = 0, producerId = 0 } = this.#opened ?? {};
+    this.#results = ResultStream.open(this.#context, this.#channel, { producerId, producerEpoch });
+    return this.#results;
+  }
+
+  async #callAppend(
     { batch, recordCount, expect }: Results,
     next: number,
     signal: AbortSignal,
@@ -93,12 +132,7 @@ export class MemberStream {
     const request = { batch, recordCount, ...stamp, ...wireCondition(expect) };
     // A lost leader may never answer, so the call ends with the stream.
     using scope = new Scope().follow(signal).follow(this.#life.signal);
-    this.#appends++;
-    try {
-      return await this.#channel.unary("Append", request, scope.signal, true);
-    } finally {
-      this.#appends--;
-    }
+    return await this.#channel.unary("Append", request, scope.signal, true);
   }
 
   /** Leaves the group, so that another member can take over. */
@@ -117,6 +151,8 @@ export class MemberStream {
   #live(everyMs: number): void {
     this.#cancelSign = this.#context.scheduler.after(everyMs, () => {
       this.#call.write({ join: null });
+      if (!this.#isBusy && this.#appends === 0) this.#results?.close();
+      this.#isBusy = false;
       this.#live(everyMs);
     });
   }
@@ -137,6 +173,7 @@ export class MemberStream {
     if (this.#life.signal.aborted) return;
     this.#life.end(reason);
     this.#cancelSign?.();
+    this.#results?.close();
     this.#commit?.reject(reason);
     this.#ended.resolve(reason);
   }

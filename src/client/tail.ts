@@ -133,10 +133,10 @@ export class TailIterator<V> implements Tail<V> {
     const { signal } = scope;
     for await (const batch of this.#iterate(signal)) {
       for (const record of batch) {
-        if (this.#slice.isOver) await this.#slice.next();
         if (signal.aborted) return this.#throwUnlessStopped(signal.reason);
         this.#position = record.offset + 1;
         yield record;
+        if (this.#slice.isOver) await this.#slice.next();
       }
     }
   }
@@ -147,10 +147,10 @@ export class TailIterator<V> implements Tail<V> {
     const { signal } = scope;
     for await (const records of this.#iterate(signal)) {
       for (const batch of inParts(records, options.maxRecords ?? Infinity)) {
-        if (this.#slice.isOver) await this.#slice.next();
         if (signal.aborted) return this.#throwUnlessStopped(signal.reason);
         this.#position = (batch.at(-1)?.offset ?? 0) + 1;
         yield batch;
+        if (this.#slice.isOver) await this.#slice.next();
       }
     }
   }
@@ -210,7 +210,7 @@ export class TailIterator<V> implements Tail<V> {
     const { onUndecodable = refuseUndecodable, textKeysOnly } = this.#options;
     let decoded: LogRecord<V>[] = [];
     for (const record of records) {
-      if (this.#slice.isOver) await this.#slice.next();
+      if (record !== records[0] && this.#slice.isOver) await this.#slice.next();
       signal.throwIfAborted();
       if (textKeysOnly === true && typeof record.key !== "string") continue;
       try {
@@ -224,6 +224,7 @@ export class TailIterator<V> implements Tail<V> {
       }
     }
     if (decoded.length > 0) yield decoded;
+    if (this.#slice.isOver) await this.#slice.next();
   }
 
   /** Advances the position without delivering a record. */
@@ -330,31 +331,18 @@ export class TailIterator<V> implements Tail<V> {
     signal: AbortSignal,
     served: () => void,
   ): AsyncGenerator<LogRecord[], void, void> {
-    const { joinsMessages = false, maxBytes = DEFAULT_MAX_BYTES, newestOnly } = this.#options;
-    const request: TailRequest = {
-      fromOffset: this.#position ?? 0,
-      consistency: this.#consistency,
-      rawFrames: true,
-      maxBytes,
-      minHighWatermark: this.#bound,
-      key: this.#keys?.key,
-      keyPrefix: this.#keys?.prefix,
-      newestOnly,
-    };
-    const { binding, scheduler } = this.#context;
-    const channel = await binding.channel(address, signal, this.#options.consistency === "local");
-    // A paused node does not refuse a connection, and pings begin only once the connection is
-    // ready.
-    using beginning = new Scope().limit(scheduler, BEGIN_TIMEOUT_MS, binding.congestion(address));
-    using stream = new Scope().follow(signal).follow(beginning.signal);
-    const source = channel.serverStream("Tail", request, stream.signal);
+    const { joinsMessages = false, maxBytes = DEFAULT_MAX_BYTES } = this.#options;
+    const from = this.#position ?? 0;
+    using stream = new Scope().follow(signal);
+    const open = (offset: number) => this.#messages(address, offset, stream.signal);
+    const { background } = this.#context;
+    const source = joinsMessages ? arrivals(open, from, maxBytes, background) : open(from);
     try {
-      for await (const arrived of joinsMessages ? arrivals(source, weightOf, maxBytes) : source) {
-        beginning[Symbol.dispose]();
+      for await (const arrived of source) {
         const messages = "frames" in arrived ? [arrived] : arrived;
         // An empty first message does not count, because the node may then fail to read.
         const isServed = ({ highWatermark, nextOffset }: TailResponse): boolean =>
-          nextOffset > request.fromOffset || nextOffset >= highWatermark;
+          nextOffset > from || nextOffset >= highWatermark;
         if (messages.some(isServed)) served();
         if (!this.#begun) await this.#begin(messages[0] as TailResponse);
         const { fault, next, records } = this.#unpack(messages);
@@ -368,6 +356,35 @@ export class TailIterator<V> implements Tail<V> {
       }
     } finally {
       if (joinsMessages) stream.end(new LogError("CLOSED", "the loop has ended"));
+    }
+  }
+
+  /** Yields the messages of one `Tail` call. */
+  async *#messages(
+    address: string,
+    fromOffset: number,
+    signal: AbortSignal,
+  ): AsyncGenerator<TailResponse, void, void> {
+    const { maxBytes = DEFAULT_MAX_BYTES, newestOnly } = this.#options;
+    const request: TailRequest = {
+      fromOffset,
+      consistency: this.#consistency,
+      rawFrames: true,
+      maxBytes,
+      minHighWatermark: this.#bound,
+      key: this.#keys?.key,
+      keyPrefix: this.#keys?.prefix,
+      newestOnly,
+    };
+    const { binding, scheduler } = this.#context;
+    const channel = await binding.channel(address, signal, this.#options.consistency === "local");
+    // A paused node does not refuse a connection, and pings begin only once the connection is
+    // ready.
+    using beginning = new Scope().limit(scheduler, BEGIN_TIMEOUT_MS, binding.congestion(address));
+    using call = new Scope().follow(signal).follow(beginning.signal);
+    for await (const message of channel.serverStream("Tail", request, call.signal)) {
+      beginning[Symbol.dispose]();
+      yield message;
     }
   }
 
@@ -435,11 +452,6 @@ export class TailIterator<V> implements Tail<V> {
     this.#highWatermark = Math.max(this.#highWatermark, highWatermark);
     sawEnd(this.#context, highWatermark);
   }
-}
-
-/** Estimates the memory of a message. Even a message without records uses some. */
-function weightOf({ frames }: TailResponse): number {
-  return frames.length + 256;
 }
 
 function* inParts<T>(items: T[], maxLength: number): Generator<T[]> {

@@ -8,8 +8,9 @@ const SLICE_MS = 5;
 /**
  * Keeps a loop that calls the user's code from starving the event loop. Records that have already
  * arrived are delivered through promises alone, so no timer or message would be handled until the
- * last record. That would stall group heartbeats, acknowledgements and embedded nodes. Before each
- * call of the user's code, write `if (slice.isOver) await slice.next()`.
+ * last record. That would stall group heartbeats, acknowledgements and embedded nodes. Between two
+ * calls of the user's code, write `if (slice.isOver) await slice.next()`. If the loop also waits
+ * for records, write it before that wait, or it would delay each record that ends the wait.
  */
 export class TimeSlice {
   readonly #ports: Pick<ClientPorts, "clock" | "scheduler">;

@@ -78,4 +78,18 @@ export const LOG_BUGS: readonly Mutant[] = [
     ],
     simulation: { faults: "remove-member,crash-at-catalogue" },
   },
+  {
+    name: "rest-loses-timer",
+    title: "a replica that wakes from a rest takes its cancelled timer for a running one",
+    source: "a lost wake-up",
+    breaks: "Followers do not campaign, and a leader sends no heartbeats.",
+    edits: [
+      {
+        file: "runtime/replica/deadline.ts",
+        find: "    this.#timerAtMs = Number.POSITIVE_INFINITY;\n    this.#cancel?.();",
+        replace: "    this.#cancel?.();",
+      },
+    ],
+    simulation: { faults: "logs" },
+  },
 ];

@@ -71,16 +71,26 @@ export function heardAtRest(state: RaftState, peer: NodeId, atMs: number): void 
 
 /** Ends the rest before `event` is handled. A follower wakes its leader, too. */
 export function wake(state: RaftState, event: RaftEvent): void {
-  const { config, nowMs, role } = state;
+  const { nowMs, role } = state;
   state.resting = false;
   if (role.role === "leader") {
     role.activeMs = nowMs;
-    // After a pause of this process the contacts are old, so CheckQuorum is due at once.
-    const contactsMs = [...role.followers.values()].map(({ lastContactMs }) => lastContactMs);
-    const sinceMs = contactsMs.length === 0 ? nowMs : Math.max(...contactsMs);
-    role.heartbeatDueMs = sinceMs + config.heartbeatIntervalMs;
+    role.heartbeatDueMs = firstHeartbeatMs(state, role, event);
   } else if (role.role === "follower" && role.leader !== undefined) {
     const isLeaderAwake = event.type === "received" && event.from === role.leader.leaderId;
     if (!isLeaderAwake) acknowledge(state, role.leader);
   }
+}
+
+/**
+ * Returns when a leader that wakes sends its heartbeats and checks its quorum. That is at once,
+ * unless the event sends entries or a read round to followers that were heard a moment ago.
+ */
+function firstHeartbeatMs(state: RaftState, leader: LeaderState, { type }: RaftEvent): number {
+  const { config, nowMs } = state;
+  const sinceMs = nowMs - config.electionTimeoutMsMin;
+  const isHeard = (voter: NodeId) =>
+    (leader.followers.get(voter)?.lastContactMs ?? nowMs) > sinceMs;
+  const sends = type === "proposed" || type === "readRequested";
+  return sends && hasQuorum(state, isHeard) ? nowMs + config.heartbeatIntervalMs : nowMs;
 }

@@ -30,7 +30,10 @@ export class Rest {
     wake: () => void,
   ): void {
     const { options, transport } = this.#context;
-    const { electionTimeoutMsMin: silenceMs, heartbeatIntervalMs: pulseEveryMs } = options;
+    const { electionTimeoutMsMin: silenceMs, heartbeatIntervalMs: beatMs } = options;
+    // Pulses are most of what an idle node does, so they are rarer than heartbeats if the timeout
+    // leaves room for that.
+    const pulseEveryMs = Math.max(beatMs, Math.min(2 * beatMs, silenceMs / 2));
     const watch = transport.rest?.({ leads, peers, silent, pulseEveryMs, silenceMs, wake });
     this.#current = watch && { peers, watch };
     this.#hasLed ||= leads;

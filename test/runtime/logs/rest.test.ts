@@ -45,11 +45,11 @@ describe("an idle named log", () => {
     await simulation.runFor(90_000);
     expect(counts.steps).toBe(before.steps);
     for (const { lastContactMs = 0 } of raftOn(leader)?.peers ?? [])
-      expect(simulation.time.nowMs - lastContactMs).toBeLessThan(200);
+      expect(simulation.time.nowMs - lastContactMs).toBeLessThan(300);
     for (const log of [on(leader), on(one)]) {
       const contacts = log.metrics().filter(({ name }) => name.endsWith("last_contact_seconds"));
       const seconds = contacts.flatMap(({ samples }) => samples.map(({ value }) => value));
-      expect(seconds.map((value) => value < 0.2)).toEqual([true, true]);
+      expect(seconds.map((value) => value < 0.3)).toEqual([true, true]);
       expect([log.healthy, log.behind, log.problems()]).toEqual([true, undefined, []]);
     }
     await cluster.result(on(one).replica().reader.gate.pass());

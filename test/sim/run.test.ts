@@ -425,15 +425,15 @@ describe("a simulation of three nodes", () => {
     `violates no check while members change under every fault (${MEMBERS_SEEDS} seeds)`,
     async () => {
       const violations: string[] = [];
-      const reached = new Set<string>();
-      for (let seed = FIRST_SEED; seed < FIRST_SEED + MEMBERS_SEEDS; seed++) {
-        const result = await run(seed, "members");
+      const missing = new Set<string>(RARE_STATE_NAMES.filter((one) => one.startsWith("members.")));
+      // Few seeds truncate a change, and any change of timing makes them other ones.
+      for (let runs = 0; runs < (missing.size > 0 ? 6 : 1) * MEMBERS_SEEDS; runs++) {
+        const result = await run(FIRST_SEED + runs, "members");
         violations.push(...violationsOf(result));
-        for (const state of Object.keys(result.rareStates)) reached.add(state);
+        for (const state of Object.keys(result.rareStates)) missing.delete(state);
       }
       expect(violations).toEqual([]);
-      const states = RARE_STATE_NAMES.filter((name) => name.startsWith("members."));
-      expect(states.filter((name) => !reached.has(name))).toEqual([]);
+      expect([...missing]).toEqual([]);
     },
     MEMBERS_SEEDS * 15_000,
   );

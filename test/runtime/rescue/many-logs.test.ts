@@ -82,20 +82,8 @@ async function killedWithJournals(seed: number) {
 }
 
 describe("a rescue after a crash", () => {
-  it("copies a log with its entries in the journal, wherever it is interrupted", async () => {
+  it("copies a log from another node with its entries in that node's journal", async () => {
     const { cluster, orders, disk } = await killedWithJournals(7);
-    const paths = ["n1", "n2"];
-    const run = async (fileSystem: FileSystem) => void (await rescue(fileSystem, paths));
-    const ends = new Set<number | undefined>();
-    for await (const { disk: left, label, side } of everyBoundary(() => undefined, run, disk)) {
-      if (side === "before" || !/(sync|rename).*logs/i.test(label)) continue;
-      left.crash(ALL_LOST);
-      const again = await Rescue.open({ fileSystem: left.mount(), random: seededRandom(2) }, paths);
-      const { gaps, logs } = await again.preview();
-      expect(gaps, label).toEqual([]);
-      ends.add(logs[0]?.log.nextOffset);
-    }
-    expect([...ends]).toEqual([3]);
     const { best, gaps, logs } = await rescued(cluster, disk);
     expect([best.path, gaps, logs[0]?.best.nodeId]).toEqual(["n1", [], "n2"]);
     expect(await cluster.counts(orders)).toEqual([3]);
@@ -261,8 +249,7 @@ describe("a rescue of many logs", () => {
   });
 
   it("can be repeated wherever it was interrupted", async () => {
-    const { disk } = await twoDisks(4, 1);
-    for (const path of disk.files()) if (path.startsWith("n3/")) disk.remove(path);
+    const { disk } = await killedWithJournals(7);
     const run = async (fileSystem: FileSystem) => void (await rescue(fileSystem, ["n1", "n2"]));
     let repeated = 0;
     for await (const { disk: left, label, side } of everyBoundary(() => undefined, run, disk)) {
@@ -275,6 +262,7 @@ describe("a rescue of many logs", () => {
         expect(plan, label).toMatchObject({
           best: { path: "n1" },
           logs: [{ log: { nextOffset: 3 } }],
+          gaps: [],
         });
       }
       expect(lines((await verify(left, "n1")).filter(isCorruption)), label).toEqual([]);

@@ -1,4 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
+import { processMistakes } from "../../src/client/client-warnings.ts";
 import { Mistakes, type Names } from "../../src/client/mistakes.ts";
 import { createNode } from "../../src/embedding/create-node.ts";
 import { createTestCluster, type TestCluster } from "../../src/embedding/test-cluster.ts";
@@ -9,9 +10,12 @@ const js = (given: unknown) => given as never;
 
 /**
  * Returns the process warnings during `action`. Each is emitted only once, so tests use new names.
+ * A mistake without a name may have been made by another test file, so those are counted afresh.
  */
 async function warningsOf(action: () => unknown): Promise<string[]> {
   using emit = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+  const fresh = new Mistakes((text) => process.emitWarning(text, "BalsaWarning"));
+  using _ = vi.spyOn(processMistakes, "report").mockImplementation(fresh.report.bind(fresh));
   await action();
   return emit.mock.calls
     .filter(([, type]) => type === js("BalsaWarning"))

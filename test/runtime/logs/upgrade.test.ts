@@ -25,11 +25,24 @@ function withOldPeers(ports: NodePorts, isOld: () => boolean): NodePorts {
   return { ...ports, transport: Object.assign(transport, { meet: meetOld }) };
 }
 
+/** Drops the messages that arrive for a log, for as long as `muted` has its id. */
+function withMutedLogs(ports: NodePorts, muted: ReadonlySet<string>): NodePorts {
+  const { transport } = ports;
+  const open = transport.openLog.bind(transport);
+  transport.openLog = (logId, handler) => {
+    const received = handler.received.bind(handler);
+    handler.received = (...args) => (muted.has(logId) ? undefined : received(...args));
+    return open(logId, handler);
+  };
+  return ports;
+}
+
 /** Founds a cluster with three named logs at the old version, and restarts it with the new one. */
 async function oldCluster(seed: number) {
   let isOld = true;
+  const muted = new Set<string>();
   const cluster = await LogsCluster.withLogs(seed, {
-    ports: (_nodeId, ports) => withOldPeers(ports, () => isOld),
+    ports: (_nodeId, ports) => withOldPeers(withMutedLogs(ports, muted), () => isOld),
   });
   const ids = [await cluster.create("a"), await cluster.create("b"), await cluster.create("c")];
   for (const id of ids) await cluster.appendTo(id, "old");
@@ -37,7 +50,7 @@ async function oldCluster(seed: number) {
   for (const host of cluster.simulation.hosts) await restart(cluster, host);
   await cluster.simulation.runFor(3000);
   expect(versionsIn(cluster)).toEqual(Array.from({ length: 12 }, () => OLD_VERSION));
-  return { cluster, ids };
+  return { cluster, ids, muted };
 }
 
 async function restart(cluster: LogsCluster, host: SimHost): Promise<void> {
@@ -102,22 +115,17 @@ describe.each(SEEDS)("an upgrade with seed %i", (seed) => {
   });
 
   it("names a log without a majority, which is raised later without another call", async () => {
-    const { cluster, ids } = await oldCluster(seed);
-    const path = new RegExp(`logs/${ids[1]}/`);
+    const { cluster, ids, muted } = await oldCluster(seed);
     const { nodeId } = await cluster.leader();
     const others = cluster.simulation.hosts.filter((host) => host.nodeId !== nodeId);
-    for (const { disk } of others)
-      disk.fault({ operation: "write", path, effect: "hang", times: 1000 });
+    muted.add(ids[1] as string);
     expect(await cluster.result(upgradeOn(cluster, nodeId))).toMatchObject({
       code: "UNAVAILABLE",
       outcome: "unknown",
       message: expect.stringContaining("not raised yet: b;"),
     });
-    for (const host of others) {
-      cluster.simulation.kill(host);
-      host.disk.clearFaults();
-      await cluster.restarted(host);
-    }
+    muted.clear();
+    for (const host of others) await restart(cluster, host);
     await untilAllRaised(cluster, 4);
     const again = upgradeOn(cluster, (await cluster.leader()).nodeId);
     expect(await cluster.result(again)).toEqual({ clusterVersion: CLUSTER_VERSION });

@@ -101,7 +101,9 @@ describe("The leader of a queue", () => {
     const { leader, proposals, state } = defaultLog.replica() as Replica;
     const gone = new RawWorker(cluster, nodeId, { leaseMs: 1000 });
     const isDealing = () => state.queues.lastId > 0 && proposals.pending > 0;
-    await cluster.until("a deal is under way", isDealing);
+    // A deal takes less time than `until` leaves between two looks.
+    for (let looks = 0; looks < 1000 && !isDealing(); looks++) await settle(0.1);
+    expect(isDealing()).toBe(true);
     leader.stopped(new LogError("UNAVAILABLE", "an entry is corrupt"));
     leader.stopped(undefined);
     const other = await RawWorker.join(cluster);

@@ -172,6 +172,14 @@ export function acknowledgeDurable(state: RaftState): void {
   if (durableMatch(state, role.leader) > role.leader.repliedMatch) acknowledge(state, role.leader);
 }
 
+/** A leader that saves its commit notices must hear of waiting readers before its next message. */
+export function readersChanged(state: RaftState, waiting: boolean): void {
+  const { commitIndex, mayRest, role } = state;
+  state.readersWait = waiting;
+  if (!waiting || !mayRest || role.role !== "follower" || role.leader === undefined) return;
+  if (role.leader.repliedMatch > commitIndex) acknowledge(state, role.leader);
+}
+
 /**
  * Tells a leader of an older term about the newer term, and nothing else. The answer echoes no read
  * round: if that node wins the newer term, the answer must not count for a round with the same

@@ -93,7 +93,7 @@ export function advanceCommitIndex(state: RaftState, leader: LeaderState): void 
   commitTo(state, index);
   leader.uncommitted.committed(index);
   leader.activeMs = state.nowMs;
-  leader.commitNoticeDueMs = state.nowMs + COMMIT_NOTICE_MS;
+  if (!leader.savesNotices) leader.commitNoticeDueMs = state.nowMs + COMMIT_NOTICE_MS;
   if (first) noopCommitted(state, leader);
 }
 

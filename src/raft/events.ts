@@ -41,7 +41,12 @@ export type RaftEvent =
   /** Answers `confirmTerm`: the peer at its configured address has `term` on its disk. */
   | { readonly type: "termConfirmed"; readonly term: Term }
   /** Clients have proposed entries. They share one append, and one message to each follower. */
-  | { readonly type: "proposed"; readonly proposals: readonly Proposal[] }
+  | {
+      readonly type: "proposed";
+      readonly proposals: readonly Proposal[];
+      /** True if many logs of this node are busy, so that each should save messages. */
+      readonly amongMany?: boolean;
+    }
   /** All entries up to `last` are synced. Its term tells it from an earlier entry at that index. */
   | { readonly type: "entriesPersisted"; readonly last: EntryId }
   | { readonly type: "hardStatePersisted"; readonly hardState: HardState }

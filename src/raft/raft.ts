@@ -3,6 +3,7 @@ import { LogIndex, type NodeId, Term } from "../common/brand.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import {
   acknowledgeDurable,
+  readersChanged,
   recvAppendEntries,
   recvAppendEntriesResult,
 } from "./append-entries.ts";
@@ -114,6 +115,8 @@ function handle(state: RaftState, event: RaftEvent): void {
       state.confirmedTerm = Term(Math.max(state.confirmedTerm, event.term));
       return;
     case "proposed":
+      if (state.role.role === "leader")
+        state.role.savesNotices = state.mayRest && event.amongMany === true;
       return propose(state, event.proposals);
     case "entriesPersisted":
       return entriesPersisted(state, event.last);
@@ -160,8 +163,7 @@ function handle(state: RaftState, event: RaftEvent): void {
       state.disk.low = event.low;
       return;
     case "readersChanged":
-      state.readersWait = event.waiting;
-      return;
+      return readersChanged(state, event.waiting);
     case "readRequested":
       return requestRead(state, event.requestId);
     case "transferRequested":

@@ -64,12 +64,13 @@ export function recordSent(state: RaftState, { to, term, last, bytes }: Sent): v
   if (follower !== undefined) replicateTo(state, role, to, follower);
 }
 
-/** @param isRoutine true if nothing waits for the answers, so that a recent notice is enough */
+/** @param isRoutine true if nothing waits for the answers, so that a recent message is enough */
 export function sendHeartbeats(state: RaftState, leader: LeaderState, isRoutine = false): void {
   leader.heartbeatDueMs = state.nowMs + state.config.heartbeatIntervalMs;
   leader.commitNoticeDueMs = undefined;
   for (const [to, follower] of leader.followers) {
-    if (!isRoutine || !hasFreshNotice(state, follower)) sendHeartbeat(state, leader, to, follower);
+    if (!isRoutine || needsHeartbeat(state, leader, follower))
+      sendHeartbeat(state, leader, to, follower);
     follower.resume();
     replicateTo(state, leader, to, follower);
   }
@@ -78,11 +79,18 @@ export function sendHeartbeats(state: RaftState, leader: LeaderState, isRoutine 
 /** A commit notice replaces a heartbeat for this share of the heartbeat interval. */
 const NOTICE_LASTS = 0.75;
 
-/** Whether the follower has just acknowledged the whole log and learned that it is committed. */
-function hasFreshNotice({ config, log, mayRest, nowMs }: RaftState, follower: Progress): boolean {
-  const { commitSent, matchIndex, noticeMs, state } = follower;
-  if (!mayRest || nowMs - noticeMs > NOTICE_LASTS * config.heartbeatIntervalMs) return false;
-  return state === "replicate" && matchIndex === log.lastIndex && commitSent === log.lastIndex;
+/** A follower that has just acknowledged the whole log needs no heartbeat, in two cases. */
+function needsHeartbeat(state: RaftState, leader: LeaderState, follower: Progress): boolean {
+  const { config, log, mayRest, nowMs } = state;
+  const { heartbeatIntervalMs: intervalMs, electionTimeoutMsMin } = config;
+  if (!mayRest || follower.state !== "replicate" || follower.matchIndex < log.lastIndex)
+    return true;
+  // A recent notice has told it that everything is committed.
+  if (follower.commitSent === log.lastIndex)
+    return nowMs - follower.noticeMs > NOTICE_LASTS * intervalMs;
+  // The next entries will tell it, or else the next heartbeat, which is still in good time.
+  const mayWait = leader.savesNotices && 4 * intervalMs <= electionTimeoutMsMin;
+  return !mayWait || nowMs - follower.lastContactMs >= intervalMs;
 }
 
 /**

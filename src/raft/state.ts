@@ -82,6 +82,8 @@ export interface LeaderState {
   activeMs: number;
   /** When to send the new commitIndex to followers that no other message would reach. */
   commitNoticeDueMs: number | undefined;
+  /** If true, only waiting readers cause a commit notice. Others wait for the next message. */
+  savesNotices: boolean;
   /** Set while the leadership is handed to a follower. Meanwhile nothing is appended. */
   transfer: Transfer | undefined;
 }

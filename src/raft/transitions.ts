@@ -139,6 +139,7 @@ export function becomeLeader(state: RaftState): void {
       heartbeatDueMs: state.nowMs + state.config.heartbeatIntervalMs,
       activeMs: nowMs,
       commitNoticeDueMs: undefined,
+      savesNotices: false,
       transfer: undefined,
     },
     state.hardState,

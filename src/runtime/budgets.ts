@@ -8,6 +8,7 @@ import { StorageBudgets } from "../storage/budgets.ts";
 import type { FileSystem } from "../storage/disk/file-system.ts";
 import { type SharedDisk, sharedDisk } from "../storage/disk/shared-disk.ts";
 import { DEFAULT_REMOTE_CACHE_BYTES } from "../storage/remote/block-cache.ts";
+import { BusyLogs } from "./busy-logs.ts";
 import { InflightWindows } from "./inflight-windows.ts";
 import { type KeyBudgets, keyBudgets } from "./replica/reads/key-budgets.ts";
 import { Scrubber } from "./scrubber.ts";
@@ -50,6 +51,7 @@ interface BudgetPorts {
  * number of logs (docs/internals/budgets.md).
  */
 export class NodeBudgets {
+  readonly busyLogs: BusyLogs;
   readonly storage: StorageBudgets;
   /**
    * The file system of the named logs. The default log bypasses it and never waits, because all
@@ -79,7 +81,8 @@ export class NodeBudgets {
   constructor(options: BudgetOptions, ports: BudgetPorts) {
     const { clock, fileSystem, scheduler } = ports;
     const { namedLogFiles = MAX_NAMED_LOG_FILES, scrubBytesPerSecond } = options;
-    this.storage = new StorageBudgets(fileSystem);
+    this.busyLogs = new BusyLogs(clock);
+    this.storage = new StorageBudgets(fileSystem, this.busyLogs);
     this.sharedDisk = sharedDisk(fileSystem, namedLogFiles);
     this.remoteCache = new Budget(options.remoteCacheBytes ?? DEFAULT_REMOTE_CACHE_BYTES);
     this.tick = new SharedTick(clock, scheduler, options.heartbeatIntervalMs);

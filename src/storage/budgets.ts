@@ -22,9 +22,19 @@ export class StorageBudgets {
   readonly indexEntries = new Budget(MAX_CACHED_INDEX_BYTES);
   /** Reading a segment's whole index needs much memory, so only one such read runs at a time. */
   readonly surveys = new Sequencer();
+  readonly #busyLogs: { readonly count: number };
 
-  constructor(fileSystem: FileSystem) {
+  constructor(fileSystem: FileSystem, busyLogs: { readonly count: number } = { count: 1 }) {
+    this.#busyLogs = busyLogs;
     this.segmentFiles = new FilePool(fileSystem);
     this.compactedFiles = new FilePool(fileSystem);
+  }
+
+  /**
+   * The memory for the frames of one busy log. Logs that took more would make each other release
+   * their caches again and again, and V8 frees that memory only in full collections.
+   */
+  get frameShare(): number {
+    return MAX_CACHED_FRAME_BYTES / Math.max(1, this.#busyLogs.count);
   }
 }

@@ -180,6 +180,7 @@ export class Effects implements Sender {
         : this.#parts.proposals.stamp(effect, group);
     if (effect.source !== "leader") this.#context.observeEntries?.(frames, this.#context.logRef);
     if (this.#context.tracer.detailed) this.#traceAppended(frames);
+    this.#context.budgets.busyLogs.appended(this.#context.logRef.id);
     this.#applier.appending(frames);
     this.#context.log.append(frames);
   }

@@ -10,6 +10,8 @@ const FIRST_SLOTS = 1024;
  * slab is twice as large, up to half of the cache's limit.
  */
 const FIRST_SLAB_BYTES = 16 << 10;
+/** Besides the frames up to its limit, a cache has the slab that it fills and two empty ones. */
+const BYTES_PER_LIMIT = 2.5;
 
 /** A buffer that is filled from start to end with short runs of frames. */
 interface Slab {
@@ -45,8 +47,8 @@ interface Chunk extends Piece {
  * hold 60 MB of them.
  */
 export class TailCache implements Holder {
-  readonly #limitBytes: number;
-  readonly #slabBytes: number;
+  readonly #maxLimitBytes: number;
+  #limitBytes: number;
   #chunks: Chunk[] = [];
   /**
    * Where each entry starts, in bytes since the cache was created. This is a ring buffer: an
@@ -71,8 +73,12 @@ export class TailCache implements Holder {
     this.#next = lastIndex + 1;
     this.#written = lastIndex;
     this.#prevChain = chain;
+    this.#maxLimitBytes = limitBytes;
     this.#limitBytes = limitBytes;
-    this.#slabBytes = Math.ceil(limitBytes / 2);
+  }
+
+  get #slabBytes(): number {
+    return Math.ceil(this.#limitBytes / 2);
   }
 
   /**
@@ -126,6 +132,17 @@ export class TailCache implements Holder {
       if (chunk.start >= this.#end) this.#chunks.pop();
       else chunk.bytes = chunk.bytes.subarray(0, this.#end - chunk.start);
     }
+  }
+
+  /**
+   * Sets the limit so that the cache needs at most `bytes`, with its unused slabs. The limit is a
+   * power of two, because every change of it makes those slabs useless.
+   */
+  fitInto(bytes: number): void {
+    const fitting = 2 ** Math.floor(Math.log2(bytes / BYTES_PER_LIMIT));
+    const limitBytes = Math.min(this.#maxLimitBytes, Math.max(2 * FIRST_SLAB_BYTES, fitting));
+    if (limitBytes !== this.#limitBytes) this.#free.length = 0;
+    this.#limitBytes = limitBytes;
   }
 
   /**
@@ -281,7 +298,7 @@ export class TailCache implements Holder {
   }
 
   #reuse(slab: Slab): void {
-    if (slab.memory.length < this.#slabBytes) return;
+    if (slab.memory.length !== this.#slabBytes) return;
     slab.used = 0;
     if (this.#free.length * this.#slabBytes < this.#limitBytes) this.#free.push(slab);
   }

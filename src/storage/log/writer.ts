@@ -235,6 +235,7 @@ export class LogWriter {
       for (const chunk of chunks) segment.digest.update(chunk);
     await synced;
     if (isEmptyGroup(group)) return indexed?.();
+    cache.fitInto(this.#files.budgets.frameShare);
     cache.evict(group.last);
     this.#indexEntries.add(group, indexed);
     this.#files.budgets.frames.report(cache, cache.bytes);

@@ -439,7 +439,8 @@ export class ProposalQueue {
 
   #propose(group: readonly ProposedEntry[]): void {
     if (this.#context.leader.lostEntry !== undefined) return this.rejected(group, 0, "notLeader");
-    this.#context.core.post({ type: "proposed", proposals: group }, { group });
+    const amongMany = this.#context.budgets.busyLogs.areMany;
+    this.#context.core.post({ type: "proposed", proposals: group, amongMany }, { group });
   }
 
   #stampMs(accepted: readonly ProposedEntry[]): number {

@@ -149,10 +149,11 @@ function durableMatch({ log }: RaftState, { verifiedIndex }: FollowedLeader): Lo
 
 /**
  * Answers entries that may not be on disk yet. The acknowledgement follows when they are synced. An
- * answer before that only shows that this node is alive, so one for each heartbeat is enough.
+ * answer before that only shows that this node is alive, so one for each heartbeat is enough. A log
+ * that may rest skips heartbeats, so it is often silent for longer.
  */
 function acknowledgeAppend(state: RaftState, leader: FollowedLeader, last: LogIndex): void {
-  if (durableMatch(state, leader) >= last || isLongSilent(state, leader))
+  if (durableMatch(state, leader) >= last || isLongSilent(state, leader, state.mayRest ? 2 : 1))
     acknowledge(state, leader);
 }
 
@@ -161,8 +162,9 @@ function hasNews(state: RaftState, leader: FollowedLeader): boolean {
   return durableMatch(state, leader) > leader.repliedMatch || isLongSilent(state, leader);
 }
 
-function isLongSilent({ config, nowMs }: RaftState, { repliedMs }: FollowedLeader): boolean {
-  return nowMs - (repliedMs ?? Number.NEGATIVE_INFINITY) >= config.heartbeatIntervalMs;
+function isLongSilent(state: RaftState, { repliedMs }: FollowedLeader, intervals = 1): boolean {
+  const silentMs = state.nowMs - (repliedMs ?? Number.NEGATIVE_INFINITY);
+  return silentMs >= intervals * state.config.heartbeatIntervalMs;
 }
 
 /** Acknowledges entries that have been synced since the last answer. */

@@ -126,6 +126,26 @@ describe("the cache of recent frames", () => {
     expect(cache.byteLength(cache.firstIndex, 20 as LogIndex)).toBeLessThanOrEqual(LIMIT);
   });
 
+  it("stays within its share of the node's memory, and grows again when it may", () => {
+    const cache = new TailCache(0 as LogIndex, SEED, MAX_TAIL_CACHE_BYTES);
+    let tail = emptyTail(SEED);
+    const peakWithin = (share: number) => {
+      const sizes = Array.from({ length: 300 }, (_, at) => {
+        const added = stampFrames(tail, LARGE_SEGMENTS, Term(1), 1, [data(at, 1, 10_000)]);
+        for (const { header, bytes } of added) tail = nextTail(tail, header, bytes.length, false);
+        cache.append(FrameBlock.of(added));
+        cache.fitInto(share);
+        cache.evict(tail.last.index);
+        return cache.bytes;
+      });
+      // The slabs of the earlier size go first.
+      return Math.max(...sizes.slice(200));
+    };
+    expect(peakWithin(16 << 20)).toBeGreaterThan(MAX_TAIL_CACHE_BYTES);
+    expect(peakWithin(400_000)).toBeLessThan(400_000);
+    expect(peakWithin(16 << 20)).toBeGreaterThan(MAX_TAIL_CACHE_BYTES);
+  });
+
   it("supplies the frames of large groups, while older ones come from the disk", async () => {
     const disk = await newDisk();
     const { log, heard } = await openLog(disk.mount());

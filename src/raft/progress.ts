@@ -42,6 +42,8 @@ interface Inflight {
  */
 export class Progress {
   lastContactMs: number;
+  /** The time of the last answer. Moving data also counts as contact, but not as an answer. */
+  answeredMs = Number.NEGATIVE_INFINITY;
   /** The highest ReadIndex round that the follower has echoed. */
   readRound = 0;
   /** The highest commitIndex that the leader has sent to the follower. */
@@ -117,6 +119,7 @@ export class Progress {
   /** Records what every answer contains, whether the logs match or not. */
   answered(nowMs: number, { diskLow, readersWait, readRound }: AppendEntriesResult): void {
     this.lastContactMs = nowMs;
+    this.answeredMs = nowMs;
     this.readRound = Math.max(this.readRound, readRound);
     this.readersWait = readersWait === true;
     this.#diskLow = diskLow;

@@ -89,8 +89,8 @@ function needsHeartbeat(state: RaftState, leader: LeaderState, follower: Progres
   if (follower.commitSent === log.lastIndex)
     return nowMs - follower.noticeMs > NOTICE_LASTS * intervalMs;
   // The next entries will tell it, or else the next heartbeat, which is still in good time.
-  const mayWait = leader.savesNotices && 4 * intervalMs <= electionTimeoutMsMin;
-  return !mayWait || nowMs - follower.lastContactMs >= intervalMs;
+  const mayWait = leader.savesNotices && 3 * intervalMs <= electionTimeoutMsMin;
+  return !mayWait || nowMs - follower.answeredMs >= intervalMs;
 }
 
 /**

@@ -90,6 +90,25 @@ describe("a new commitIndex", () => {
     }
   });
 
+  it("waits for the second heartbeat among many busy logs, even while data moves", () => {
+    const solo = leader();
+    solo.node.step({ type: "restAllowed" });
+    solo.receive("n3", appended(1, 1));
+    solo.timeOut();
+    solo.node.propose(["a"], { amongMany: true });
+    solo.sync();
+    solo.nowMs++;
+    for (const follower of ["n2", "n3"]) solo.receive(follower, appended(1, 2));
+    const atNextDeadline = () => {
+      solo.nowMs = solo.node.deadlineMs;
+      solo.node.step({ type: "streamBusy", peer: "n2" });
+      solo.node.step({ type: "timedOut" });
+      return solo.sent("n2");
+    };
+    expect(atNextDeadline()).toEqual([]);
+    expect(atNextDeadline()).toMatchObject([{ entries: [], leaderCommit: 2 }]);
+  });
+
   it("is sent at once to a follower at which readers wait, and only to that one", () => {
     const solo = leader();
     const waits = (match: number) => ({ ...appended(1, match), readersWait: true });

@@ -140,10 +140,10 @@ export class TestNode {
     this.step({ type: "proposed", proposals: [{ bytes: ENTRY_BYTES, membership }] });
   }
 
-  propose(values: readonly string[], { makesRoom = false } = {}): void {
+  propose(values: readonly string[], { makesRoom = false, amongMany = false } = {}): void {
     this.#proposed = values;
     const proposals = values.map(() => ({ bytes: ENTRY_BYTES, makesRoom }));
-    this.step({ type: "proposed", proposals });
+    this.step({ type: "proposed", proposals, amongMany });
   }
 
   /** @returns whether a write was waiting. */

@@ -5,6 +5,8 @@ import type { LogApi } from "../../../src/runtime/node-api.ts";
 import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
 import { LogsCluster, logOn } from "./logs-cluster.ts";
 
+type Reader = ReturnType<LogApi["replica"]>["reader"];
+
 const payload = encodeRecordBatch([{ key: undefined, value: Buffer.from("a"), headers: [] }]);
 const APPEND = { payload, recordCount: 1, producer: undefined };
 const ROUNDS = 30;
@@ -24,7 +26,7 @@ async function withLogs(count: number) {
       };
     },
   });
-  const cluster = await LogsCluster.withLogs(1, { ports: counting });
+  const cluster = await LogsCluster.withLogs(1, { ports: counting, heartbeatIntervalMs: 150 });
   const ids: string[] = [];
   for (let at = 0; at < count; at++) ids.push(await cluster.create(`log-${at}`));
   await cluster.simulation.runFor(10_000);
@@ -53,20 +55,24 @@ describe("One of many busy logs", () => {
   it("lets its next entries carry a commit, and a heartbeat the last one", async () => {
     const { after, cluster, committed, counts } = await withLogs(4);
     const [before, later] = [5, 25].map((round) => after(round * ROUND_MS, () => counts.messages));
-    const seen = Promise.all([before, later, after(LAST_MS + 220, committed)]);
+    const seen = Promise.all([before, later, after(LAST_MS + 320, committed)]);
     const [first = 0, last = 0, records] = await cluster.result(seen);
     // Two followers get each entry and answer it. Notices would make six messages of these four.
     expect((last - first) / (20 * 4)).toBeLessThan(4.5);
     expect(records).toBe(ROUNDS);
   });
 
-  it("does not keep a reader waiting that comes to a follower", async () => {
+  const minHighWatermark = Offset(ROUNDS);
+  it.each([
+    ["a tail", (reader: Reader) => reader.waitBeyond(Offset(ROUNDS - 1))],
+    ["a read of a session", (reader: Reader) => reader.offsets("local", { minHighWatermark })],
+  ])("does not keep %s waiting that comes to a follower", async (_name, read) => {
     const { after, cluster, committed, follower } = await withLogs(4);
-    const before = after(LAST_MS + 20, committed);
-    const read = after(LAST_MS + 21, () =>
-      follower.replica().reader.waitBeyond(Offset(ROUNDS - 1)),
-    );
-    const seen = Promise.all([before, after(LAST_MS + 26, committed), read]);
-    expect(await cluster.result(seen)).toEqual([ROUNDS - 1, ROUNDS, undefined]);
+    const seen = Promise.all([
+      after(LAST_MS + 20, committed),
+      after(LAST_MS + 26, committed),
+      after<unknown>(LAST_MS + 21, () => read(follower.replica().reader)),
+    ]);
+    expect((await cluster.result(seen)).slice(0, 2)).toEqual([ROUNDS - 1, ROUNDS]);
   });
 });

@@ -252,6 +252,8 @@ export class LogReader {
       throw new LogError("UNAVAILABLE", "this node has not learned yet what is committed", {
         hint: "it needs to hear from a leader; try again or ask another node",
       });
-    await reachBound(this.#waiters, this.#context.scheduler, options);
+    const { scheduler, state } = this.#context;
+    if ((options.minHighWatermark ?? 0) > state.highWatermark) this.#reportReaders(true);
+    await reachBound(this.#waiters, scheduler, options);
   }
 }

@@ -160,10 +160,11 @@ export class NamedDirectories {
   /**
    * Starts the journal, unless a log has not yet taken its entries from the previous one. The
    * default log must be open, and {@link recover} must have run.
+   * @returns false if only the room on the disk is missing.
    */
-  async startJournal(options: JournalOptions): Promise<void> {
+  async startJournal(options: JournalOptions): Promise<boolean> {
     const isTaken = this.idsOf("ready").every((id) => this.#recovered.has(id));
-    if (isTaken) await this.#root.journal.start(options);
+    return !isTaken || this.#root.journal.start(options);
   }
 
   /**

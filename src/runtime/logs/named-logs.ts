@@ -227,11 +227,13 @@ export class NamedLogs {
   }
 
   /** Every pass tries this, because a deletion or free space may have made it possible. */
-  #startJournal(): Promise<void> {
+  async #startJournal(): Promise<void> {
     const { random, scheduler } = this.#host.ports;
     const { journalBytes: bytes } = this.#defaultLog.context.options;
     const failed = (thrown: unknown): void => this.#host.fail(thrown);
-    return this.#directories.startJournal({ random, scheduler, bytes, failed });
+    const hasRoom = await this.#directories.startJournal({ random, scheduler, bytes, failed });
+    // The monitor reports when a disk is no longer low, but not when it has room for the journal.
+    if (!hasRoom && !this.#isDiskLow && !this.#stopped) this.#followLater();
   }
 
   #followLater(): void {

@@ -49,13 +49,14 @@ export class NodeJournal {
   /**
    * Replaces the journal of the previous process with an empty one, if the disk has room for it.
    * Every log must have taken its entries from the old one. Calls must not overlap.
+   * @returns false if the disk has no room.
    */
-  async start(options: JournalOptions): Promise<void> {
-    if (this.#writer !== undefined) return;
+  async start(options: JournalOptions): Promise<boolean> {
+    if (this.#writer !== undefined) return true;
     const { scheduler, random, bytes = JOURNAL_BYTES, failed } = options;
     const { fileSystem, hardState, space, stored } = this.#place;
     await this.#remove();
-    if (!(await space.hasRoomFor(bytes))) return;
+    if (!(await space.hasRoomFor(bytes))) return false;
     const journalId = randomInteger(random, 1, MAX_JOURNAL_ID);
     const ring = await JournalRing.create(fileSystem, stored.path, journalId, bytes).catch(
       (thrown: unknown) => {
@@ -63,9 +64,13 @@ export class NodeJournal {
       },
     );
     // The disk filled up after the check. Nothing relies on the file yet, so delete it.
-    if (ring === undefined) return this.#remove();
+    if (ring === undefined) {
+      await this.#remove();
+      return false;
+    }
     await hardState.update({ journalId });
     this.#writer = new JournalWriter(ring, scheduler, failed);
+    return true;
   }
 
   /** Keeps the file from being deleted until {@link leave} is called for this log. */

@@ -123,7 +123,7 @@ export class JournalNode {
     await this.#recover(id, await named.open(id, isNew ? { log, cluster: CLUSTER } : undefined));
   }
 
-  startJournal(slots = TINY_SLOTS): Promise<void> {
+  startJournal(slots = TINY_SLOTS) {
     return this.named.startJournal({
       scheduler: this.timers,
       random: seededRandom(this.root.hardState.current.incarnation),

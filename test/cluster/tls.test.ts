@@ -179,10 +179,13 @@ describe("a cluster with TLS", () => {
     let opened = 0;
     const count = () => void opened++;
     subscribe("net.client.socket", count);
-    const { named = [] } = await observe({ ...args, connection: new ClusterConnection(flags) });
+    // A log has no leader for a moment while it is handed to its preferred one.
+    await eventually("a majority confirms every log", async () => {
+      opened = 0;
+      const { named = [] } = await observe({ ...args, connection: new ClusterConnection(flags) });
+      return named.filter(({ unconfirmed }) => unconfirmed === undefined).length === 30;
+    });
     unsubscribe("net.client.socket", count);
-    expect(named).toHaveLength(30);
-    expect(named.flatMap(({ unconfirmed }) => unconfirmed ?? [])).toEqual([]);
     expect(opened).toBeGreaterThan(0);
     expect(opened).toBeLessThan(30);
   });

@@ -8,6 +8,9 @@ import { getHeapSpaceStatistics, setFlagsFromString } from "node:v8";
  * No `MALLOC_*` variable is set: every node would need one, for a twentieth of its memory.
  */
 const YOUNG_GENERATION = /semi.space/;
+/** How far the heap may grow between full collections. Many logs double what is in use. */
+const GROWTH_PERCENT = { fewLogs: 100, manyLogs: 40 };
+const HEAP_GROWTH = /heap.growing/;
 const V8_FLAGS: readonly (readonly [flag: string, unlessGiven: RegExp])[] = [
   // The young generation keeps the 1 or 2 MiB that it has at the start. V8 frees the buffers of
   // messages when it collects it, so a larger one holds many more of them.
@@ -16,7 +19,7 @@ const V8_FLAGS: readonly (readonly [flag: string, unlessGiven: RegExp])[] = [
   // less than marking it in steps.
   ["--no-incremental-marking", /incremental.marking/],
   // Without this flag the heap may grow to four times what is in use.
-  ["--heap-growing-percent=100", /heap.growing/],
+  [`--heap-growing-percent=${GROWTH_PERCENT.fewLogs}`, HEAP_GROWTH],
   // Without this flag, V8 allocates the objects of appends in the old generation once a few have
   // survived a collection, and only a full collection frees them.
   ["--no-allocation-site-pretenuring", /site.pretenuring/],
@@ -34,20 +37,28 @@ const MANY_LOGS = 16;
 const YOUNG_BYTES_FOR_MANY_LOGS = 8 << 20;
 const CHECK_EVERY_MS = 1000;
 
+/** Keeps the sizes of the heap's generations fitted to the number of logs. */
+export function fitHeap(countLogs: () => number): void {
+  const [fitsYoung, fitsOld] = [!isGiven(YOUNG_GENERATION), !isGiven(HEAP_GROWTH)];
+  const fit = (): void => {
+    const hasManyLogs = countLogs() >= MANY_LOGS;
+    const percent = hasManyLogs ? GROWTH_PERCENT.manyLogs : GROWTH_PERCENT.fewLogs;
+    if (fitsOld) setFlagsFromString(`--heap-growing-percent=${percent}`);
+    if (fitsYoung) fitYoungGeneration(hasManyLogs);
+  };
+  fit();
+  setInterval(fit, CHECK_EVERY_MS).unref();
+}
+
 /**
  * Lets the young generation grow while the node has many logs. What a log keeps from one append to
  * the next then lives longer, and would survive a small young generation. That makes collections
  * slow, and fills the old generation with garbage.
  */
-export function fitYoungGeneration(countLogs: () => number): void {
-  if (isGiven(YOUNG_GENERATION)) return;
-  const fit = (): void => {
-    const wantedBytes = countLogs() >= MANY_LOGS ? YOUNG_BYTES_FOR_MANY_LOGS : 0;
-    const factor = Math.max(1, Math.round(wantedBytes / youngBytes()));
-    setFlagsFromString(`--semi-space-growth-factor=${factor}`);
-  };
-  fit();
-  setInterval(fit, CHECK_EVERY_MS).unref();
+function fitYoungGeneration(hasManyLogs: boolean): void {
+  const wantedBytes = hasManyLogs ? YOUNG_BYTES_FOR_MANY_LOGS : 0;
+  const factor = Math.max(1, Math.round(wantedBytes / youngBytes()));
+  setFlagsFromString(`--semi-space-growth-factor=${factor}`);
 }
 
 function youngBytes(): number {

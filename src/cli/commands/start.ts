@@ -1,7 +1,7 @@
 import { defineCommand } from "../command.ts";
 import { openFileLimit } from "../../server/process-metrics.ts";
 import { loadConfig } from "../../server/node-config.ts";
-import { fitYoungGeneration, setV8Flags } from "../../server/v8-flags.ts";
+import { fitHeap, setV8Flags } from "../../server/v8-flags.ts";
 import { configFlags, configFlagsIn } from "../arguments/config-flags.ts";
 import { exitBecause, exitOnUnexpected, stopRequests } from "../node-exit.ts";
 
@@ -35,7 +35,7 @@ export const start = defineCommand({
     const logger = openNodeLogger(resolved.config.node.nodeId, args.logFormat);
     exitOnUnexpected(logger);
     const running = await runNode(resolved, { limits, logger, halt: exitBecause });
-    fitYoungGeneration(() => running.node.logs().length);
+    fitHeap(() => running.node.logs().length);
     process.exitCode = await stopRequests();
     await running.close();
     // Sockets that peers keep half open would delay the exit by seconds.

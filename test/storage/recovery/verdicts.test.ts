@@ -175,7 +175,8 @@ describe("`verify` agrees with a start of the node", () => {
   )("with one file corrupt: %s, %s", async (name, kind) => {
     const image = await prepareImage(name);
     // This start opens only the default log. The corruption matrix starts whole nodes.
-    const faults = faultsOf(image, "n1", kind).filter(({ file }) => !file.startsWith("data/logs/"));
+    const ofNamedLogs = /^data\/(logs\/|log-list)/;
+    const faults = faultsOf(image, "n1", kind).filter(({ file }) => !ofNamedLogs.test(file));
     const cases = sampleOf(faults).map((one) => [one]);
     expect(await disagreements(diskOf(image), cases)).toEqual([]);
   });

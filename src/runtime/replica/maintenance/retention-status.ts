@@ -127,10 +127,11 @@ function ageReason(
   retentionMs: number,
 ): string {
   const { nowMs } = input;
-  if (nowMs === undefined)
-    return `retention.ms keeps ${ageText(retentionMs)}, but the leader's clock is not trusted`;
+  const keeps = `retention.ms keeps ${ageText(retentionMs)}`;
+  // This is so in a leader's first seconds too, when no clock is wrong.
+  if (nowMs === undefined) return `${keeps}, but a majority has yet to confirm the leader's time`;
   const age = ageText(Math.max(0, nowMs - newestMs(input, segment)));
-  return `retention.ms keeps ${ageText(retentionMs)}, its newest record is ${age} old`;
+  return `${keeps}, its newest record is ${age} old`;
 }
 
 function untilSnapshot(input: RetentionStatusInput, { uncoveredBytes }: Survey): string {

@@ -31,6 +31,13 @@ describe("the retention status of a segment", () => {
     );
   });
 
+  it("gives no age, and blames no clock, until a majority has confirmed the time", () => {
+    const settings = settingsOf({ retentionMs: 600_000 });
+    expect(told({ settings, nowMs: undefined })[1]).toBe(
+      "1.log retained: retention.ms keeps 10m, but a majority has yet to confirm the leader's time",
+    );
+  });
+
   it.each([
     { retentionBytes: 1 << 30 },
     { retentionBytes: 1 },

@@ -61,6 +61,8 @@ describe("a cluster on real processes", () => {
     const promoted = await run("members", "promote", "n3", "--json");
     expect(rolesIn(promoted)).toEqual(["n1 voter", "n2 voter", "n3 voter"]);
 
+    // With a named log, the replaced node leaves the cluster in a step of its own.
+    expect(await run("log", "create", "orders")).toMatchObject({ code: 0 });
     nodes.get("n3")?.child.kill("SIGKILL");
     await nodes.get("n3")?.finished;
     const replaced = await run("members", "replace", "n3", "n4", peerOf("n4"), "--json");

@@ -1,15 +1,10 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Admin, ClusterMember, MemberChange } from "../../client/admin.ts";
-import type { Client } from "../../client/index.ts";
-import { LogError } from "../../common/errors.ts";
-import { bytesText } from "../../runtime/config/quantity.ts";
 import { type ClusterArguments, clusterFlags, withClient } from "../connection/cluster-client.ts";
 import { defineCommand, type OutputArguments } from "../command.ts";
-import { EXIT, Failure } from "../failure.ts";
-import { logsText } from "../health/named-logs.ts";
-import { elapsedText, grouped } from "../output/numbers.ts";
+import { EXIT } from "../failure.ts";
+import { noteOn } from "../members/member-text.ts";
+import { membersAfterElection, untilLeft, untilVoter } from "../members/until-changed.ts";
 import { asTable, printObject, printRows } from "../output/output.ts";
-import { printable } from "../../common/printable.ts";
 import { say, sayWhileWaiting } from "../output/terminal.ts";
 
 const nodePositional = {
@@ -46,38 +41,20 @@ async function printMembers(
   ]);
 }
 
-/**
- * Returns the note on a member: the progress and future role of a learner, or the rank of a
- * preferred leader.
- */
-export function noteOn(member: ClusterMember): string {
-  const { awaitedBy, becomesVoter, catchUp, preference, replaces } = member;
-  const instead = replaces === "" ? "" : ` instead of ${replaces}`;
-  const next = becomesVoter ? [`will vote${instead}`] : [];
-  if (awaitedBy.length > 0) next.push(`waits for ${logsText(awaitedBy)}`);
-  if (preference > 0) next.push(`preferred leader ${preference}`);
-  if (member.unconfirmed === true) next.push("unconfirmed");
-  return [...(catchUp === null ? [] : [catchUpText(catchUp)]), ...next].join("; ");
+/** What a command waits for after the leader has accepted its change. */
+interface Awaited {
+  /** Whether to wait until the node is a voter. */
+  readonly promotes?: boolean;
+  /** The voter whose place the node takes. The command waits until that voter has left. */
+  readonly replaces?: string;
 }
 
-function catchUpText(catchUp: NonNullable<ClusterMember["catchUp"]>): string {
-  const { bytesPerSecond, close, connected, missingBytes, missingEntries, remainingMs } = catchUp;
-  if (!connected) return "does not answer";
-  if (close) return "up to date";
-  const lacks = `lacks ${grouped(missingEntries)} entries`;
-  const left = remainingMs === undefined ? "" : `, ${elapsedText(remainingMs)} left`;
-  return `${lacks} (${bytesText(missingBytes)}), gets ${bytesText(bytesPerSecond)}/s${left}`;
-}
-
-/**
- * Makes a membership change that concerns `nodeId`. With --dry-run, only shows its effect.
- * @param promotes whether to wait until the node is a voter
- */
+/** Makes a membership change that concerns `nodeId`. With --dry-run, only shows its effect. */
 async function change(
   args: ChangeArguments,
   nodeId: string,
   make: (admin: Admin, options: { readonly dryRun: boolean }) => Promise<MemberChange>,
-  promotes = false,
+  { promotes = false, replaces }: Awaited = {},
 ): Promise<void> {
   await withClient(args, async (client) => {
     const { admin } = client;
@@ -89,7 +66,11 @@ async function change(
     if (!done.changes && !isPromised) say(`nothing to change: ${standingOf(done, nodeId)}`);
     if (args.dryRun) return printObject(args.writeOut, done, effectText(done));
     if (promotes) await untilVoter(client, nodeId, args.timeout);
-    await printMembers(args, await membersAfterElection(admin, args.timeout));
+    const members =
+      replaces === undefined
+        ? await membersAfterElection(admin, args.timeout)
+        : await untilLeft(admin, replaces, args.timeout);
+    await printMembers(args, members);
   });
 }
 
@@ -97,22 +78,6 @@ async function change(
 function leaveChange(nodeId: string): never {
   say(`\ninterrupted; the change of ${nodeId} may go on: \`balsa members list\` shows it`);
   process.exit(EXIT.interrupted);
-}
-
-/**
- * Lists the members, and retries during an election. The change is already made, so an election
- * that follows it must not fail the command.
- */
-async function membersAfterElection(
-  admin: Admin,
-  timeoutMs: number,
-): Promise<readonly ClusterMember[]> {
-  for (const endMs = Date.now() + timeoutMs; ; await sleep(LOOK_EVERY_MS))
-    try {
-      return await admin.members();
-    } catch (thrown) {
-      if (!LogError.from(thrown).retryable || Date.now() >= endMs) throw thrown;
-    }
 }
 
 function standingOf({ before }: MemberChange, nodeId: string): string {
@@ -133,71 +98,6 @@ function effectText({ after, before }: MemberChange): string {
     { header: "BEFORE", value: ({ now }) => now },
     { header: "AFTER", value: ({ next }) => next },
   ]);
-}
-
-const LOOK_EVERY_MS = 250;
-/**
- * If stderr is not a terminal, progress lines cannot be overwritten and are printed this rarely.
- */
-const SAY_EVERY_MS = 5_000;
-
-/**
- * Waits until a learner becomes a voter, and shows its progress.
- * @throws Failure if it makes no progress for `timeoutMs`. The leader still promotes it later.
- */
-async function untilVoter(client: Client, nodeId: string, timeoutMs: number): Promise<void> {
-  const isTerminal = process.stderr.isTTY;
-  let progressMs = Date.now();
-  let saidMs = Date.now();
-  let last = "no leader answers";
-  let isSilent = false;
-  let address = "its peer address";
-  let logsLeft = Number.POSITIVE_INFINITY;
-  while (Date.now() - progressMs < timeoutMs) {
-    const found = await memberNow(client.admin, nodeId);
-    if (found?.role === "voter") break;
-    address = found?.peerAddress || address;
-    // The node becomes a voter in the default log first, and then copies the other logs.
-    const [log, ...more] = found?.awaitedBy ?? [];
-    const copying = log === undefined ? found : await memberNow(client.log(log).admin, nodeId);
-    const catchUp = copying?.catchUp;
-    const where = log === undefined ? "" : `${logsText([log, ...more])}: `;
-    if (found !== undefined) last = `${where}${catchUp ? catchUpText(catchUp) : found.role}`;
-    if (found !== undefined) isSilent = catchUp ? !catchUp.connected : false;
-    if (log !== undefined && more.length < logsLeft) progressMs = Date.now();
-    if (log !== undefined) logsLeft = more.length;
-    if (catchUp?.connected && catchUp.bytesPerSecond > 0) progressMs = Date.now();
-    if (isTerminal) process.stderr.write(`\r\u001B[K${printable(`${nodeId}: ${last}`)}`);
-    else if (Date.now() - saidMs >= SAY_EVERY_MS) {
-      saidMs = Date.now();
-      say(`${nodeId}: ${last}`);
-    }
-    await sleep(LOOK_EVERY_MS);
-  }
-  if (isTerminal) process.stderr.write("\r\u001B[K");
-  if (Date.now() - progressMs < timeoutMs) return;
-  throw new Failure(
-    EXIT.timeout,
-    "TIMEOUT",
-    `${nodeId} does not vote yet: ${last}`,
-    isSilent
-      ? `start it at ${address}, or correct that: \`balsa members update ${nodeId} HOST:PORT\`; ` +
-          "if it runs there, its log says why it refuses the leader"
-      : "the leader makes it a voter when it has the log; " +
-          `\`balsa members remove ${nodeId}\` prevents that`,
-  );
-}
-
-/**
- * Returns the member, or undefined while no leader answers. The next leader continues the change.
- */
-async function memberNow(admin: Admin, nodeId: string): Promise<ClusterMember | undefined> {
-  try {
-    return (await admin.members()).find((one) => one.nodeId === nodeId);
-  } catch (thrown) {
-    if (thrown instanceof LogError) return undefined;
-    throw thrown;
-  }
 }
 
 export const list = defineCommand({
@@ -236,7 +136,7 @@ export const add = defineCommand({
       args,
       node,
       (admin, options) => admin.addMember(added, { ...options, autoPromote }),
-      autoPromote,
+      { promotes: autoPromote },
     );
   },
 });
@@ -268,7 +168,9 @@ export const promote = defineCommand({
   ],
   async run(args) {
     const { node } = args;
-    await change(args, node, (admin, options) => admin.promoteMember(node, options), true);
+    await change(args, node, (admin, options) => admin.promoteMember(node, options), {
+      promotes: true,
+    });
   },
 });
 
@@ -291,6 +193,7 @@ export const remove = defineCommand({
 export const replace = defineCommand({
   details:
     "Another node takes the place of a voter in one change: the number of voters stays.\n" +
+    "The command ends when the new node votes in every log, and the old one has left them all.\n" +
     `${PROMOTED_LATER}\n\n` +
     "Without a second name the same node votes again, on a new disk: first start it as before,\n" +
     "with an empty directory. To correct the address of the new node, repeat the command.",
@@ -310,6 +213,6 @@ export const replace = defineCommand({
     const isNew = by !== undefined && peer !== undefined;
     const next = isNew ? { nodeId: by, peerAddress: peer } : by;
     const make = (admin: Admin, options: object) => admin.replaceMember(node, next, options);
-    await change(args, by ?? node, make, true);
+    await change(args, by ?? node, make, { promotes: true, replaces: node });
   },
 });

@@ -14,7 +14,7 @@ import { chosenLog } from "../arguments/log-flag.ts";
 import { askLogsOnNodes } from "../connection/log-statuses.ts";
 import { printObject } from "../output/output.ts";
 import { sayWhileWaiting } from "../output/terminal.ts";
-import { noteOn } from "./members.ts";
+import { noteOn } from "../members/member-text.ts";
 
 export const wait = defineCommand({
   details:

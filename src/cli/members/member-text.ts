@@ -1,0 +1,27 @@
+import type { ClusterMember } from "../../client/admin.ts";
+import { bytesText } from "../../runtime/config/quantity.ts";
+import { logsText } from "../health/named-logs.ts";
+import { elapsedText, grouped } from "../output/numbers.ts";
+
+/**
+ * Returns the note on a member: the progress and future role of a learner, or the rank of a
+ * preferred leader.
+ */
+export function noteOn(member: ClusterMember): string {
+  const { awaitedBy, becomesVoter, catchUp, preference, replaces } = member;
+  const instead = replaces === "" ? "" : ` instead of ${replaces}`;
+  const next = becomesVoter ? [`will vote${instead}`] : [];
+  if (awaitedBy.length > 0) next.push(`waits for ${logsText(awaitedBy)}`);
+  if (preference > 0) next.push(`preferred leader ${preference}`);
+  if (member.unconfirmed === true) next.push("unconfirmed");
+  return [...(catchUp === null ? [] : [catchUpText(catchUp)]), ...next].join("; ");
+}
+
+export function catchUpText(catchUp: NonNullable<ClusterMember["catchUp"]>): string {
+  const { bytesPerSecond, close, connected, missingBytes, missingEntries, remainingMs } = catchUp;
+  if (!connected) return "does not answer";
+  if (close) return "up to date";
+  const lacks = `lacks ${grouped(missingEntries)} entries`;
+  const left = remainingMs === undefined ? "" : `, ${elapsedText(remainingMs)} left`;
+  return `${lacks} (${bytesText(missingBytes)}), gets ${bytesText(bytesPerSecond)}/s${left}`;
+}

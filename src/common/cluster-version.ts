@@ -22,7 +22,7 @@
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
  */
-export const CLUSTER_VERSION = 8;
+export const CLUSTER_VERSION = 9;
 
 /** The version of clusters and programs that do not report one. */
 export const FIRST_CLUSTER_VERSION = 1;

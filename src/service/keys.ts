@@ -1,7 +1,7 @@
 import type { Offset } from "../common/brand.ts";
 import { HistoryReader } from "../runtime/replica/history/read-history.ts";
 import { startsWith } from "../runtime/replica/reads/ordered-keys.ts";
-import type { KeyIndexApi, ReadAnswer } from "../runtime/replica/reads/read-api.ts";
+import type { CompactedKeysApi, ReadAnswer } from "../runtime/replica/reads/read-api.ts";
 import { readNewest } from "../runtime/replica/reads/read-newest.ts";
 import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import { frameRecords, selectRecords } from "../wire/records/frame-records.ts";
@@ -43,7 +43,7 @@ function leaderOf(log: ServiceContext["log"]): string | undefined {
  * had removed the other records.
  */
 export class KeySelection {
-  readonly #keyIndex: KeyIndexApi;
+  readonly #compactedKeys: CompactedKeysApi;
   readonly #key: Uint8Array | undefined;
   readonly #prefix: Uint8Array;
   readonly #newestOnly: boolean;
@@ -60,18 +60,22 @@ export class KeySelection {
    * @param highWatermark the end of the log when the tail began
    */
   static of(
-    keyIndex: KeyIndexApi,
+    compactedKeys: CompactedKeysApi,
     request: TailRequest,
     highWatermark: Offset,
   ): KeySelection | undefined {
     const { key, keyPrefix, newestOnly } = request;
     if (key === undefined && keyPrefix === undefined && newestOnly !== true) return undefined;
-    return new KeySelection(keyIndex, request, highWatermark);
+    return new KeySelection(compactedKeys, request, highWatermark);
   }
 
-  private constructor(keyIndex: KeyIndexApi, request: TailRequest, highWatermark: Offset) {
+  private constructor(
+    compactedKeys: CompactedKeysApi,
+    request: TailRequest,
+    highWatermark: Offset,
+  ) {
     const { keyPrefix = new Uint8Array(0), newestOnly = false } = request;
-    this.#keyIndex = keyIndex;
+    this.#compactedKeys = compactedKeys;
     this.#key = request.key;
     this.#prefix = keyPrefix;
     this.#newestOnly = newestOnly;
@@ -80,27 +84,27 @@ export class KeySelection {
 
   /** Returns the offset at which to read next. No record from `position` up to it is selected. */
   skip(position: Offset): Offset {
-    if (this.#keyIndex.position >= this.#listsAt) this.#list();
+    if (this.#compactedKeys.position >= this.#listsAt) this.#list();
     while ((this.#listed.at(-1) ?? position) < position) this.#listed.pop();
     return this.#listed.at(-1) ?? (Math.max(position, this.#listedTo) as Offset);
   }
 
   #list(): void {
     this.#listsAt = Number.POSITIVE_INFINITY;
-    const offsets = this.#keyIndex.offsetsOf(this.#prefix);
+    const offsets = this.#compactedKeys.offsetsOf(this.#prefix);
     if (offsets === undefined) return;
     this.#listed = offsets.toReversed();
-    this.#listedTo = this.#keyIndex.position;
+    this.#listedTo = this.#compactedKeys.position;
   }
 
   /** Removes from an answer the records that the tail does not want. */
   async select(answer: ReadAnswer, signal: AbortSignal): Promise<SelectedAnswer> {
     const bytes = frameBytes(answer);
     const nextOffset = answer.nextOffset ?? offsetAfterFrames(bytes);
-    const keyIndex = this.#keyIndex;
+    const compactedKeys = this.#compactedKeys;
     const newestOnly = this.#newestOnly;
     // The key index must include these records before it can tell which are the newest.
-    if (newestOnly) await keyIndex.reached(nextOffset, { signal });
+    if (newestOnly) await compactedKeys.reached(nextOffset, { signal });
     let supersededTo: number | undefined;
     const supersededBelow = (end: number) => (supersededTo = Math.max(supersededTo ?? 0, end));
     // The records that compaction removed here have newer records below `compactedTo`.
@@ -113,7 +117,7 @@ export class KeySelection {
       if (key === undefined || !startsWith(key, this.#prefix)) return false;
       if (this.#key !== undefined && Buffer.compare(key, this.#key) !== 0) return false;
       if (!newestOnly) return true;
-      const newest = keyIndex.newest(key);
+      const newest = compactedKeys.newest(key);
       if (newest === undefined || newest.isTombstone) return false;
       if (newest.offset > offset) supersededBelow(newest.offset + 1);
       return newest.offset === offset;

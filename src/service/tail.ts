@@ -85,7 +85,7 @@ export async function* tailMessages(
     keyIndexed,
   });
 
-  const selection = KeySelection.of(replica.keyIndex, request, highWatermark);
+  const selection = KeySelection.of(replica.compactedKeys, request, highWatermark);
   const history = KeyHistoryTail.of(context, replica, request, signal);
   const askedBytes = readBytes(request.maxBytes);
   const maxBytes = selection === undefined ? askedBytes : Math.min(askedBytes, MAX_SELECTED_BYTES);

@@ -22,7 +22,7 @@ import type {
   CallOptions,
   Consistency,
   KeyHistoryApi,
-  KeyIndexApi,
+  CompactedKeysApi,
   LogOffsets,
   ReadAnswer,
   ReadOptions,
@@ -100,7 +100,7 @@ export class FakeNode implements NodeApi, LogApi {
   };
   /** Called when a reader waits until the node knows all keys below an offset. */
   keysAsked = async (_below: Offset): Promise<void> => undefined;
-  readonly keyIndex: KeyIndexApi = {
+  readonly compactedKeys: CompactedKeysApi = {
     newest: (key) => {
       const committed = this.frames.slice(0, this.committed).flatMap(frameRecords);
       const found = committed.findLast((record) => record.key && !Buffer.compare(record.key, key));
@@ -143,7 +143,7 @@ export class FakeNode implements NodeApi, LogApi {
       proposals: this,
       cursors: this.cursors,
       reader: this,
-      keyIndex: this.keyIndex,
+      compactedKeys: this.compactedKeys,
       keyHistory: { isOn: false } as KeyHistoryApi,
       maintenance: this.maintenance,
       members: this.members,

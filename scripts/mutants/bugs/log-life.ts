@@ -301,7 +301,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/reads/read-newest.ts",
-        find: "await keyIndex.reached(end, options);",
+        find: "await compactedKeys.reached(end, options);",
         replace: "void end;",
       },
     ],

@@ -38,7 +38,7 @@ import { recoverLog, remoteLogOf } from "./open-log.ts";
 import { PeerMessages } from "./peer-messages.ts";
 import type { QueueStatistics } from "./queue-gauges.ts";
 import { Queues } from "./queues/queues.ts";
-import { KeyIndex } from "./reads/key-index.ts";
+import { CompactedKeys } from "./reads/compacted-keys.ts";
 import { LogReader } from "./reads/log-reader.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 import { Rest } from "./rest.ts";
@@ -64,7 +64,7 @@ export class Replica implements ReplicaApi {
   readonly queues: Queues;
   readonly transfer: LeadershipTransfer;
   readonly reader: LogReader;
-  readonly keyIndex: KeyIndex;
+  readonly compactedKeys: CompactedKeys;
   readonly keyHistory: KeyHistory;
   readonly maintenance: LogMaintenance;
   readonly members: MemberChanges;
@@ -105,7 +105,7 @@ export class Replica implements ReplicaApi {
     this.rest = context.rest;
     this.state = context.state;
     this.reader = new LogReader(context);
-    this.keyIndex = new KeyIndex(context, this.reader, () => this.#cleaner.wake());
+    this.compactedKeys = new CompactedKeys(context, this.reader, () => this.#cleaner.wake());
     this.keyHistory = new KeyHistory(context, this.reader);
     this.proposals = new ProposalQueue(context, this.reader.gate, this);
     this.cursors = new Cursors(context, this.proposals, this.reader.gate);
@@ -117,7 +117,7 @@ export class Replica implements ReplicaApi {
     );
     const tier = new RemoteTier(context, this.proposals, () => this.#cleaner.wake());
     this.#tier = tier;
-    this.#cleaner = new Cleaner(context, pins, tier, this.keyIndex);
+    this.#cleaner = new Cleaner(context, pins, tier, this.compactedKeys);
     this.#applier = new Applier(context, this.#cleaner.checkpointer, (index, term) =>
       this.#applied(index, term),
     );
@@ -227,7 +227,7 @@ export class Replica implements ReplicaApi {
       settled: log.segments().findLast(({ state }) => state === "sealed")?.lastIndex,
     });
     this.snapshotReceiver.start();
-    this.keyIndex.applied();
+    this.compactedKeys.applied();
     this.keyHistory.applied();
     this.maintenance.start(this.#restored);
     for (const peer of members.peers) {
@@ -385,7 +385,7 @@ export class Replica implements ReplicaApi {
     this.transfer.stop(error);
     this.queues.stop(error);
     this.proposals.close(error);
-    this.keyIndex.stop();
+    this.compactedKeys.stop();
     this.keyHistory.stop();
     this.reader.close();
   }
@@ -436,7 +436,7 @@ export class Replica implements ReplicaApi {
     this.proposals.acknowledge(index, term);
     this.transfer.applied(index);
     this.reader.applied(term === leader.term);
-    this.keyIndex.applied();
+    this.compactedKeys.applied();
     this.keyHistory.applied();
     core.post({ type: "applied", index });
     this.maintenance.applied();
@@ -517,7 +517,7 @@ export class Replica implements ReplicaApi {
       state.install(decodeStateImage(image), { index: last.index, nextOffset });
     if (!keepSuffix) this.#applier.reset();
     this.#cleaner.checkpointer.replaced(keepSuffix ? last.index : Number.POSITIVE_INFINITY);
-    this.keyIndex.applied();
+    this.compactedKeys.applied();
     this.keyHistory.applied();
     this.maintenance.stateReplaced();
     this.reader.applied(false);

@@ -205,12 +205,12 @@ describe("an entry of a sealed segment that no node has intact", () => {
     const leader = await bench.leader();
     await bench.simulation.runFor(1000);
     await expect(
-      bench.result(leader.defaultLog.replica().keyIndex.reached(Offset(60))),
+      bench.result(leader.defaultLog.replica().compactedKeys.reached(Offset(60))),
     ).rejects.toMatchObject(CORRUPT);
     await bench.result(leader.defaultLog.replica().maintenance.trim(Offset(20)));
     await bench.simulation.runFor(1000);
-    await bench.result(leader.defaultLog.replica().keyIndex.reached(Offset(60)));
-    expect(leader.defaultLog.replica().keyIndex.newest(Buffer.from("k3"))).toMatchObject({
+    await bench.result(leader.defaultLog.replica().compactedKeys.reached(Offset(60)));
+    expect(leader.defaultLog.replica().compactedKeys.newest(Buffer.from("k3"))).toMatchObject({
       offset: 59,
     });
   });

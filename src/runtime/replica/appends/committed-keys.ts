@@ -3,7 +3,7 @@ import { LogError } from "../../../common/errors.ts";
 import { type KeySearch, ON_DISK } from "../../../storage/keys/key-search.ts";
 import { recordOfBatch } from "../../../wire/records/record-batch.ts";
 import type { KeyHistory } from "../history/key-history.ts";
-import type { KeyIndex } from "../reads/key-index.ts";
+import type { CompactedKeys } from "../reads/compacted-keys.ts";
 import type { NewestRecord } from "../reads/read-api.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 
@@ -14,23 +14,23 @@ const LONGEST_LOAD_MS = 1000;
 
 /** The index of a compacted log, and that of a log with `key.index`. At most one is in use. */
 export interface KeyIndexes {
-  readonly keyIndex: KeyIndex;
+  readonly compactedKeys: CompactedKeys;
   readonly keyHistory: KeyHistory;
 }
 
 /** Finds the newest committed record of a key for a condition, which cannot wait for the answer. */
 export class CommittedKeys {
   readonly #scheduler: ReplicaContext["scheduler"];
-  readonly #compacted: KeyIndex;
+  readonly #compacted: CompactedKeys;
   readonly #history: KeyHistory;
   /** Holds the blocks that were loaded for the next appends. */
   #search: KeySearch | undefined;
   /** The appends for which the disk was read. None waits twice, so the queue always moves. */
   readonly #loaded = new WeakSet<ProposedEntry>();
 
-  constructor({ scheduler }: ReplicaContext, { keyHistory, keyIndex }: KeyIndexes) {
+  constructor({ scheduler }: ReplicaContext, { keyHistory, compactedKeys }: KeyIndexes) {
     this.#scheduler = scheduler;
-    this.#compacted = keyIndex;
+    this.#compacted = compactedKeys;
     this.#history = keyHistory;
   }
 

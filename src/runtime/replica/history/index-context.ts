@@ -10,7 +10,7 @@ import {
 } from "../../../storage/keys/key-file.ts";
 import type { KeyFolder } from "../../../storage/keys/key-folder.ts";
 import { mergePairs } from "../../../storage/keys/key-merge.ts";
-import { compactionOf } from "../reads/key-index.ts";
+import { compactionOf } from "../reads/compacted-keys.ts";
 import type { LogReader } from "../reads/log-reader.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { IndexedKeys } from "./indexed-keys.ts";

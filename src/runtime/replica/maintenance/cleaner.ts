@@ -5,7 +5,7 @@ import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
 import type { CompactionOrder } from "../../../storage/compaction/index.ts";
 import { isIntact } from "../../../storage/snapshots/checkpoints.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
-import type { KeyIndex } from "../reads/key-index.ts";
+import type { CompactedKeys } from "../reads/compacted-keys.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { Checkpointer, deriveImage, originOf, termAt } from "./checkpoints.ts";
 import { Compressor } from "./compressor.ts";
@@ -30,7 +30,7 @@ export class Cleaner {
   readonly pins: TransferPins;
   readonly #context: ReplicaContext;
   readonly #tier: Pick<RemoteTier, "covers">;
-  readonly #keyIndex: Pick<KeyIndex, "covers">;
+  readonly #compactedKeys: Pick<CompactedKeys, "covers">;
   /** Undefined if this node does not compress files. */
   readonly #compressor: Compressor | undefined;
   #running: Promise<void> | undefined;
@@ -61,11 +61,11 @@ export class Cleaner {
     context: ReplicaContext,
     pins: TransferPins,
     tier: Pick<RemoteTier, "covers">,
-    keyIndex: Pick<KeyIndex, "covers">,
+    compactedKeys: Pick<CompactedKeys, "covers">,
   ) {
     this.#context = context;
     this.#tier = tier;
-    this.#keyIndex = keyIndex;
+    this.#compactedKeys = compactedKeys;
     this.pins = pins;
     this.checkpointer = new Checkpointer(context, (durationMs) => {
       context.metrics.trace.checkpointed(durationMs);
@@ -275,7 +275,7 @@ export class Cleaner {
     if (!follows && first.baseOffset > state.logStartOffset) return;
     // The key index would miss the keys that the compaction drops. It wakes the cleaner when it has
     // caught up.
-    if (!this.#keyIndex.covers(last.nextOffset)) return;
+    if (!this.#compactedKeys.covers(last.nextOffset)) return;
     // Entries that are applied during the compaction may move the snapshot.
     const order = { ...orderOf(state, settings), logId: this.#context.logRef.id };
     await this.#saveCheckpoint(last);

@@ -101,7 +101,7 @@ export interface ReadAnswer {
 }
 
 /** The keys of a log that is compacted by key. */
-export interface KeyIndexApi {
+export interface CompactedKeysApi {
   /**
    * Returns the position of the newest committed record of `key` that the index knows. Undefined if
    * there is none, or if it was a tombstone that the index has dropped. If the record is not in the

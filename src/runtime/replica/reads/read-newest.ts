@@ -9,7 +9,7 @@ import type {
   CallOptions,
   Consistency,
   KeyHistoryApi,
-  KeyIndexApi,
+  CompactedKeysApi,
   ReadApi,
   ReadOptions,
 } from "./read-api.ts";
@@ -47,7 +47,7 @@ export class KeyReads {
 /** The parts of a replica that read by key. */
 interface KeySource {
   readonly keyHistory: KeyHistoryApi;
-  readonly keyIndex: KeyIndexApi;
+  readonly compactedKeys: CompactedKeysApi;
   readonly reader: Pick<ReadApi, "offsets" | "read">;
 }
 
@@ -57,7 +57,7 @@ interface KeySource {
  * @throws LogError
  */
 export async function readNewest(
-  { keyHistory, keyIndex, reader }: KeySource,
+  { keyHistory, compactedKeys, reader }: KeySource,
   reads: KeyReads,
   key: Uint8Array,
   consistency: Consistency,
@@ -71,8 +71,8 @@ export async function readNewest(
   }
   let end = highWatermark;
   for (let before: Offset | undefined; ; ) {
-    await keyIndex.reached(end, options);
-    const offset = keyIndex.newest(key)?.offset;
+    await compactedKeys.reached(end, options);
+    const offset = compactedKeys.newest(key)?.offset;
     // If the record is gone and the key has no newer one, it was a tombstone or was trimmed.
     if (offset === undefined || offset === before) return { frame: undefined, highWatermark };
     const frame = await reads.run(() => recordAt(reader, offset, options), options.signal);

@@ -17,7 +17,7 @@ import { HighWatermarkWaiters, reachBound } from "./high-watermark-waiters.ts";
 import type { KeyBudgets } from "./key-budgets.ts";
 import { NewestRecords } from "./newest-records.ts";
 import { OrderedKeys } from "./ordered-keys.ts";
-import type { CallOptions, KeyIndexApi, NewestRecord } from "./read-api.ts";
+import type { CallOptions, CompactedKeysApi, NewestRecord } from "./read-api.ts";
 import { bytesOfRun } from "./record-source.ts";
 import type { LogReader } from "./log-reader.ts";
 
@@ -45,7 +45,7 @@ type Reader = Pick<LogReader, "logStartOffset" | "read">;
  * read everything that the compaction covers. The index is rebuilt if files from another node
  * replace records that it had not read yet.
  */
-export class KeyIndex implements KeyIndexApi {
+export class CompactedKeys implements CompactedKeysApi {
   readonly #context: ReplicaContext;
   readonly #reader: Reader;
   readonly #caughtUp: () => void;

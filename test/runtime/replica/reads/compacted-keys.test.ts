@@ -5,7 +5,7 @@ import { encodeFrame } from "../../../../src/common/frame.ts";
 import { randomInteger, seededRandom } from "../../../../src/common/ports.ts";
 import { systemScheduler } from "../../../../src/common/system-ports.ts";
 import { keyBudgets } from "../../../../src/runtime/replica/reads/key-budgets.ts";
-import { KeyIndex } from "../../../../src/runtime/replica/reads/key-index.ts";
+import { CompactedKeys } from "../../../../src/runtime/replica/reads/compacted-keys.ts";
 import { KeyHash, NewestRecords } from "../../../../src/runtime/replica/reads/newest-records.ts";
 import type { KeyHistoryApi } from "../../../../src/runtime/replica/reads/read-api.ts";
 import { KeyReads, readNewest } from "../../../../src/runtime/replica/reads/read-newest.ts";
@@ -93,7 +93,7 @@ class KeyedLog {
   /** Called when a read has its answer. */
   afterRead = (): void => undefined;
   wakes = 0;
-  readonly index: KeyIndex;
+  readonly index: CompactedKeys;
   readonly #frames: Uint8Array[] = [];
   readonly #dropped = new Set<number>();
 
@@ -101,7 +101,7 @@ class KeyedLog {
     const { compacted, state } = this;
     const random = seededRandom(3);
     const context = testReplicaContext({ compacted, random, scheduler: systemScheduler, state });
-    this.index = new KeyIndex(
+    this.index = new CompactedKeys(
       { ...context, budgets: Object.assign(context.budgets, { keys }) },
       this,
       () => void this.wakes++,
@@ -303,7 +303,7 @@ describe("a read by key", () => {
       },
     };
     const { frame } = await readNewest(
-      { keyHistory: { isOn: false } as KeyHistoryApi, keyIndex: log.index, reader },
+      { keyHistory: { isOn: false } as KeyHistoryApi, compactedKeys: log.index, reader },
       new KeyReads(systemScheduler),
       bytes("a"),
       "linearizable",

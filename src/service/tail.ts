@@ -76,7 +76,7 @@ export async function* tailMessages(
       logStartOffset,
       hint: `the log now starts at ${logStartOffset}: tail from there`,
     });
-  const keyIndexed = request.key === undefined ? undefined : replica.keyHistory.isOn;
+  const keyIndexed = request.key === undefined ? undefined : replica.keyIndex.isOn;
   yield withoutRecords({
     highWatermark,
     logStartOffset,

@@ -21,7 +21,7 @@ import type {
 import type {
   CallOptions,
   Consistency,
-  KeyHistoryApi,
+  KeyIndexApi,
   CompactedKeysApi,
   LogOffsets,
   ReadAnswer,
@@ -144,7 +144,7 @@ export class FakeNode implements NodeApi, LogApi {
       cursors: this.cursors,
       reader: this,
       compactedKeys: this.compactedKeys,
-      keyHistory: { isOn: false } as KeyHistoryApi,
+      keyIndex: { isOn: false } as KeyIndexApi,
       maintenance: this.maintenance,
       members: this.members,
       transfer: { request: (to) => this.transferLeadership(to) },

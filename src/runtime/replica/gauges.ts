@@ -7,7 +7,7 @@ import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { backlogOf, type ReadRange } from "../../wire/answers/group-position.ts";
 import { flag, readersOf } from "../metrics/computed-metrics.ts";
 import type { NodeMetrics } from "../metrics/metrics.ts";
-import type { KeyHistoryStatistics } from "./history/key-history.ts";
+import type { KeyIndexStatistics } from "./history/key-index.ts";
 import type { LogStatus } from "./replica-api.ts";
 
 /** Adds gauges for the replica's role, its positions in the log and its followers' progress. */
@@ -81,7 +81,7 @@ export interface ReplicaStatistics {
   /** The followers, if this node is the leader. */
   readonly peers: readonly { readonly peer: NodeId; readonly matchIndex: LogIndex }[];
   /** Undefined unless the log has `key.index`. */
-  readonly keyIndex: KeyHistoryStatistics | undefined;
+  readonly keyIndex: KeyIndexStatistics | undefined;
   /** The consumer groups, each identified by its producer id. */
   readonly groups: readonly (Group & { readonly lag: number; readonly lost: number })[];
   /** The consumer groups that read another log. */

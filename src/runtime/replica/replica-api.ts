@@ -6,7 +6,7 @@ import type { AppendApi, CursorsApi } from "./appends/append-api.ts";
 import type { MaintenanceApi } from "./maintenance/maintenance-api.ts";
 import type { MembersApi, TransferApi } from "./members/members-api.ts";
 import type { QueuesApi } from "./queues/queues-api.ts";
-import type { KeyHistoryApi, CompactedKeysApi, ReadApi } from "./reads/read-api.ts";
+import type { KeyIndexApi, CompactedKeysApi, ReadApi } from "./reads/read-api.ts";
 
 /** One replicated log as the service sees it. All promises reject with LogError only. */
 export interface ReplicaApi {
@@ -16,7 +16,7 @@ export interface ReplicaApi {
   readonly queues: QueuesApi;
   readonly reader: ReadApi;
   readonly compactedKeys: CompactedKeysApi;
-  readonly keyHistory: KeyHistoryApi;
+  readonly keyIndex: KeyIndexApi;
   /** The operations on settings, segments and snapshots. */
   readonly maintenance: MaintenanceApi;
   readonly members: MembersApi;

@@ -22,7 +22,7 @@ import { Effects } from "./effects.ts";
 import { awaitedKey, keysWith, needKeys } from "./encryption.ts";
 import { EntryRepair } from "./entry-repair.ts";
 import { groupStatistics, type ReplicaStatistics, type SourceLogs } from "./gauges.ts";
-import { KeyHistory } from "./history/key-history.ts";
+import { KeyIndex } from "./history/key-index.ts";
 import { Leadership } from "./leadership.ts";
 import type { ReplicaApi, LogStatus } from "./replica-api.ts";
 import { LogTime } from "./log-time.ts";
@@ -65,7 +65,7 @@ export class Replica implements ReplicaApi {
   readonly transfer: LeadershipTransfer;
   readonly reader: LogReader;
   readonly compactedKeys: CompactedKeys;
-  readonly keyHistory: KeyHistory;
+  readonly keyIndex: KeyIndex;
   readonly maintenance: LogMaintenance;
   readonly members: MemberChanges;
   readonly snapshotSender: SnapshotSender;
@@ -106,7 +106,7 @@ export class Replica implements ReplicaApi {
     this.state = context.state;
     this.reader = new LogReader(context);
     this.compactedKeys = new CompactedKeys(context, this.reader, () => this.#cleaner.wake());
-    this.keyHistory = new KeyHistory(context, this.reader);
+    this.keyIndex = new KeyIndex(context, this.reader);
     this.proposals = new ProposalQueue(context, this.reader.gate, this);
     this.cursors = new Cursors(context, this.proposals, this.reader.gate);
     this.transfer = new LeadershipTransfer(context, this.proposals);
@@ -228,7 +228,7 @@ export class Replica implements ReplicaApi {
     });
     this.snapshotReceiver.start();
     this.compactedKeys.applied();
-    this.keyHistory.applied();
+    this.keyIndex.applied();
     this.maintenance.start(this.#restored);
     for (const peer of members.peers) {
       const admitted = this.#context.validation.marks.isAdmitted(peer);
@@ -272,7 +272,7 @@ export class Replica implements ReplicaApi {
       diskSlow: this.transfer.slowDisk,
       fileCorrupt: this.fileRepair.awaited,
       upkeepDelayed: this.#cleaner.delay,
-      keyIndex: this.keyHistory.delay,
+      keyIndex: this.keyIndex.delay,
       clock: leadsCluster ? this.#context.time.wrongClocks : undefined,
       keyAwaited: leadsCluster ? awaitedKey(this.#context) : undefined,
     });
@@ -347,7 +347,7 @@ export class Replica implements ReplicaApi {
       log,
       peers,
       ...groupStatistics(state, sources),
-      keyIndex: this.keyHistory.statistics(),
+      keyIndex: this.keyIndex.statistics(),
       pendingProposals: this.proposals.pending,
       committed: Math.max(0, commitIndex - atStart),
       applied: Math.max(0, appliedIndex - atStart),
@@ -386,14 +386,14 @@ export class Replica implements ReplicaApi {
     this.queues.stop(error);
     this.proposals.close(error);
     this.compactedKeys.stop();
-    this.keyHistory.stop();
+    this.keyIndex.stop();
     this.reader.close();
   }
 
   /** Waits for disk work to end, and closes the files. Must be called after `stop`. */
   async close(): Promise<void> {
     await this.#ended;
-    await this.keyHistory.close();
+    await this.keyIndex.close();
     await this.snapshotReceiver.close();
     await this.fileRepair.close();
     await this.#context.remote.close();
@@ -437,7 +437,7 @@ export class Replica implements ReplicaApi {
     this.transfer.applied(index);
     this.reader.applied(term === leader.term);
     this.compactedKeys.applied();
-    this.keyHistory.applied();
+    this.keyIndex.applied();
     core.post({ type: "applied", index });
     this.maintenance.applied();
     this.proposals.openSoon();
@@ -518,7 +518,7 @@ export class Replica implements ReplicaApi {
     if (!keepSuffix) this.#applier.reset();
     this.#cleaner.checkpointer.replaced(keepSuffix ? last.index : Number.POSITIVE_INFINITY);
     this.compactedKeys.applied();
-    this.keyHistory.applied();
+    this.keyIndex.applied();
     this.maintenance.stateReplaced();
     this.reader.applied(false);
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });

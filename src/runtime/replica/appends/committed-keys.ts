@@ -2,7 +2,7 @@ import type { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import { type KeySearch, ON_DISK } from "../../../storage/keys/key-search.ts";
 import { recordOfBatch } from "../../../wire/records/record-batch.ts";
-import type { KeyHistory } from "../history/key-history.ts";
+import type { KeyIndex } from "../history/key-index.ts";
 import type { CompactedKeys } from "../reads/compacted-keys.ts";
 import type { NewestRecord } from "../reads/read-api.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
@@ -15,28 +15,28 @@ const LONGEST_LOAD_MS = 1000;
 /** The index of a compacted log, and that of a log with `key.index`. At most one is in use. */
 export interface KeyIndexes {
   readonly compactedKeys: CompactedKeys;
-  readonly keyHistory: KeyHistory;
+  readonly keyIndex: KeyIndex;
 }
 
 /** Finds the newest committed record of a key for a condition, which cannot wait for the answer. */
 export class CommittedKeys {
   readonly #scheduler: ReplicaContext["scheduler"];
   readonly #compacted: CompactedKeys;
-  readonly #history: KeyHistory;
+  readonly #keyIndex: KeyIndex;
   /** Holds the blocks that were loaded for the next appends. */
   #search: KeySearch | undefined;
   /** The appends for which the disk was read. None waits twice, so the queue always moves. */
   readonly #loaded = new WeakSet<ProposedEntry>();
 
-  constructor({ scheduler }: ReplicaContext, { keyHistory, compactedKeys }: KeyIndexes) {
+  constructor({ scheduler }: ReplicaContext, { keyIndex, compactedKeys }: KeyIndexes) {
     this.#scheduler = scheduler;
     this.#compacted = compactedKeys;
-    this.#history = keyHistory;
+    this.#keyIndex = keyIndex;
   }
 
   /** Returns an error if `newest` does not know all records below `offset`. */
   problem(offset: Offset): LogError | undefined {
-    return (this.#history.isOn ? this.#history : this.#compacted).problem(offset);
+    return (this.#keyIndex.isOn ? this.#keyIndex : this.#compacted).problem(offset);
   }
 
   unlessTrimmed(record: NewestRecord): NewestRecord | undefined {
@@ -44,8 +44,8 @@ export class CommittedKeys {
   }
 
   newest(key: Uint8Array): NewestRecord | LogError | undefined {
-    if (!this.#history.isOn) return this.#compacted.newest(key);
-    const found = this.#history.newestNow(key, this.#history.search(this.#search));
+    if (!this.#keyIndex.isOn) return this.#compacted.newest(key);
+    const found = this.#keyIndex.newestNow(key, this.#keyIndex.search(this.#search));
     return found === ON_DISK ? NOT_LOADED : found;
   }
 
@@ -59,7 +59,7 @@ export class CommittedKeys {
     at: number,
     isAsked: (key: Uint8Array) => boolean,
   ): Promise<void> | undefined {
-    const history = this.#history;
+    const history = this.#keyIndex;
     const first = appends[at] as ProposedEntry;
     if (!history.isOn || this.#loaded.has(first)) return undefined;
     const search = history.search();

@@ -3,7 +3,7 @@ import { LogError } from "../../../common/errors.ts";
 import { type Frame, payloadOf } from "../../../common/frame.ts";
 import { selectOffset, selectRecords } from "../../../wire/records/frame-records.ts";
 import { recordOfBatch } from "../../../wire/records/record-batch.ts";
-import type { CallOptions, KeyHistoryApi, KeyOffsets, ReadApi } from "../reads/read-api.ts";
+import type { CallOptions, KeyIndexApi, KeyOffsets, ReadApi } from "../reads/read-api.ts";
 import { bytesOfRun } from "../reads/record-source.ts";
 
 /** The records of a key that are looked up at once. */
@@ -16,7 +16,7 @@ const NEAR_BYTES = 32 << 10;
 
 /** The parts of a replica that read the records of a key. */
 interface Source {
-  readonly keyHistory: KeyHistoryApi;
+  readonly keyIndex: KeyIndexApi;
   readonly reader: Pick<ReadApi, "read">;
 }
 
@@ -56,7 +56,7 @@ export class HistoryReader {
    */
   async newest(end: Offset): Promise<Frame | undefined> {
     for (;;) {
-      const found = await this.#source.keyHistory.newest(this.#key, end, this.#options);
+      const found = await this.#source.keyIndex.newest(this.#key, end, this.#options);
       if (found === undefined) return undefined;
       try {
         const [frame] = (await this.#read([found.offset])).frames;
@@ -97,10 +97,10 @@ export class HistoryReader {
 
   /** Looks up the next offsets. Returns false if the index cannot tell them soon. */
   async #list(from: Offset): Promise<boolean> {
-    const { keyHistory } = this.#source;
-    if (!keyHistory.isOn || from > keyHistory.position) return false;
+    const { keyIndex } = this.#source;
+    if (!keyIndex.isOn || from > keyIndex.position) return false;
     try {
-      this.#listed = await keyHistory.offsets(this.#key, from, MAX_OFFSETS, this.#options);
+      this.#listed = await keyIndex.offsets(this.#key, from, MAX_OFFSETS, this.#options);
       return this.#listed.end > from;
     } catch (thrown) {
       if (thrown instanceof LogError && thrown.code === "UNAVAILABLE") return false;

@@ -125,7 +125,7 @@ export interface CompactedKeysApi {
 }
 
 /** The keys of a log with `key.index`. */
-export interface KeyHistoryApi {
+export interface KeyIndexApi {
   /** Whether the log has that setting. */
   readonly isOn: boolean;
   /** The index knows all records below this offset. */

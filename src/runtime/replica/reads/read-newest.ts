@@ -8,7 +8,7 @@ import { HistoryReader } from "../history/read-history.ts";
 import type {
   CallOptions,
   Consistency,
-  KeyHistoryApi,
+  KeyIndexApi,
   CompactedKeysApi,
   ReadApi,
   ReadOptions,
@@ -46,7 +46,7 @@ export class KeyReads {
 
 /** The parts of a replica that read by key. */
 interface KeySource {
-  readonly keyHistory: KeyHistoryApi;
+  readonly keyIndex: KeyIndexApi;
   readonly compactedKeys: CompactedKeysApi;
   readonly reader: Pick<ReadApi, "offsets" | "read">;
 }
@@ -57,7 +57,7 @@ interface KeySource {
  * @throws LogError
  */
 export async function readNewest(
-  { keyHistory, compactedKeys, reader }: KeySource,
+  { keyIndex, compactedKeys, reader }: KeySource,
   reads: KeyReads,
   key: Uint8Array,
   consistency: Consistency,
@@ -65,8 +65,8 @@ export async function readNewest(
 ): Promise<{ readonly frame: Frame | undefined; readonly highWatermark: Offset }> {
   const { highWatermark } = await reader.offsets(consistency, options);
   // The setting is checked only now, because this node may have applied it during the wait.
-  if (keyHistory.isOn) {
-    const history = new HistoryReader({ keyHistory, reader }, reads, key, options);
+  if (keyIndex.isOn) {
+    const history = new HistoryReader({ keyIndex, reader }, reads, key, options);
     return { frame: await history.newest(highWatermark), highWatermark };
   }
   let end = highWatermark;

@@ -74,7 +74,7 @@ export class IndexedCluster extends SmallCluster {
   async indexed(): Promise<void> {
     await this.agreed();
     await this.until("all keys are indexed", () =>
-      this.openLogs.every((log) => log.replica().keyHistory.position >= log.status().highWatermark),
+      this.openLogs.every((log) => log.replica().keyIndex.position >= log.status().highWatermark),
     );
   }
 
@@ -87,7 +87,7 @@ export class IndexedCluster extends SmallCluster {
     const isUp = () => this.nodes.length === 3 && this.openLogs.every((log) => log.healthy);
     await this.until("all take part", isUp);
     await this.agreed();
-    if (this.openLogs.some((log) => log.replica().keyHistory.isOn)) await this.indexed();
+    if (this.openLogs.some((log) => log.replica().keyIndex.isOn)) await this.indexed();
   }
 
   reader(node: LogNode, key: string): HistoryReader {

@@ -7,7 +7,7 @@ import { systemScheduler } from "../../../../src/common/system-ports.ts";
 import { keyBudgets } from "../../../../src/runtime/replica/reads/key-budgets.ts";
 import { CompactedKeys } from "../../../../src/runtime/replica/reads/compacted-keys.ts";
 import { KeyHash, NewestRecords } from "../../../../src/runtime/replica/reads/newest-records.ts";
-import type { KeyHistoryApi } from "../../../../src/runtime/replica/reads/read-api.ts";
+import type { KeyIndexApi } from "../../../../src/runtime/replica/reads/read-api.ts";
 import { KeyReads, readNewest } from "../../../../src/runtime/replica/reads/read-newest.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../../../src/statemachine/settings.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
@@ -303,7 +303,7 @@ describe("a read by key", () => {
       },
     };
     const { frame } = await readNewest(
-      { keyHistory: { isOn: false } as KeyHistoryApi, compactedKeys: log.index, reader },
+      { keyIndex: { isOn: false } as KeyIndexApi, compactedKeys: log.index, reader },
       new KeyReads(systemScheduler),
       bytes("a"),
       "linearizable",

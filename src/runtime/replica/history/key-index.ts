@@ -6,7 +6,7 @@ import type { KeyFile } from "../../../storage/keys/key-file.ts";
 import { KeyFolder } from "../../../storage/keys/key-folder.ts";
 import { KeySearch, ON_DISK } from "../../../storage/keys/key-search.ts";
 import { HighWatermarkWaiters, reachBound } from "../reads/high-watermark-waiters.ts";
-import type { CallOptions, KeyHistoryApi, KeyOffsets, NewestRecord } from "../reads/read-api.ts";
+import type { CallOptions, KeyIndexApi, KeyOffsets, NewestRecord } from "../reads/read-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { compactionId, type IndexContext, isFault } from "./index-context.ts";
 import { type Failure, IndexTasks } from "./index-tasks.ts";
@@ -25,7 +25,7 @@ interface RunningIndex extends IndexContext {
 }
 
 /** The values from which the metrics of the key index are computed. */
-export interface KeyHistoryStatistics {
+export interface KeyIndexStatistics {
   readonly files: number;
   readonly bytes: number;
   /** The committed records that the index has not reached yet. */
@@ -37,7 +37,7 @@ export interface KeyHistoryStatistics {
  * only committed records, so a truncation never concerns it. When it cannot trust a file any more,
  * it begins again with the other files, and refuses to answer until it has closed the gap.
  */
-export class KeyHistory implements KeyHistoryApi {
+export class KeyIndex implements KeyIndexApi {
   readonly #context: ReplicaContext;
   readonly #reader: IndexContext["reader"];
   readonly #folder: KeyFolder;
@@ -149,7 +149,7 @@ export class KeyHistory implements KeyHistoryApi {
   }
 
   /** Undefined if the log has no index. */
-  statistics(): KeyHistoryStatistics | undefined {
+  statistics(): KeyIndexStatistics | undefined {
     if (!this.isOn) return undefined;
     const { files = [] } = this.#index?.keys ?? {};
     const position = Math.max(this.position, this.#reader.logStartOffset);

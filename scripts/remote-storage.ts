@@ -18,7 +18,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3";
 import { freePorts } from "#dist/chaos/free-ports.js";
-import { megabytes } from "#dist/common/event-text.js";
+import { sizeText } from "#dist/common/event-text.js";
 import { parseDurationMs, parseSizeBytes } from "#dist/runtime/config/quantity.js";
 import { LocalCluster } from "./local-cluster/local-cluster.ts";
 import { BALSA } from "./local-cluster/node-process.ts";
@@ -203,7 +203,7 @@ async function demonstrate(cluster: LocalCluster, server: Server, folder: string
   const input = join(folder, "input");
   const expected = await writeInput(input, parseSizeBytes(values.size));
   const inputBytes = statSync(input).size;
-  say(`appending ${megabytes(inputBytes)} while nodes are killed`);
+  say(`appending ${sizeText(inputBytes)} while nodes are killed`);
   const kills = new Kills(cluster);
   const away = sleep(5000).then(() => server.beAway());
   await Promise.all([cluster.feed(input), away]);
@@ -211,7 +211,7 @@ async function demonstrate(cluster: LocalCluster, server: Server, folder: string
   const logs = cluster.nodes.map(({ dataDirectory }) => join(dataDirectory, "log"));
   const isSmall = () => logs.every((log) => bytesIn(log) < KEPT_BYTES + 2 * SEGMENT_BYTES);
   while (!isSmall()) await sleep(500);
-  say(`the nodes keep ${logs.map((log) => megabytes(bytesIn(log))).join(", ")}`);
+  say(`the nodes keep ${logs.map((log) => sizeText(bytesIn(log))).join(", ")}`);
   await kills.stop();
   say("all nodes are read while they are killed");
   const reads = cluster.nodes.map(async ({ id }) => {

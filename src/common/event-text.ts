@@ -1,5 +1,5 @@
 /** Formats a size, such as `512 B`, `98.0 kB`, `1.2 MB` or `72.5 GB`. */
-export function megabytes(bytes: number): string {
+export function sizeText(bytes: number): string {
   if (bytes < 1000) return `${bytes} B`;
   if (bytes >= 1e9) return `${(bytes / 1e9).toFixed(1)} GB`;
   return bytes < 1e6 ? `${(bytes / 1e3).toFixed(1)} kB` : `${(bytes / 1e6).toFixed(1)} MB`;
@@ -91,9 +91,9 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
     "not count until it has them again",
   "disk.forgot": ({ reason }) => `does not vote any more: ${text(reason)}`,
   "disk.low": ({ freeBytes }) =>
-    `the disk is almost full (${megabytes(Number(freeBytes))} free): appends are refused`,
+    `the disk is almost full (${sizeText(Number(freeBytes))} free): appends are refused`,
   "disk.recovered": ({ freeBytes }) =>
-    `the disk has space again (${megabytes(Number(freeBytes))} free)`,
+    `the disk has space again (${sizeText(Number(freeBytes))} free)`,
   "disk.stalled": ({ syncedIndex, lastIndex }) =>
     `the disk does not answer: synced up to index ${text(syncedIndex)} of ${text(lastIndex)}`,
   "queue.stalled": ({ reason }) =>
@@ -134,7 +134,7 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
   "segment.sealed": ({ file }) => `sealed segment ${text(file)}`,
   "snapshot.sending": ({ to, lastIndex, totalBytes }) =>
     `sends ${text(to)} a snapshot up to index ${text(lastIndex)} ` +
-    `(${megabytes(Number(totalBytes))}): the log no longer has the entries that it needs`,
+    `(${sizeText(Number(totalBytes))}): the log no longer has the entries that it needs`,
   "snapshot.received": ({ from, lastIndex }) =>
     `received a snapshot up to index ${text(lastIndex)}, from ${text(from)}`,
   "snapshot.installed": ({ lastIndex, keepSuffix }) =>

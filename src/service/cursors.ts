@@ -7,7 +7,7 @@ import type {
   CursorOpened,
   CursorStatus,
   GroupPlace,
-} from "../runtime/replica/appends/append-api.ts";
+} from "../runtime/replica/cursors/cursors-api.ts";
 import type { KafkaGroupsApi } from "../runtime/replica/cursors/kafka-groups-api.ts";
 import { accept, type ServerCall, type ServerDuplex } from "../wire/call-network.ts";
 import type {

@@ -2,7 +2,7 @@ import { isAscii } from "node:buffer";
 import type { IncomingHttpHeaders } from "node:http";
 import { LogError, type Outcome } from "../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
-import type { CursorOpened } from "../runtime/replica/appends/append-api.ts";
+import type { CursorOpened } from "../runtime/replica/cursors/cursors-api.ts";
 import { JsonObjects } from "../wire/records/json-objects.ts";
 import { JsonRecords } from "../wire/records/json-records.ts";
 import { asUtf8, TextMarks } from "../wire/records/input-encoding.ts";

@@ -15,7 +15,7 @@ import { InvalidValue } from "../../runtime/config/quantity.ts";
 import { logFlags, logIdOf, withLog } from "../connection/cluster-logs.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
-import { megabytes } from "../../common/event-text.ts";
+import { sizeText } from "../../common/event-text.ts";
 import { counted, grouped } from "../output/numbers.ts";
 import { parseKeyOffset } from "../records/read-position.ts";
 import { parseByte } from "../records/record-text.ts";
@@ -373,7 +373,7 @@ class AppendProgress {
   line(): string {
     const { records, bytes, seconds, recordsPerSecond, firstOffset, lastOffset } = this.summary();
     const what =
-      `${counted(records, "record")}, ${megabytes(bytes)} in ${seconds.toFixed(1)} s ` +
+      `${counted(records, "record")}, ${sizeText(bytes)} in ${seconds.toFixed(1)} s ` +
       `(${grouped(recordsPerSecond)} records/s)`;
     if (firstOffset === null || lastOffset === null) return what;
     if (records === 1) return `1 record, offset ${grouped(firstOffset)}`;

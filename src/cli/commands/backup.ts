@@ -1,5 +1,5 @@
 import type { Client } from "../../client/index.ts";
-import { megabytes } from "../../common/event-text.ts";
+import { sizeText } from "../../common/event-text.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
 import { urlProblem } from "../../common/url-as-path.ts";
@@ -72,7 +72,7 @@ export const create = defineCommand({
       throw new Failure(EXIT.error, "INVALID_ARGUMENT", "the log holds no record yet");
     const summary = summaryOf(backup);
     const { id, files, bytes, newBytes } = summary;
-    const size = `${megabytes(bytes)}, ${megabytes(newBytes)} of it new`;
+    const size = `${sizeText(bytes)}, ${sizeText(newBytes)} of it new`;
     const logs = logsOf(backup);
     const head = `${id}: ${counted(files, "file")}`;
     const lines =
@@ -183,7 +183,7 @@ export const verify = defineCommand({
       ids,
       check,
       ({ id, ok, damage, files, bytes }) =>
-        ok ? `${id}: ok: ${counted(files, "file")}, ${megabytes(bytes)}\n` : `${id}: ${damage}\n`,
+        ok ? `${id}: ok: ${counted(files, "file")}, ${sizeText(bytes)}\n` : `${id}: ${damage}\n`,
     );
     const found = verdicts.flatMap(({ damage }) => damage ?? []);
     const all = [...corrupt.map(({ path, what }) => `${path}: ${what}`), ...found];
@@ -255,7 +255,7 @@ export const prune = defineCommand({
       : await pruneBackups(nodeFileSystem, folder, keptOf);
     const ids = backups.map(({ id }) => id);
     const what = `${counted(ids.length, "backup")} and ${counted(files, "file")}`;
-    const text = `${dryRun ? "would delete" : "deleted"} ${what}, ${megabytes(bytes)}`;
+    const text = `${dryRun ? "would delete" : "deleted"} ${what}, ${sizeText(bytes)}`;
     await printObject(writeOut, { backups: ids, files, bytes }, [text, ...ids].join("\n  "));
   },
 });

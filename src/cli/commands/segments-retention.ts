@@ -6,7 +6,7 @@ import type { SegmentStatus } from "../../storage/types.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { invalidValue } from "../failure.ts";
-import { megabytes } from "../../common/event-text.ts";
+import { sizeText } from "../../common/event-text.ts";
 import { counted } from "../output/numbers.ts";
 import { printRows } from "../output/output.ts";
 import {
@@ -123,7 +123,7 @@ function totalOf(deleted: readonly Row[]): string {
   if (last === undefined) return "nothing would be deleted";
   const bytes = bytesOf(deleted);
   return (
-    `would be deleted: ${counted(deleted.length, "segment")}, ${megabytes(bytes)}; ` +
+    `would be deleted: ${counted(deleted.length, "segment")}, ${sizeText(bytes)}; ` +
     `the log would start at ${last.nextOffset}`
   );
 }

@@ -3,7 +3,7 @@ import { chosenLog } from "../arguments/log-flag.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
 import { invalidValue } from "../failure.ts";
-import { megabytes } from "../../common/event-text.ts";
+import { sizeText } from "../../common/event-text.ts";
 import { neededKeys } from "../directories/needed-keys.ts";
 import { counted, grouped } from "../output/numbers.ts";
 import { type Column, printObject, printRows } from "../output/output.ts";
@@ -88,16 +88,16 @@ const FILE_COLUMN: Column<SegmentView> = { header: "FILE", value: ({ file }) => 
 function summaryOf({ where, segments, live }: FoundSegments): readonly string[] {
   const ends = live && `, offsets ${live.logStartOffset} to ${live.highWatermark}`;
   const count = ({ length }: readonly unknown[]) => counted(length, "segment");
-  const lines = [`${where}: ${count(segments)}, ${megabytes(sizeOf(segments))}${ends ?? ""}`];
+  const lines = [`${where}: ${count(segments)}, ${sizeText(sizeOf(segments))}${ends ?? ""}`];
   const compressed = segments.filter(({ storedBytes }) => storedBytes !== undefined);
   if (compressed.length > 0) {
     const bytes = sizeOf(compressed);
     const stored = ratioText(bytes, sizeOf(compressed, "storedBytes"));
-    lines.push(`compressed: ${count(compressed)}, ${megabytes(bytes)} in ${stored}`);
+    lines.push(`compressed: ${count(compressed)}, ${sizeText(bytes)} in ${stored}`);
   }
   const remote = segments.filter(({ state }) => state === "remote");
   if (remote.length > 0)
-    lines.push(`only in the remote storage: ${count(remote)}, ${megabytes(sizeOf(remote))}`);
+    lines.push(`only in the remote storage: ${count(remote)}, ${sizeText(sizeOf(remote))}`);
   const deleted = segments.filter(({ reason }) => reason === "goes next");
   if (deleted.length > 0) lines.push(`being deleted: ${count(deleted)}`);
   const kept = segments.find(({ reason }) => reason !== "goes next" && reason !== "active");
@@ -115,7 +115,7 @@ function sizeOf(
 
 /** Returns the stored size and the compression ratio, such as `6.1 MB (3.9 : 1)`. */
 function ratioText(bytes: number, storedBytes: number): string {
-  return `${megabytes(storedBytes)} (${(bytes / storedBytes).toFixed(1)} : 1)`;
+  return `${sizeText(storedBytes)} (${(bytes / storedBytes).toFixed(1)} : 1)`;
 }
 
 function entriesIn({ firstIndex, lastIndex }: SegmentView): number {
@@ -169,7 +169,7 @@ function describe(where: string, segment: SegmentView): string {
     ["state", state],
     ["offsets", `${offsets} (${held})`],
     ["indexes", `${firstIndex} to ${lastIndex} (${grouped(entriesIn(segment))} entries)`],
-    ["bytes", `${bytes} (${megabytes(bytes)})`],
+    ["bytes", `${bytes} (${sizeText(bytes)})`],
     ["first time", timeOf(segment, segment.firstTimestamp)],
     ["last time", timeOf(segment, segment.lastTimestamp)],
   ];

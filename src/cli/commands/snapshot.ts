@@ -10,7 +10,7 @@ import { type LogCommandArguments, logFlags, withLog } from "../connection/clust
 import { defineCommand } from "../command.ts";
 import { logsIn, onlyLogFlag, pathOfLog } from "../directories/directory-logs.ts";
 import { corruptionFound, EXIT, Failure } from "../failure.ts";
-import { megabytes } from "../../common/event-text.ts";
+import { sizeText } from "../../common/event-text.ts";
 import { parsePath } from "../../runtime/config/quantity.ts";
 import { chosenLog, logFlag } from "../arguments/log-flag.ts";
 import { counted, grouped, transferText } from "../output/numbers.ts";
@@ -114,7 +114,7 @@ function corruptionOf(found: MemberSnapshots["damaged"][number] | undefined): st
 
 function summaryOf(rows: readonly Row[]): string {
   const corrupt = rows.filter(({ damage }) => damage !== "").length;
-  const text = `${counted(rows.length, "file")}, ${megabytes(bytesOf(rows))}`;
+  const text = `${counted(rows.length, "file")}, ${sizeText(bytesOf(rows))}`;
   return corrupt === 0 ? text : `${text}, ${corrupt} corrupt`;
 }
 
@@ -152,7 +152,7 @@ export const info = defineCommand({
         : manifest !== undefined
           ? ofManifest(manifest)
           : { object: {}, rows: [] };
-    const rows = [["file", `${found.path} (${megabytes(found.bytes)})`], ...contents.rows];
+    const rows = [["file", `${found.path} (${sizeText(found.bytes)})`], ...contents.rows];
     const text = rows.map(([name = "", value]) => `${name.padEnd(16)}  ${value}`).join("\n");
     await printObject(writeOut, { path: found.path, ...contents.object }, text);
   },
@@ -193,14 +193,11 @@ function ofManifest(manifest: Manifest): Contents {
     ["up to entry", String(index)],
     ["next offset", String(nextOffset)],
     ["no duplicates", `before offset ${cleanTo}`],
-    [
-      "holds",
-      `${grouped(records)} of ${grouped(nextOffset)} offsets, ${megabytes(bytesOf(files))}`,
-    ],
+    ["holds", `${grouped(records)} of ${grouped(nextOffset)} offsets, ${sizeText(bytesOf(files))}`],
   ];
   for (const file of files) {
     const offsets = `offsets ${file.baseOffset} to ${file.nextOffset - 1}`;
-    const held = `${grouped(file.records)} records, ${megabytes(file.bytes)}`;
+    const held = `${grouped(file.records)} records, ${sizeText(file.bytes)}`;
     rows.push(["compacted", `${file.name}: ${offsets}, ${held}`]);
   }
   return { object: manifest, rows };
@@ -244,6 +241,6 @@ function verdictOn(path: string, files: readonly SnapshotFile[]) {
 
 function textOf({ path, ok, files, bytes, damaged }: ReturnType<typeof verdictOn>): string {
   const lines = damaged.map(({ file, what }) => `${file}: corrupt: ${what}\n`);
-  const seen = `${counted(files, "file")}, ${megabytes(bytes)}`;
+  const seen = `${counted(files, "file")}, ${sizeText(bytes)}`;
   return `${lines.join("")}${path}: ${ok ? "ok" : "CORRUPT"}: ${seen}\n`;
 }

@@ -1,4 +1,4 @@
-import { megabytes } from "../../common/event-text.ts";
+import { sizeText } from "../../common/event-text.ts";
 import { LogError } from "../../common/errors.ts";
 import { systemScheduler } from "../../common/system-ports.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
@@ -204,7 +204,7 @@ function textOf({ path, log, ok, counts, findings }: Verdict): string {
     `  next: ${finding.next}`,
   ]);
   const place = log === undefined ? path : `${path} (${log})`;
-  const verdict = `${place}: ${ok ? "ok" : "CORRUPT"}: ${[...seen, megabytes(bytes)].join(", ")}`;
+  const verdict = `${place}: ${ok ? "ok" : "CORRUPT"}: ${[...seen, sizeText(bytes)].join(", ")}`;
   return `${[...lines, verdict].join("\n")}\n`;
 }
 
@@ -217,7 +217,7 @@ function remoteText({ ok, remote }: Verdict, isRead: boolean): string {
   if (remote === undefined) return isRead ? `  remote storage: not read: ${why}\n` : "";
   const { segments, bytes, objectsRead } = remote;
   if (segments === 0 && !isRead) return "";
-  const older = `${counted(segments, "older segment")} only there, ${megabytes(bytes)}`;
+  const older = `${counted(segments, "older segment")} only there, ${sizeText(bytes)}`;
   const read = isRead
     ? `${counted(objectsRead, "object")} read`
     : "not read; --remote-storage-location reads them";

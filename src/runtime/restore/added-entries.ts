@@ -1,6 +1,6 @@
 import { crc32 } from "node:zlib";
 import { type NodeId, Offset } from "../../common/brand.ts";
-import { megabytes } from "../../common/event-text.ts";
+import { sizeText } from "../../common/event-text.ts";
 import { type LogId, sequenceOf } from "../../common/log-id.ts";
 import type { CatalogueControl, LogDescriptor } from "../../statemachine/catalogue.ts";
 import type { Control } from "../../statemachine/control.ts";
@@ -149,7 +149,7 @@ export function retentionWarnings({ logs }: RestorePlan, wallMs: number): readon
         bytes += at === segments.length - 1 ? activeBytes : file.bytes;
     if (bytes === 0 || end.offset === state.logStartOffset) return [];
     return (
-      `${megabytes(bytes)} of the log ${name} are older than retention.ms ` +
+      `${sizeText(bytes)} of the log ${name} are older than retention.ms ` +
       `(${ageText(retentionMs)}): the nodes delete them soon after the start; ` +
       "restore with --keep-all to keep them"
     );

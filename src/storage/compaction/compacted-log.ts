@@ -54,8 +54,8 @@ export interface CompactedLogOptions {
   readonly workers: CompactionWorkers;
   /** If omitted, this log shares no caches or open files with other logs. */
   readonly budgets?: StorageBudgets | undefined;
-  /** The most memory that the key table of a compaction run may use. */
-  readonly keyTableBytes?: number;
+  /** The most memory that the offset map of a compaction run may use. */
+  readonly offsetMapBytes?: number;
   /** The number of bytes that a run may read and write per second. 0 means no limit. */
   readonly bytesPerSecond?: number;
   /** Receives one sentence for each finding at startup. */
@@ -71,7 +71,7 @@ interface PeerRepair {
   readonly offsetAfter: (index: LogIndex) => Offset | Promise<Offset>;
 }
 
-const DEFAULT_KEY_TABLE_BYTES = 64 << 20;
+const DEFAULT_OFFSET_MAP_BYTES = 64 << 20;
 
 /**
  * The compacted log, which holds the newest record of each key among all entries up to
@@ -486,7 +486,7 @@ export class CompactedLog {
 
   #taskOf(order: CompactionOrder, segments: readonly SegmentStatus[]): CompactionTask {
     const { directory, logDirectory } = this.#options;
-    const { keyTableBytes = DEFAULT_KEY_TABLE_BYTES, bytesPerSecond = 0 } = this.#options;
+    const { offsetMapBytes = DEFAULT_OFFSET_MAP_BYTES, bytesPerSecond = 0 } = this.#options;
     const { files, index, cleanTo, covers } = this.#manifest;
     const [first, last] = [segments[0], segments.at(-1)];
     assert(order.index > index, "a snapshot to compact to is newer than the last one");
@@ -511,7 +511,7 @@ export class CompactedLog {
       cleanTo,
       covers,
       deletionsDroppedTo: deletionsDroppedTo(this.#manifest),
-      keyTableBytes,
+      offsetMapBytes,
       bytesPerSecond,
     };
   }

@@ -27,9 +27,9 @@ export interface CompactionTask {
   readonly covers: readonly Cover[];
   readonly deletionsDroppedTo: Offset;
   /**
-   * The most memory that the key table may use. If the keys need more, the merge takes more passes.
+   * The most memory that the offset map may use. If the keys need more, the merge takes more passes.
    */
-  readonly keyTableBytes: number;
+  readonly offsetMapBytes: number;
   /** The limit on reads and writes together. 0 means no limit. */
   readonly bytesPerSecond: number;
   /** The limit on the total size of the new files. If omitted, there is no limit. */

@@ -19,7 +19,7 @@ import {
   withFrames,
 } from "./inputs.ts";
 import { OutputFiles, type UnfinishedFiles } from "./output-files.ts";
-import { KeyTable, RetentionFilter } from "./retention-filter.ts";
+import { OffsetMap, RetentionFilter } from "./retention-filter.ts";
 import { FileCorruption, type KeyedRecord, missingKey, type RunPorts } from "./types.ts";
 
 /** Consecutive inputs whose records are compared with each other. */
@@ -79,7 +79,7 @@ export class Merger {
   }
 
   /**
-   * Merges in one pass, or in several if the key table cannot hold all keys. Each pass loads the
+   * Merges in one pass, or in several if the offset map cannot hold all keys. Each pass loads the
    * keys of a range of offsets and reads everything older. Its output replaces what it read.
    * @param oldest True if no file is older than the inputs of this merge.
    */
@@ -117,8 +117,8 @@ export class Merger {
   async #fillTable(
     inputs: readonly MergeInput[],
     from: Offset,
-  ): Promise<{ readonly table: KeyTable; readonly knownTo: Offset | undefined }> {
-    const table = new KeyTable(this.#task.keyTableBytes);
+  ): Promise<{ readonly table: OffsetMap; readonly knownTo: Offset | undefined }> {
+    const table = new OffsetMap(this.#task.offsetMapBytes);
     let full: Offset | undefined;
     for (const input of inputs) {
       if (input.nextOffset <= from) continue;

@@ -8,7 +8,7 @@ import type { CompactionOrder, KeyedRecord } from "./types.ts";
 /** Decides which records compaction keeps. The caller must pass the records in offset order. */
 export class RetentionFilter {
   readonly #order: CompactionOrder;
-  readonly #table: KeyTable;
+  readonly #table: OffsetMap;
   readonly #knownTo: Offset;
   readonly #youngFrom: number;
   readonly #expiredBelow: number;
@@ -24,7 +24,7 @@ export class RetentionFilter {
   constructor(
     order: CompactionOrder,
     covers: readonly Cover[],
-    table: KeyTable,
+    table: OffsetMap,
     knownTo: Offset,
     oldest: boolean,
   ) {
@@ -92,7 +92,7 @@ const FIRST_KEY_BYTES = 4 << 10;
 const SHORT_KEY_BYTES = 32;
 
 /** The newest offset of each key, in bounded memory. Keys are compared byte by byte. */
-export class KeyTable {
+export class OffsetMap {
   readonly #maxBytes: number;
   #count = 0;
   #keyBytes = 0;

@@ -1,4 +1,4 @@
-import { megabytes, timeText } from "../../common/event-text.ts";
+import { sizeText, timeText } from "../../common/event-text.ts";
 import type { GroupPicture, RecordPicture, SegmentPicture } from "../../common/scene.ts";
 import { GROUP } from "../../sim/sandbox/scenario.ts";
 import { lagText, sourceText } from "../../wire/answers/group-position.ts";
@@ -148,7 +148,7 @@ export function Segments({ viewer, node, from = 0 }: ToolProps) {
   return (
     <>
       <p>
-        {segments.length} in all, with {megabytes(stored)} on this disk.
+        {segments.length} in all, with {sizeText(stored)} on this disk.
       </p>
       <Pager viewer={viewer} pages={pages} go={go} />
       <table>

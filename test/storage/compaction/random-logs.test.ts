@@ -68,12 +68,12 @@ function missing(
   return mustBeThere(source.records, start).filter(({ offset }) => !there.has(offset));
 }
 
-async function bench(keyTableBytes: number) {
+async function bench(offsetMapBytes: number) {
   const disk = new SimDisk();
   await newDirectory(disk);
   const hardState = new FakeHardState();
   const open = async (): Promise<CompactedLog> =>
-    (await openOn(disk.mount(), hardState, { keyTableBytes })).compacted;
+    (await openOn(disk.mount(), hardState, { offsetMapBytes })).compacted;
   return { disk, hardState, open, compacted: await open() };
 }
 
@@ -128,7 +128,7 @@ describe("the check of random logs", () => {
 
 describe("random logs, compacted by key", () => {
   it.each(Array.from({ length: rounds(10) }, (_, at) => SEED + at))(
-    "keep exactly the records of the model, however small the key table is (seed %i)",
+    "keep exactly the records of the model, however small the offset map is (seed %i)",
     async (seed) => {
       const random = seededRandom(1000 + seed);
       const small = await bench(randomInteger(random, 1, 400));

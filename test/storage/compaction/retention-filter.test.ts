@@ -3,21 +3,21 @@ import { describe, expect, it } from "vitest";
 import type { LogIndex, Offset } from "../../../src/common/brand.ts";
 import {
   isExpired,
-  KeyTable,
+  OffsetMap,
   RetentionFilter,
 } from "../../../src/storage/compaction/retention-filter.ts";
 import { RULES } from "./support/compacted-log-bench.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 
-function newest(table: KeyTable, key: string): number | undefined {
+function newest(table: OffsetMap, key: string): number | undefined {
   const entry = table.find(bytes(key));
   return entry < 0 ? undefined : table.offset(entry);
 }
 
-describe("the key table", () => {
+describe("the offset map", () => {
   it("knows the newest offset of every key, however many there are", () => {
-    const table = new KeyTable(1 << 24);
+    const table = new OffsetMap(1 << 24);
     for (let offset = 0; offset < 30_000; offset++)
       expect(table.add(bytes(`key ${offset % 9000}`), offset)).toBe(true);
     expect(table.size).toBe(9000);
@@ -27,7 +27,7 @@ describe("the key table", () => {
   });
 
   it("distinguishes keys with the same checksum, and long keys that differ at the end", () => {
-    const table = new KeyTable(1 << 20);
+    const table = new OffsetMap(1 << 20);
     const long = "x".repeat(5000);
     table.add(bytes(`${long}a`), 1);
     table.add(bytes(`${long}b`), 2);
@@ -41,13 +41,13 @@ describe("the key table", () => {
   });
 
   it("accepts an empty key", () => {
-    const table = new KeyTable(1000);
+    const table = new OffsetMap(1000);
     table.add(bytes(""), 5);
     expect(newest(table, "")).toBe(5);
   });
 
   it("accepts only known keys when it is full, and always holds one key", () => {
-    const table = new KeyTable(100);
+    const table = new OffsetMap(100);
     expect(table.add(bytes("x".repeat(500)), 0)).toBe(true);
     expect(table.add(bytes("y"), 1)).toBe(false);
     expect(newest(table, "y")).toBeUndefined();
@@ -56,7 +56,7 @@ describe("the key table", () => {
   });
 
   it("remembers which keys are pinned", () => {
-    const table = new KeyTable(1000);
+    const table = new OffsetMap(1000);
     table.add(bytes("a"), 1);
     table.add(bytes("b"), 2);
     table.pin(table.find(bytes("b")));
@@ -67,7 +67,7 @@ describe("the key table", () => {
 describe("the retention filter", () => {
   it("keeps a tombstone as long as an older record of its key, even if clocks went back", () => {
     const key = Buffer.from("a");
-    const table = new KeyTable(1000);
+    const table = new OffsetMap(1000);
     table.add(key, 1);
     const knownTo = 2 as Offset;
     const order = {
@@ -94,7 +94,7 @@ describe("the retention filter", () => {
       logStartOffset: 0 as Offset,
       rules: { ...RULES, deleteRetentionMs: 100 },
     };
-    const filter = new RetentionFilter(order, [], new KeyTable(1000), 9 as Offset, true);
+    const filter = new RetentionFilter(order, [], new OffsetMap(1000), 9 as Offset, true);
     expect(filter.writtenMs({ index: 4 as LogIndex, timestamp: 9_000_000 })).toBe(1000);
     expect(filter.writtenMs({ index: 5 as LogIndex, timestamp: 1100 })).toBe(1100);
     const cover = { nextOffset: 3 as Offset, timestamp: 9_000_000 };

@@ -21,7 +21,7 @@ import type {
   CursorStatus,
   GroupMember,
   GroupPlace,
-} from "../appends/append-api.ts";
+} from "./cursors-api.ts";
 import { checkName, hashOf, nextOpening, plainName, storedName } from "./cursor-names.ts";
 import { GroupCoordinator } from "./group-coordinator.ts";
 import { KafkaGroups } from "./kafka-groups.ts";

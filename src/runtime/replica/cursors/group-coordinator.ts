@@ -3,7 +3,7 @@ import { LogError } from "../../../common/errors.ts";
 import type { Cancel } from "../../../common/ports.ts";
 import { Lease } from "../lease.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import type { CursorOpened, CursorsApi, GroupMember, GroupPlace } from "../appends/append-api.ts";
+import type { CursorOpened, CursorsApi, GroupMember, GroupPlace } from "./cursors-api.ts";
 
 interface MemberLease {
   readonly member: GroupMember;

@@ -7,7 +7,7 @@ import type { AppendBatch } from "../appends/append-api.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { planCommand } from "./commands.ts";
-import { Crew } from "./crew.ts";
+import { WorkerPool } from "./worker-pool.ts";
 import { JobRecords } from "./job-records.ts";
 import { deletedQueue } from "./queue-errors.ts";
 import { QueueTexts } from "./queue-texts.ts";
@@ -32,7 +32,7 @@ export interface DealerPorts {
  * a worker hears only of what is committed.
  */
 export class Dealer {
-  readonly crew: Crew;
+  readonly pool: WorkerPool;
   readonly #context: ReplicaContext;
   readonly #ports: DealerPorts;
   readonly #queue: Queue;
@@ -61,7 +61,7 @@ export class Dealer {
     this.#queue = queue;
     this.#texts = new QueueTexts(context, queue.definition.hash);
     this.#name = this.#texts.open(queue.definition.name) ?? "";
-    this.crew = new Crew(context, queue, this.#name, () => this.#wake());
+    this.pool = new WorkerPool(context, queue, this.#name, () => this.#wake());
     this.#wake();
   }
 
@@ -89,7 +89,7 @@ export class Dealer {
     this.#hasEnded = true;
     this.#cancelTimer?.();
     this.#records?.close();
-    this.crew.end(reason);
+    this.pool.end(reason);
     for (const { done } of this.#commands.splice(0)) done.reject(reason);
   }
 
@@ -116,26 +116,26 @@ export class Dealer {
     if (state.queues.get(this.#queue.id) === undefined) return this.end(deletedQueue(this.#name));
     const nowMs = clock.nowMs();
     // The holders are known only here, because a deal of an earlier dealer may have been under way.
-    if (!this.#hasBegun) this.crew.awaitHolders(nowMs);
+    if (!this.#hasBegun) this.pool.awaitHolders(nowMs);
     this.#hasBegun = true;
-    const leaseLookMs = this.crew.checkLeases(nowMs);
+    const leaseLookMs = this.pool.checkLeases(nowMs);
     this.#followSource();
-    this.crew.answer(this.#committed);
+    this.pool.answer(this.#committed);
     this.#committed = NO_OUTCOMES;
-    if (this.#records !== undefined) this.crew.deliver(this.#records, nowMs);
-    this.crew.dismiss();
+    if (this.#records !== undefined) this.pool.deliver(this.#records, nowMs);
+    this.pool.dismiss();
     if (this.#commands.length > 0) return this.#runCommand();
     const { deal, dueMs, outcomes, results } = planRound({
       queue: this.#queue,
-      workers: this.crew.all(),
+      workers: this.pool.all(),
       records: this.#records,
       nowMs,
-      sinceMs: (job) => this.crew.sinceMs(job),
+      sinceMs: (job) => this.pool.sinceMs(job),
       seal: (text) => this.#texts.seal(text),
     });
     if (deal === undefined && results.length === 0)
       return this.#wakeAfter(Math.min(dueMs, leaseLookMs) - nowMs);
-    this.crew.served(deal?.give ?? []);
+    this.pool.served(deal?.give ?? []);
     this.#commit(results, deal, (error) => {
       if (error === undefined) this.#committed = outcomes;
     });
@@ -178,7 +178,7 @@ export class Dealer {
 
   /** Reads the source while workers are connected, and frees the records when none is. */
   #followSource(): void {
-    if (this.#reader === undefined || this.crew.connected().length === 0)
+    if (this.#reader === undefined || this.pool.connected().length === 0)
       return this.#stopReading();
     this.#records ??= new JobRecords(this.#queue, this.#reader, {
       clock: this.#context.clock,
@@ -192,7 +192,7 @@ export class Dealer {
       const error = LogError.from(thrown);
       // The source is still being recovered. Its reads fail too, and are repeated.
       if (error.code === "UNAVAILABLE") return;
-      this.crew.stopAll(error);
+      this.pool.stopAll(error);
       this.#stopReading();
     }
   }

@@ -52,7 +52,7 @@ export class Queues implements QueuesApi {
     if (mismatch !== undefined) throw mismatch;
     const dealer = this.#dealerOf(queue);
     dealer.readFrom(wanted.reader);
-    return dealer.crew.join(worker);
+    return dealer.pool.join(worker);
   }
 
   async command(name: string, command: QueueCommand): Promise<number> {
@@ -151,7 +151,7 @@ export class Queues implements QueuesApi {
   #statusOf(queue: Queue): QueueStatus {
     const texts = new QueueTexts(this.#context, queue.definition.hash);
     const dealer = this.#dealers.get(queue.id);
-    const present = (dealer?.crew.connected() ?? []).filter(({ isLost }) => !isLost);
+    const present = (dealer?.pool.connected() ?? []).filter(({ isLost }) => !isLost);
     return {
       queue,
       name: texts.open(queue.definition.name),

@@ -7,9 +7,9 @@ import { type OpenJob, type Queue, trimmedJobs } from "../../../statemachine/que
 import type { AppendBatch } from "../appends/append-api.ts";
 import { afterCrash, afterFailure, unchanged } from "./attempts.ts";
 import type { KnownRecords } from "./job-records.ts";
-import { Places } from "./places.ts";
+import { JobAssigner } from "./job-assigner.ts";
 import type { Outcome } from "./queues-api.ts";
-import { bytesOf, type Worker } from "./worker.ts";
+import { bytesOf, type JoinedWorker } from "./joined-worker.ts";
 
 /** A round takes outcomes until they have this many bytes, so that its entries stay small. */
 const ROUND_BYTES = MAX_APPEND_ENTRIES_BYTES / 2;
@@ -18,7 +18,7 @@ const ROUND_BYTES = MAX_APPEND_ENTRIES_BYTES / 2;
 export interface Situation {
   readonly queue: Queue;
   /** The workers, beginning with the one that has waited longest for a job. */
-  readonly workers: readonly Worker[];
+  readonly workers: readonly JoinedWorker[];
   /** Undefined while no worker is connected. */
   readonly records: KnownRecords | undefined;
   readonly nowMs: number;
@@ -68,17 +68,17 @@ class RoundPlanner {
     // A job whose outcome has arrived must not be taken away, so a worker's outcomes come first.
     const upToDate = workers.filter((worker) => this.#takeOutcomes(worker));
     const held = jobsByWorker(this.#queue);
-    const jobsOf = ({ holder }: Worker): OpenJob[] =>
+    const jobsOf = ({ holder }: JoinedWorker): OpenJob[] =>
       (held.get(holder.id) ?? []).filter((job) => !this.#isChanged(job));
     for (const worker of upToDate) this.#takeBack(worker, jobsOf(worker));
-    const places = new Places(workers, jobsOf);
-    if (records !== undefined && !this.#queue.stopped) this.#dealFrom(records, places);
+    const assigner = new JobAssigner(workers, jobsOf);
+    if (records !== undefined && !this.#queue.stopped) this.#dealFrom(records, assigner);
     const outcomes = this.#outcomes;
-    return { results: this.#results, deal: this.#deal(places), outcomes, dueMs: this.#dueMs };
+    return { results: this.#results, deal: this.#deal(assigner), outcomes, dueMs: this.#dueMs };
   }
 
   /** Records the outcomes of a worker. Returns false if some must wait for the next round. */
-  #takeOutcomes(worker: Worker): boolean {
+  #takeOutcomes(worker: JoinedWorker): boolean {
     for (const outcome of worker.outcomes) {
       const job = worker.held(this.#queue, outcome.id);
       if (job === undefined || this.#isChanged(job)) continue;
@@ -89,7 +89,7 @@ class RoundPlanner {
     return true;
   }
 
-  #record(outcome: Outcome, job: OpenJob, { options }: Worker): void {
+  #record(outcome: Outcome, job: OpenJob, { options }: JoinedWorker): void {
     const { error, results } = outcome;
     this.#outcomes.add(outcome);
     if (error !== undefined) this.#release(afterFailure(job, this.#situation.seal(error), options));
@@ -113,7 +113,7 @@ class RoundPlanner {
   }
 
   /** Takes away the jobs of a lost worker, those that ran too long, and those it cannot get. */
-  #takeBack(worker: Worker, jobs: readonly OpenJob[]): void {
+  #takeBack(worker: JoinedWorker, jobs: readonly OpenJob[]): void {
     const { records } = this.#situation;
     const { delivered, holder, isLost, options } = worker;
     const ranAlone = jobs.filter(({ offset }) => delivered.has(offset)).length === 1;
@@ -129,12 +129,12 @@ class RoundPlanner {
     }
   }
 
-  #dealFrom(records: KnownRecords, places: Places): void {
+  #dealFrom(records: KnownRecords, assigner: JobAssigner): void {
     const { logStartOffset } = records;
     const trimmed = trimmedJobs(this.#queue, logStartOffset);
     if (trimmed.length === 0 && this.#next >= logStartOffset) {
-      const busyKeys = this.#dealOpenJobs(records, places);
-      if (busyKeys !== undefined) this.#openNewJobs(records, places, busyKeys);
+      const busyKeys = this.#dealOpenJobs(records, assigner);
+      if (busyKeys !== undefined) this.#openNewJobs(records, assigner, busyKeys);
     } else if (skipsTrimmed(this.#situation.workers)) {
       for (const job of trimmed) this.#closeAs("lost", job);
       this.#lostTo = this.#next = Math.max(this.#next, logStartOffset);
@@ -145,7 +145,7 @@ class RoundPlanner {
    * Deals the open jobs that are due. Returns the keys of all open jobs, or undefined if one key is
    * not known. Any later job may have that key, and so must wait.
    */
-  #dealOpenJobs(records: KnownRecords, places: Places): Set<string> | undefined {
+  #dealOpenJobs(records: KnownRecords, assigner: JobAssigner): Set<string> | undefined {
     const busyKeys = new Set<string>();
     for (const job of this.#queue.jobs.values()) {
       if (this.#closed.has(job.offset)) continue;
@@ -156,37 +156,37 @@ class RoundPlanner {
       }
       const key = records.keyOf(job.offset);
       if (key === undefined) return undefined;
-      if (isFirstOfKey(key, busyKeys) && isFree) this.#offer(job, places);
+      if (isFirstOfKey(key, busyKeys) && isFree) this.#offer(job, assigner);
     }
     return busyKeys;
   }
 
-  #offer(job: OpenJob, places: Places): void {
+  #offer(job: OpenJob, assigner: JobAssigner): void {
     const { nowMs, workers } = this.#situation;
     if (job.step === "park") return;
     if (job.delayMs > 0 && !this.#isDue(this.#situation.sinceMs(job) + job.delayMs, nowMs)) return;
-    const canBury = ({ options }: Worker): boolean => options.deadLetters !== undefined;
-    if (job.step !== "bury" || workers.some(canBury)) return places.give(job.offset, job.step);
+    const canBury = ({ options }: JoinedWorker): boolean => options.deadLetters !== undefined;
+    if (job.step !== "bury" || workers.some(canBury)) return assigner.give(job.offset, job.step);
     // Without a worker the job waits, because the next worker may have a log for dead letters.
     if (workers.some(({ isAvailable }) => isAvailable))
       this.#release({ ...unchanged(job), step: "park" });
   }
 
   /** Opens new jobs until the workers or the window are full. Some may wait for their keys. */
-  #openNewJobs(records: KnownRecords, places: Places, busyKeys: Set<string>): void {
+  #openNewJobs(records: KnownRecords, assigner: JobAssigner, busyKeys: Set<string>): void {
     const { definition, jobs } = this.#queue;
     const room = definition.window - jobs.size + this.#closed.size;
     for (const offset of records.ahead()) {
-      if (places.areFull || this.#open.length >= room) return;
+      if (assigner.isFull || this.#open.length >= room) return;
       this.#open.push(offset);
       this.#next = offset + 1;
-      if (isFirstOfKey(records.keyOf(offset) ?? null, busyKeys)) places.give(offset, "run");
+      if (isFirstOfKey(records.keyOf(offset) ?? null, busyKeys)) assigner.give(offset, "run");
     }
     // Compaction may have removed the records after the last one.
     this.#next = Math.max(this.#next, records.readTo);
   }
 
-  #deal({ given: give }: Places): Deal | undefined {
+  #deal({ given: give }: JobAssigner): Deal | undefined {
     const { id, next } = this.#queue;
     const release = [...this.#released.values()];
     const changes = Object.keys(this.#close).length + release.length + give.length;
@@ -228,7 +228,7 @@ export function jobsByWorker({ jobs }: Queue): ReadonlyMap<number, readonly Open
   return held;
 }
 
-export function skipsTrimmed(workers: readonly Worker[]): boolean {
+export function skipsTrimmed(workers: readonly JoinedWorker[]): boolean {
   return workers.some(({ options, stream }) => options.skipTrimmed && stream !== undefined);
 }
 

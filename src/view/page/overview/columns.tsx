@@ -1,5 +1,5 @@
 // This file defines the columns of the overview's four tables.
-import { megabytes } from "../../../common/event-text.ts";
+import { sizeText } from "../../../common/event-text.ts";
 import type { GroupRow, LogRow, NodeRow, QueueRow } from "../../../common/overview.ts";
 import type { Column } from "./table.tsx";
 
@@ -39,7 +39,7 @@ export function logColumns(show: ShowLog): Columns<LogRow> {
     { header: "log", cell: ({ name }) => logLink(name, show) },
     { header: "leader", cell: ({ leader }) => leader ?? "none" },
     numbers("records", "Committed offsets, with the holes of compaction", (row) => row.records),
-    numbers("size", "Its segments on one node", (row) => row.bytes, megabytes),
+    numbers("size", "Its segments on one node", (row) => row.bytes, sizeText),
     numbers("records/s", "Committed since the previous check", (row) => row.rate),
     numbers("worst lag", "The largest lag of its groups and queues", (row) => row.lag),
   ];
@@ -49,8 +49,8 @@ export const NODE_COLUMNS: Columns<NodeRow> = [
   { header: "node", cell: ({ name, address }) => <span title={address}>{name}</span> },
   numbers("leads", "The logs that it leads", (row) => row.leads),
   numbers("behind", "The most entries that it lacks in one log", (row) => row.lag),
-  numbers("disk free", "Room left for its data directory", (row) => row.freeBytes, megabytes),
-  numbers("disk size", "The size of that file system", (row) => row.totalBytes, megabytes),
+  numbers("disk free", "Room left for its data directory", (row) => row.freeBytes, sizeText),
+  numbers("disk size", "The size of that file system", (row) => row.totalBytes, sizeText),
 ];
 
 export function groupColumns(show: ShowLog): Columns<GroupRow> {

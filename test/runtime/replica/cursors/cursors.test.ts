@@ -3,13 +3,12 @@ import { Offset } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import type { ProducerStamp } from "../../../../src/common/frame.ts";
 import { GroupCoordinator } from "../../../../src/runtime/replica/cursors/group-coordinator.ts";
+import type { AppendAck, Expectation } from "../../../../src/runtime/replica/appends/append-api.ts";
 import type {
-  AppendAck,
   CursorOpened,
-  Expectation,
   GroupMember,
   GroupPlace,
-} from "../../../../src/runtime/replica/appends/append-api.ts";
+} from "../../../../src/runtime/replica/cursors/cursors-api.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 import { SmallCluster } from "../maintenance/small-cluster.ts";

@@ -26,7 +26,7 @@ export interface Delivery {
 }
 
 /** What the leader knows about one worker of a queue. None of it is replicated. */
-export class Worker {
+export class JoinedWorker {
   readonly holder: Holder;
   readonly options: WorkerOptions;
   /** The jobs that the worker has received and that are not answered yet, by offset. */
@@ -142,7 +142,7 @@ export class Worker {
  */
 export function earlierDeliveries(
   ids: readonly JobId[],
-  before: Worker | undefined,
+  before: JoinedWorker | undefined,
   nowMs: number,
 ): Delivery[] {
   return ids.map((id) => {

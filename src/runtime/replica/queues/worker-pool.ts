@@ -9,7 +9,7 @@ import { cutBackQueue, tooManyWorkers, trimmedQueue } from "./queue-errors.ts";
 import { QueueTexts } from "./queue-texts.ts";
 import type { JoiningWorker, Outcome, WorkerPlace } from "./queues-api.ts";
 import { jobsByWorker, skipsTrimmed } from "./round.ts";
-import { earlierDeliveries, idOf, Worker } from "./worker.ts";
+import { earlierDeliveries, idOf, JoinedWorker } from "./joined-worker.ts";
 
 /** The options of a worker that has not come back after an election. It gets no new jobs. */
 const ABSENT = {
@@ -20,14 +20,14 @@ const ABSENT = {
 };
 
 /** The workers of one queue on the leader. It tells them what the applied entries say. */
-export class Crew {
+export class WorkerPool {
   readonly #context: ReplicaContext;
   readonly #queue: Queue;
   readonly #name: string;
   readonly #texts: QueueTexts;
   readonly #changed: () => void;
   /** The workers by id, beginning with the one that has waited longest for a job. */
-  readonly #workers = new Map<number, Worker>();
+  readonly #workers = new Map<number, JoinedWorker>();
   readonly #sinceMs = new WeakMap<OpenJob, number>();
   #endedBy: LogError | undefined;
 
@@ -46,15 +46,15 @@ export class Crew {
       if (this.#workers.has(id)) continue;
       const options = { ...ABSENT, ...jobs[0]?.holder };
       const held = earlierDeliveries(jobs.map(idOf), undefined, nowMs);
-      this.#workers.set(id, new Worker(id, options, held, nowMs));
+      this.#workers.set(id, new JoinedWorker(id, options, held, nowMs));
     }
   }
 
-  all(): readonly Worker[] {
+  all(): readonly JoinedWorker[] {
     return [...this.#workers.values()];
   }
 
-  connected(): readonly Worker[] {
+  connected(): readonly JoinedWorker[] {
     return this.all().filter(({ stream }) => stream !== undefined);
   }
 
@@ -64,7 +64,7 @@ export class Crew {
     const { id = randomInteger(random, 1, 2 ** 48), stream } = joining;
     if (!this.#workers.has(id) && this.connected().length >= MAX_QUEUE_WORKERS)
       throw tooManyWorkers(this.#name);
-    let worker: Worker | undefined;
+    let worker: JoinedWorker | undefined;
     return {
       queueId: this.#queue.id,
       workerId: id,
@@ -86,11 +86,11 @@ export class Crew {
   }
 
   /** Replaces all that was known about the worker. It repeats the outcomes that are unanswered. */
-  #connect(id: number, { held, options, stream }: JoiningWorker): Worker {
+  #connect(id: number, { held, options, stream }: JoiningWorker): JoinedWorker {
     const nowMs = this.#context.clock.nowMs();
     const before = this.#workers.get(id);
     before?.stream?.end(REPLACED);
-    const worker = new Worker(id, options, earlierDeliveries(held, before, nowMs), nowMs);
+    const worker = new JoinedWorker(id, options, earlierDeliveries(held, before, nowMs), nowMs);
     worker.stream = stream;
     this.#workers.set(id, worker);
     return worker;

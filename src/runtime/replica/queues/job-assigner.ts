@@ -1,9 +1,9 @@
 import type { Deal, NextStep } from "../../../statemachine/queue-controls.ts";
 import type { OpenJob } from "../../../statemachine/queues.ts";
-import type { Worker } from "./worker.ts";
+import type { JoinedWorker } from "./joined-worker.ts";
 
 interface Load {
-  readonly worker: Worker;
+  readonly worker: JoinedWorker;
   running: number;
   /** Whether the worker has a job that must run alone, or is being emptied for one. */
   isReserved: boolean;
@@ -11,7 +11,7 @@ interface Load {
 }
 
 /** Chooses the workers for the jobs of one deal. */
-export class Places {
+export class JobAssigner {
   readonly #loads: readonly Load[];
   #free = 0;
 
@@ -19,7 +19,10 @@ export class Places {
    * @param workers the workers, beginning with the one that has waited longest for a job
    * @param jobsOf returns the jobs that a worker still holds after this deal
    */
-  constructor(workers: readonly Worker[], jobsOf: (worker: Worker) => readonly OpenJob[]) {
+  constructor(
+    workers: readonly JoinedWorker[],
+    jobsOf: (worker: JoinedWorker) => readonly OpenJob[],
+  ) {
     const available = workers.filter(({ isAvailable }) => isAvailable);
     this.#loads = available.map((worker) => {
       const jobs = jobsOf(worker);
@@ -29,7 +32,7 @@ export class Places {
     for (const load of this.#loads) this.#free += freeOf(load);
   }
 
-  get areFull(): boolean {
+  get isFull(): boolean {
     return this.#free === 0;
   }
 
@@ -40,7 +43,7 @@ export class Places {
 
   /** Gives a job to the least busy worker that can take it, if there is one. */
   give(offset: number, step: NextStep): void {
-    if (this.areFull) return;
+    if (this.isFull) return;
     if (step === "runAlone") return this.#giveAlone(offset);
     const canTake = (load: Load): boolean =>
       freeOf(load) > 0 && (step !== "bury" || load.worker.options.deadLetters !== undefined);

@@ -1,0 +1,100 @@
+import type { Offset } from "../../../common/brand.ts";
+import type { LogError } from "../../../common/errors.ts";
+import type { Cursor, CursorKind, SourceId } from "../../../statemachine/cursors.ts";
+import type { ProducerOpened } from "../appends/append-api.ts";
+import type { KafkaGroupsApi } from "./kafka-groups-api.ts";
+
+/** The named producers and consumer groups of a log. Only the leader changes them. */
+export interface CursorsApi {
+  readonly kafkaGroups: KafkaGroupsApi;
+  /**
+   * Opens a named producer or a group, and creates it if the name is new.
+   * @throws LogError INVALID_ARGUMENT if the log has too many names or the group has another
+   *   source, PRODUCER_FENCED if another program has taken the name, BACKPRESSURE if the epochs are
+   *   used up
+   */
+  open(kind: CursorKind, name: string, opening?: CursorOpening): Promise<CursorOpened>;
+  /**
+   * Moves the position of a group. The position moves backward only if `mayGoBack` is set.
+   * @throws LogError PRODUCER_FENCED if the epoch is fenced
+   */
+  move(id: number, epoch: number, next: Offset, mayGoBack?: boolean): Promise<void>;
+  /** Sets the position of a group. Its members have to join again. */
+  seek(group: string, next: Offset, source?: SourceId): Promise<void>;
+  /** Deletes a named producer or a group. The leader refuses its appends from then on. */
+  forget(kind: CursorKind, name: string): Promise<void>;
+  /**
+   * Adds a member to a group.
+   * @throws LogError if this node is not the leader
+   */
+  join(group: string, member: GroupMember): GroupPlace;
+  /**
+   * Returns all named producers and groups, according to the entries that this node has applied.
+   */
+  all(): readonly CursorStatus[];
+  find(kind: CursorKind, name: string): CursorStatus | undefined;
+}
+
+/** A named producer or a group that was just opened. All its earlier epochs are fenced. */
+export interface CursorOpened extends ProducerOpened {
+  readonly id: number;
+  readonly epoch: number;
+  /** The position at which the producer or the group continues (see `Cursor.next`). */
+  readonly next: number;
+}
+
+/** A named producer or a group. Its name is undefined if this node lacks the key to decrypt it. */
+export interface CursorStatus extends Omit<Cursor, "encrypted" | "hash" | "holder" | "name"> {
+  readonly name: string | undefined;
+}
+
+/**
+ * Describes which program opens a name, and where the name continues. By default a known name
+ * continues where it was, and a new one begins at 0.
+ */
+export interface CursorOpening {
+  /** A random number that identifies the program. */
+  readonly holder?: number | undefined;
+  /**
+   * Set if the program has held the name before. It must then not take the name from another
+   * program that holds it now.
+   */
+  readonly resumes?: boolean | undefined;
+  /** The position at which a new name begins. */
+  readonly first?: number | undefined;
+  /** The position at which the name continues, whether it is new or not. */
+  readonly next?: number | undefined;
+  /** The log that a group reads. If omitted, the group reads this log. */
+  readonly source?: SourceId | undefined;
+}
+
+/** A program that wants to read for a group. One member of each group is active. */
+export interface GroupMember {
+  /**
+   * If the leader does not hear from the member for this long, another member may take its place.
+   */
+  readonly leaseMs: number;
+  /**
+   * The epoch in which the member was active until it lost its leader, or 0 if it was not active.
+   * The member continues, or ends with `PRODUCER_FENCED` if another member has been active since.
+   */
+  readonly epoch: number;
+  /** The offset at which the group begins if it is new. */
+  readonly first: Offset;
+  /** The log that the member reads. If omitted, it reads this log. */
+  readonly source?: SourceId | undefined;
+  /** Called when this member becomes the active one. */
+  activated(opened: CursorOpened): void;
+  /**
+   * Called when the membership ends. `PRODUCER_FENCED` means that another member has taken its
+   * place.
+   */
+  ended(reason: LogError): void;
+}
+
+/** The calls with which a member keeps or gives up its place in the group. */
+export interface GroupPlace {
+  /** Records a heartbeat of the member. */
+  heard(): void;
+  leave(): void;
+}

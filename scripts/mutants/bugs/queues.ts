@@ -17,7 +17,7 @@ export const QUEUE_BUGS: readonly Mutant[] = [
         replace: "const job = this.#queue.jobs.get(outcome.id.offset);",
       },
       {
-        file: `${QUEUES}/worker.ts`,
+        file: `${QUEUES}/joined-worker.ts`,
         find: "if (this.held(queue, id) !== undefined) return true;",
         replace: "if (queue.jobs.has(id.offset) && !committed.has(outcome)) return true;",
       },
@@ -46,9 +46,9 @@ export const QUEUE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: `${QUEUES}/round.ts`,
-        find: "if (isFirstOfKey(key, busyKeys) && isFree) this.#offer(job, places);",
-        replace: `if (isFree && job.failures > 0) this.#offer(job, places);
-      else if (isFirstOfKey(key, busyKeys) && isFree) this.#offer(job, places);`,
+        find: "if (isFirstOfKey(key, busyKeys) && isFree) this.#offer(job, assigner);",
+        replace: `if (isFree && job.failures > 0) this.#offer(job, assigner);
+      else if (isFirstOfKey(key, busyKeys) && isFree) this.#offer(job, assigner);`,
       },
     ],
     simulation,

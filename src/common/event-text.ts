@@ -1,3 +1,5 @@
+import { type Fact, type FactsOf, REQUIRED_FACTS, type TraceEventName } from "./trace.ts";
+
 /** Formats a size, such as `512 B`, `98.0 kB`, `1.2 MB` or `72.5 GB`. */
 export function sizeText(bytes: number): string {
   if (bytes < 1000) return `${bytes} B`;
@@ -29,8 +31,10 @@ export function readsText(steps: readonly { readonly readBytes: number }[]): str
   return `with ${reads.length} reads of ${bytes} bytes in all`;
 }
 
-/** The facts of an event, and its term. */
-type EventFacts = Readonly<Record<string, unknown>>;
+/** Texts by the name of their event. Each gets the facts of the event, and its term. */
+export type EventTexts = {
+  readonly [Name in TraceEventName]?: (facts: FactsOf<Name> & { readonly term: Fact }) => string;
+};
 
 /** The `reason` of the trace event `cluster.waiting` while a node recovers its default log. */
 export const RECOVERING = "recovering the log";
@@ -39,14 +43,15 @@ export const RECOVERING = "recovering the log";
  * The text for each trace event. It follows the name of the node in the terminal and in the story
  * of the page. An empty text is not printed.
  */
-export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>> = {
+export const EVENT_TEXTS: EventTexts = {
   "node.started": ({ incarnation }) => `started, incarnation ${text(incarnation)}`,
   "node.ready": ({ lastIndex, term }) =>
     lastIndex === 0
       ? "ready, with an empty log"
       : `ready: log up to index ${text(lastIndex)}, term ${text(term)}`,
   "node.unreached": ({ peer, address, repair }) =>
-    `is not reached by ${text(peer)} at ${text(address)}, where the cluster has it` +
+    `is not reached by ${text(peer)}` +
+    (address === undefined ? "" : ` at ${text(address)}, where the cluster has it`) +
     (repair === undefined ? "" : `; if it has moved, run \`${text(repair)}\``),
   "node.stopped": () => "stopped gracefully",
   "node.halted": ({ reason }) => `halted: ${text(reason)}`,
@@ -69,8 +74,7 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
   "election.lost": ({ ofTerm }) => `lost the election of term ${text(ofTerm)}`,
   "leader.ready": ({ term, highWatermark }) =>
     `leads term ${text(term)} and takes appends, next offset ${text(highWatermark)}`,
-  "leader.followed": ({ leader, leaderId, term }) =>
-    `follows ${text(leader ?? leaderId)} in term ${text(term)}`,
+  "leader.followed": ({ leaderId, term }) => `follows ${text(leaderId)} in term ${text(term)}`,
   "leader.steppedDown": ({ term }) => `stops leading, and is in term ${text(term)}`,
   "transfer.started": ({ to }) => `hands its leadership to ${text(to)}`,
   "transfer.failed": ({ reason }) => `keeps its leadership: ${text(reason)}`,
@@ -79,8 +83,8 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
   "leader.repairing": ({ firstFaulty }) =>
     `first asks the others for corrupt entries, from index ${text(firstFaulty)} on`,
   "entry.damaged": (facts) =>
-    `CORRUPT: entry ${text(facts["index"])}, ${fileText(facts)} ` +
-    `at byte ${text(facts["position"])}; asks the others for it`,
+    `CORRUPT: entry ${text(facts.index)}, ${fileText(facts)} ` +
+    `at byte ${text(facts.position)}; asks the others for it`,
   "entry.repaired": ({ index, from }) => `entry ${text(index)} is repaired, from ${text(from)}`,
   "entry.unrepaired": ({ reason, fix }) => `CORRUPT: ${text(reason)}; ${text(fix)}`,
   "entry.discarded": ({ index }) =>
@@ -91,9 +95,9 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
     "not count until it has them again",
   "disk.forgot": ({ reason }) => `does not vote any more: ${text(reason)}`,
   "disk.low": ({ freeBytes }) =>
-    `the disk is almost full (${sizeText(Number(freeBytes))} free): appends are refused`,
+    `the disk is almost full (${sizeText(amount(freeBytes))} free): appends are refused`,
   "disk.recovered": ({ freeBytes }) =>
-    `the disk has space again (${sizeText(Number(freeBytes))} free)`,
+    `the disk has space again (${sizeText(amount(freeBytes))} free)`,
   "disk.stalled": ({ syncedIndex, lastIndex }) =>
     `the disk does not answer: synced up to index ${text(syncedIndex)} of ${text(lastIndex)}`,
   "queue.stalled": ({ reason }) =>
@@ -111,12 +115,12 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
   "log.listRepaired": ({ note }) => text(note),
   "log.opened": ({ note }) => (note === undefined ? "" : text(note)),
   "log.trimmed": ({ logStartOffset }) => `the log starts at offset ${text(logStartOffset)} now`,
-  "snapshot.damaged": (facts) => `CORRUPT: ${fileText(facts)}: ${text(facts["reason"])}`,
+  "snapshot.damaged": (facts) => `CORRUPT: ${fileText(facts)}: ${text(facts.reason)}`,
   "snapshot.mended": ({ from, lastIndex }) =>
     `repaired the beginning of its log up to index ${text(lastIndex)}, from ${text(from)}`,
   "period.started": ({ timestamp }) =>
     `the clocks of a majority show another time: new records get timestamps from ` +
-    `${timeText(Number(timestamp))} on`,
+    `${timeText(amount(timestamp))} on`,
   "keys.rebuilding": ({ reason }) => `builds a part of the key index again: ${text(reason)}`,
   "upkeep.delayed": ({ reason }) => `cannot delete old segments yet: ${text(reason)}`,
   "segment.compressed": ({ file, bytes, storedBytes }) =>
@@ -134,7 +138,7 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
   "segment.sealed": ({ file }) => `sealed segment ${text(file)}`,
   "snapshot.sending": ({ to, lastIndex, totalBytes }) =>
     `sends ${text(to)} a snapshot up to index ${text(lastIndex)} ` +
-    `(${sizeText(Number(totalBytes))}): the log no longer has the entries that it needs`,
+    `(${sizeText(amount(totalBytes))}): the log no longer has the entries that it needs`,
   "snapshot.received": ({ from, lastIndex }) =>
     `received a snapshot up to index ${text(lastIndex)}, from ${text(from)}`,
   "snapshot.installed": ({ lastIndex, keepSuffix }) =>
@@ -142,16 +146,37 @@ export const EVENT_TEXTS: Readonly<Record<string, (facts: EventFacts) => string>
     (keepSuffix === true ? ", and later entries are kept" : ""),
   "snapshot.refused": ({ to, from, reason }) =>
     to === undefined
-      ? `refused a snapshot from ${text(from)}: ${text(reason)}`
+      ? `refused a snapshot from ${text(from ?? "its leader")}: ${text(reason)}`
       : `could not send ${text(to)} a snapshot: ${text(reason)}`,
   "peer.refused": ({ peer, reason }) => `refused ${text(peer)}: ${text(reason)}`,
 };
 
+/**
+ * Returns the text of an event, or undefined if it has none. An event from a file or from an older
+ * node may lack a required fact, and then has no text either.
+ */
+export function eventText(
+  event: string,
+  facts: Readonly<Record<string, unknown>>,
+  texts: EventTexts = EVENT_TEXTS,
+): string | undefined {
+  if (!Object.hasOwn(texts, event)) return undefined;
+  const required: Readonly<Record<string, readonly string[]>> = REQUIRED_FACTS;
+  if (required[event]?.some((name) => facts[name] === undefined) === true) return undefined;
+  const write = texts[event as TraceEventName] as (checked: typeof facts) => string;
+  return write(facts);
+}
+
 /** The files of all logs have the same names, so a file of a named log is shown with its folder. */
-function fileText({ file, logId }: EventFacts): string {
+function fileText({ file, logId }: FactsOf<"snapshot.damaged"> | FactsOf<"entry.damaged">): string {
   return logId === undefined ? text(file) : `${text(file)} in logs/${text(logId)}`;
 }
 
-function text(fact: unknown): string {
-  return fact === undefined ? "?" : String(fact);
+/** Unlike `String` and a template, this does not compile with a fact that may be missing. */
+export function text(fact: Fact): string {
+  return String(fact);
+}
+
+function amount(fact: Fact): number {
+  return Number(fact);
 }

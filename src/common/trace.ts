@@ -83,8 +83,84 @@ export const TRACE_EVENT_NAMES = [
 
 export type TraceEventName = (typeof TRACE_EVENT_NAMES)[number];
 
+export type Fact = string | number | boolean;
+
 /** The details of one event. They are plain values, so that they can be printed and compared. */
-export type TraceFacts = Readonly<Record<string, string | number | boolean | undefined>>;
+export type TraceFacts = Readonly<Record<string, Fact | undefined>>;
+
+/**
+ * The facts that an event always has. The compiler requires them where the event is traced, and
+ * lets its text print any other fact only after a test for `undefined`.
+ */
+export const REQUIRED_FACTS = {
+  "node.started": ["incarnation"],
+  "node.ready": ["lastIndex"],
+  "node.unreached": ["peer"],
+  "node.halted": ["reason"],
+  "cluster.waiting": ["reason"],
+  "cluster.formed": ["clusterId"],
+  "cluster.joined": ["clusterId"],
+  "members.changed": ["voters"],
+  "voters.ignored": ["configured", "members"],
+  "preVote.started": ["standingFor"],
+  "election.lost": ["ofTerm"],
+  "vote.granted": ["candidateId", "standingFor"],
+  "vote.refused": ["candidateId", "reason"],
+  "leader.repairing": ["firstFaulty"],
+  "leader.ready": ["highWatermark"],
+  "leader.followed": ["leaderId"],
+  "transfer.started": ["to"],
+  "transfer.failed": ["reason"],
+  "key.awaited": ["keyId", "lacking"],
+  "key.changed": ["from", "keyId"],
+  "peer.refused": ["peer", "reason"],
+  "peer.forgot": ["peer", "matchIndex"],
+  "disk.low": ["freeBytes"],
+  "disk.recovered": ["freeBytes"],
+  "disk.stalled": ["syncedIndex", "lastIndex"],
+  "disk.forgot": ["reason"],
+  "queue.stalled": ["reason"],
+  "log.truncated": ["from"],
+  "log.trimmed": ["logStartOffset"],
+  "log.unknown": ["path"],
+  "log.listRepaired": ["note"],
+  "segment.sealed": ["file"],
+  "segment.deleted": ["file", "why"],
+  "segment.compressed": ["file", "bytes", "storedBytes"],
+  "segment.uploaded": ["object"],
+  "segment.rebuilt": ["file", "what"],
+  "remote.delayed": ["reason"],
+  "remote.unknown": ["first", "objects", "place"],
+  "period.started": ["timestamp"],
+  "compaction.finished": ["upTo", "recordsDropped"],
+  "upkeep.delayed": ["reason"],
+  "keys.rebuilding": ["reason"],
+  "entry.damaged": ["index", "file", "position"],
+  "entry.repaired": ["index", "from"],
+  "entry.unrepaired": ["reason", "fix"],
+  "entry.discarded": ["index"],
+  "snapshot.taken": ["upTo"],
+  "snapshot.damaged": ["file", "reason"],
+  "snapshot.sending": ["to", "lastIndex", "totalBytes"],
+  "snapshot.received": ["from", "lastIndex"],
+  "snapshot.installed": ["lastIndex"],
+  "snapshot.refused": ["reason"],
+  "snapshot.mended": ["from", "lastIndex"],
+} as const satisfies Partial<Record<TraceEventName, readonly string[]>>;
+
+type RequiredFact<Name> = Name extends keyof typeof REQUIRED_FACTS
+  ? (typeof REQUIRED_FACTS)[Name][number]
+  : never;
+
+export type FactsOf<Name> = TraceFacts & Readonly<Record<RequiredFact<Name>, Fact>>;
+
+/** The events that may be traced without facts. */
+export type PlainEventName = Exclude<TraceEventName, keyof typeof REQUIRED_FACTS>;
+
+/** Any event, together with the facts that it requires. */
+export type EventWithFacts = {
+  [Name in TraceEventName]: { readonly event: Name; readonly facts: FactsOf<Name> };
+}[TraceEventName];
 
 export interface TraceEvent {
   /** The number of this event among the events of its log on its node. */

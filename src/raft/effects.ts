@@ -1,5 +1,5 @@
 import type { LogIndex, NodeId, Term } from "../common/brand.ts";
-import type { TraceEventName, TraceFacts } from "../common/trace.ts";
+import type { EventWithFacts } from "../common/trace.ts";
 import type { Message, ReceivedMessage } from "./messages.ts";
 import type { Configuration, EntryId, HardState, RejectReason, Role } from "./types.ts";
 
@@ -116,4 +116,4 @@ export type Effect =
    * `heardAtRest` for each of `peers`.
    */
   | { readonly type: "rest"; readonly peers: readonly NodeId[]; readonly silent: readonly NodeId[] }
-  | { readonly type: "trace"; readonly event: TraceEventName; readonly facts: TraceFacts };
+  | ({ readonly type: "trace" } & EventWithFacts);

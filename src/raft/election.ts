@@ -226,10 +226,8 @@ function answer(state: RaftState, request: RequestVote, refusal: string | undefi
   const voteGranted = refusal === undefined;
   // A granted pre-vote repeats the requested term. Every other answer contains this node's term.
   const term = voteGranted ? standingFor : hardState.currentTerm;
-  outbox.push({
-    type: "trace",
-    event: voteGranted ? "vote.granted" : "vote.refused",
-    facts: { candidateId, standingFor, preVote, transfer, reason: refusal },
-  });
+  const facts = { candidateId, standingFor, preVote, transfer };
+  if (voteGranted) outbox.push({ type: "trace", event: "vote.granted", facts });
+  else outbox.push({ type: "trace", event: "vote.refused", facts: { ...facts, reason: refusal } });
   outbox.send(candidateId, { type: "RequestVoteResult", term, voteGranted, preVote }, hardState);
 }

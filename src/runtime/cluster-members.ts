@@ -149,7 +149,7 @@ export class ClusterMembers {
       voters.length === voterAddresses.size && voters.every((v) => voterAddresses.has(v));
     if (isSame && !voters.some(isMoved)) return undefined;
     const listed = (names: readonly NodeId[], addressOf: (nodeId: NodeId) => string | undefined) =>
-      names.map((nodeId) => `${nodeId}=${addressOf(nodeId) ?? "?"}`).join(", ");
+      names.map((nodeId) => [nodeId, addressOf(nodeId) ?? []].flat().join("=")).join(", ");
     return {
       configured: listed([...voterAddresses.keys()], (nodeId) => voterAddresses.get(nodeId)),
       members: listed(voters, (nodeId) => this.peerAddress(nodeId)),

@@ -3,7 +3,14 @@ import { namingLog } from "../common/log-hints.ts";
 import { DEFAULT_LOG, isDefaultLog } from "../common/log-id.ts";
 import type { Membership } from "../common/membership.ts";
 import type { Clock } from "../common/ports.ts";
-import type { TraceEvent, TraceEventName, TraceFacts } from "../common/trace.ts";
+import type {
+  EventWithFacts,
+  FactsOf,
+  PlainEventName,
+  TraceEvent,
+  TraceEventName,
+  TraceFacts,
+} from "../common/trace.ts";
 import type { LogTerms } from "../raft/types.ts";
 
 /** The number of events that are kept, which is enough for an election or two and their causes. */
@@ -42,11 +49,22 @@ export class Tracer {
   }
 
   /** Traces an event on the hot path. Does nothing unless details are traced. */
-  detail(event: TraceEventName, facts: TraceFacts): void {
+  detail(event: PlainEventName, facts: TraceFacts): void {
     if (this.detailed) this.trace(event, facts);
   }
 
+  trace(event: PlainEventName): void;
+  trace<Name extends TraceEventName>(event: Name, facts: FactsOf<Name>): void;
   trace(event: TraceEventName, facts: TraceFacts = {}): void {
+    this.#record(event, facts);
+  }
+
+  /** Traces an event that comes as one value, like those of the core. */
+  add({ event, facts }: EventWithFacts): void {
+    this.#record(event, facts);
+  }
+
+  #record(event: TraceEventName, facts: TraceFacts): void {
     const time = this.#clock.nowMs();
     const traced = {
       seq: ++this.#seq,

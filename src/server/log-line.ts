@@ -1,4 +1,4 @@
-import { EVENT_TEXTS } from "../common/event-text.ts";
+import { EVENT_TEXTS, eventText } from "../common/event-text.ts";
 import { printableLines } from "../common/printable.ts";
 
 /** One line of a node's JSON log. */
@@ -59,7 +59,7 @@ export function describeLine(line: LogLine): string | undefined {
 
 function wordsOf(line: LogLine): string | undefined {
   if (line.event === undefined) return line.msg;
-  const words = EVENT_TEXTS[line.event]?.(line) || undefined;
+  const words = eventText(line.event, line) || undefined;
   return words === undefined || line.log === undefined ? words : `log ${line.log}: ${words}`;
 }
 

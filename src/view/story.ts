@@ -1,4 +1,12 @@
-import { EVENT_TEXTS, listed, RECOVERING, readsText } from "../common/event-text.ts";
+import {
+  EVENT_TEXTS,
+  eventText,
+  type EventTexts,
+  listed,
+  RECOVERING,
+  readsText,
+  text as factText,
+} from "../common/event-text.ts";
 import type { EventRecord } from "../common/scene.ts";
 import type { SceneHistory } from "./history.ts";
 import { Moment } from "./moment.ts";
@@ -21,15 +29,11 @@ const TOGETHER_MS = 600;
 
 type Facts = Readonly<Record<string, unknown>>;
 
-/**
- * The texts for actions on nodes, and for events that only the page shows. See also `EVENT_TEXTS`.
- */
+/** The texts for actions on nodes, and for what the page sees in their messages. */
 const TEXTS: Readonly<Record<string, (facts: Facts) => string>> = {
   "world.process started": () => "starts",
   "world.process halted": ({ kind, reason }) =>
     kind === "removed" ? "" : `ends itself: ${String(reason)}`,
-  "node.halted": ({ kind, reason }) =>
-    kind === "removed" ? "is not a member any more, and ends" : `halted: ${String(reason)}`,
   "world.kill": () => "is killed",
   "world.fault": ({ kind }) => `A fault begins: ${String(kind)}`,
   "world.fault ended": ({ kind }) => `The fault ends: ${String(kind)}`,
@@ -59,25 +63,32 @@ const TEXTS: Readonly<Record<string, (facts: Facts) => string>> = {
       ? "it has no such entry"
       : `its own is of another term, ${String(conflictTerm)}`),
   "world.wiped": () => "lost its disk, and has an empty one",
+};
+
+/** The texts that the page has in addition to `EVENT_TEXTS`, or in their place. */
+const PAGE_TEXTS: EventTexts = {
+  ...EVENT_TEXTS,
+  "node.halted": ({ kind, reason }) =>
+    kind === "removed" ? "is not a member any more, and ends" : `halted: ${factText(reason)}`,
   "preVote.started": ({ standingFor }) =>
-    `asks who would vote for it in term ${String(standingFor)}`,
+    `asks who would vote for it in term ${factText(standingFor)}`,
   "vote.granted": ({ candidateId, standingFor, preVote }) =>
     preVote === true
-      ? `would vote for ${String(candidateId)}`
-      : `votes for ${String(candidateId)} in term ${String(standingFor)}`,
+      ? `would vote for ${factText(candidateId)}`
+      : `votes for ${factText(candidateId)} in term ${factText(standingFor)}`,
   "vote.refused": ({ candidateId, preVote, reason }) =>
-    `${preVote === true ? "would" : "does"} not vote for ${String(candidateId)}: ${String(reason)}`,
+    `${preVote === true ? "would" : "does"} not vote for ${factText(candidateId)}: ${factText(reason)}`,
   // The term of this event is the one that the node enters, which may be newer than the one it led.
   "leader.steppedDown": ({ ledTerm, term }) => {
     if (ledTerm === undefined) return "stops leading";
-    const cause = ledTerm === term ? "" : `: term ${String(term)} has begun`;
-    return `stops leading term ${String(ledTerm)}${cause}`;
+    const cause = ledTerm === term ? "" : `: term ${factText(term)} has begun`;
+    return `stops leading term ${factText(ledTerm)}${cause}`;
   },
-  "log.trimmed": ({ logStartOffset }) => `begins its log at offset ${String(logStartOffset)} now`,
-  "snapshot.taken": ({ upTo }) => `has a snapshot up to entry ${String(upTo)}`,
-  "cluster.waiting": ({ reason }) => (reason === RECOVERING ? "" : `is ${String(reason)}`),
+  "log.trimmed": ({ logStartOffset }) => `begins its log at offset ${factText(logStartOffset)} now`,
+  "snapshot.taken": ({ upTo }) => `has a snapshot up to entry ${factText(upTo)}`,
+  "cluster.waiting": ({ reason }) => (reason === RECOVERING ? "" : `is ${factText(reason)}`),
   "node.ready": ({ lastIndex }) =>
-    lastIndex === 0 ? "" : `has read its log, up to entry ${String(lastIndex)}`,
+    lastIndex === 0 ? "" : `has read its log, up to entry ${factText(lastIndex)}`,
   // These events are left out, because the next event says the same at once.
   "node.started": () => "",
   "cluster.upgraded": () => "",
@@ -179,7 +190,8 @@ function textOf({ event, term, facts, node }: EventRecord, ledTerm: number | und
   if (event === "world.reconnected")
     return node === undefined ? "All links work again" : "is connected again";
   // The faults of a simulation have no text, because the story shows their effects.
-  const text = (TEXTS[event] ?? EVENT_TEXTS[event])?.({ term, ledTerm, ...facts }) ?? "";
+  const text =
+    TEXTS[event]?.(facts) ?? eventText(event, { term, ledTerm, ...facts }, PAGE_TEXTS) ?? "";
   return text !== "" && REPORTS.has(event) ? `${REPORT}${text}` : text;
 }
 

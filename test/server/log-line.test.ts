@@ -6,7 +6,8 @@ import {
   messageOf,
   parseLogLine,
 } from "../../src/server/log-line.ts";
-import { TRACE_EVENT_NAMES } from "../../src/common/trace.ts";
+import { REQUIRED_FACTS, TRACE_EVENT_NAMES } from "../../src/common/trace.ts";
+import { HOLE } from "../support/holes.ts";
 
 describe("a line of a node's log", () => {
   it("describes an election in words", () => {
@@ -31,8 +32,18 @@ describe("a line of a node's log", () => {
     expect(text("disk.low", { freeBytes: 12e6 })).toContain("almost full (12.0 MB free)");
     expect(text("peer.forgot", { peer: "n3", matchIndex: 9 })).toContain("n3 lost entries");
     expect(text("entry.discarded", { index: 7 })).toContain("gave up corrupt entry 7");
-    for (const event of ["segment.rebuilt", "disk.recovered", "disk.stalled", "leader.repairing"])
-      expect(text(event, {}), event).toBeDefined();
+  });
+
+  it("has no hole if an event has only its required facts", () => {
+    const required: Readonly<Record<string, readonly string[]>> = REQUIRED_FACTS;
+    for (const event of TRACE_EVENT_NAMES) {
+      const facts = Object.fromEntries((required[event] ?? []).map((name) => [name, 1]));
+      expect(messageOf({ event, term: 1, ...facts })).not.toMatch(HOLE);
+    }
+  });
+
+  it("is not printed if an older node has left out a required fact", () => {
+    expect(describeLine({ event: "key.changed" })).toBeUndefined();
   });
 
   it("has a message in the JSON log, even if it is hidden from the text log", () => {

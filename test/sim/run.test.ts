@@ -9,6 +9,7 @@ import {
 } from "../../src/sim/options.ts";
 import { RARE_STATE_NAMES } from "../../src/sim/rare-states/list.ts";
 import { type RunResult, runSimulation } from "../../src/sim/run.ts";
+import { holesIn } from "../support/holes.ts";
 import { withLyingDisk } from "../support/lying-disk.ts";
 
 /** `SEEDS=2000 npx vitest run test/sim/run.test.ts` runs more. */
@@ -240,8 +241,14 @@ const OLD_BUGS: readonly {
 /** Leaves out the features that are newer than those seeds, because they change the whole run. */
 const AS_THEN: Planted = { queues: false, keyIndex: undefined, kafka: false };
 
-function run(seed: number, faults = DEFAULT_RUN.faults, planted?: Planted): Promise<RunResult> {
-  return runSimulation({ ...DEFAULT_RUN, seed, faults }, planted);
+async function run(
+  seed: number,
+  faults = DEFAULT_RUN.faults,
+  planted?: Planted,
+): Promise<RunResult> {
+  const result = await runSimulation({ ...DEFAULT_RUN, seed, faults }, planted);
+  expect(holesIn(result.events), `seed ${seed}`).toEqual([]);
+  return result;
 }
 
 /** Every leader draws the same random value. */

@@ -1,5 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { COURSE, LessonRun } from "../../src/view/lessons/course.ts";
+import { storyOf } from "../../src/view/story.ts";
+import { HOLE } from "../support/holes.ts";
 import { type Action, Learner, on } from "./support/learner.ts";
 
 /** The time that a student reads before acting. No step that needs an action may pass meanwhile. */
@@ -77,6 +79,9 @@ describe("lessons", () => {
         if (run.stepsDone === number) await learner.solve();
       }
       expect([run.isFinished, ...learner.told]).toEqual([true]);
+      expect(storyOf(history).filter(({ text }) => HOLE.test(text))).toEqual([]);
+      // No lesson encrypts its log.
+      expect(history.events.filter(({ event }) => event === "key.changed")).toEqual([]);
       const handedIn = new LessonRun(run.lesson, history);
       handedIn.judge(history.endMs);
       expect(handedIn.isFinished).toBe(true);

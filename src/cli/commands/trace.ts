@@ -256,6 +256,7 @@ function nameOf(event: SimulationEvent): string {
 /** Formats facts as in `index=3 from=n2`. */
 function factsText(facts: TraceFacts = {}): string {
   return Object.entries(facts)
+    .filter(([, value]) => value !== undefined)
     .map(([name, value]) => `${name}=${String(value)}`)
     .join(" ");
 }

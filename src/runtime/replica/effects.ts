@@ -110,7 +110,7 @@ export class Effects implements Sender {
       case "rest":
         return this.#rest(effect);
       case "trace":
-        return tracer.trace(effect.event, effect.facts);
+        return tracer.add(effect);
       default:
         return unreachable(effect);
     }

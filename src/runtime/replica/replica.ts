@@ -447,10 +447,10 @@ export class Replica implements ReplicaApi {
   /** Reports corruption that the other nodes could not repair, whenever that changes. */
   #followCorruption(): void {
     const { leader, tracer, unrepaired } = this.#context;
-    const { what: reason, fix } = unrepaired.status() ?? {};
-    if (reason !== undefined && reason !== this.#unrepaired)
-      tracer.trace("entry.unrepaired", { reason, fix });
-    this.#unrepaired = reason;
+    const found = unrepaired.status();
+    if (found !== undefined && found.what !== this.#unrepaired)
+      tracer.trace("entry.unrepaired", { reason: found.what, fix: found.fix });
+    this.#unrepaired = found?.what;
     const { stopError } = unrepaired;
     if (stopError?.message === leader.stoppedBy?.message) return;
     leader.stopped(stopError);
@@ -474,10 +474,14 @@ export class Replica implements ReplicaApi {
     const { fail, state, tracer } = this.#context;
     const keys = state.encryptionKeys;
     if (keys === this.#encryptionKeys) return;
+    const before = this.#encryptionKeys.at(-1);
+    const newest = keys.at(-1);
     this.#encryptionKeys = keys;
     try {
       needKeys(this.#context, keys);
-      tracer.trace("key.changed", { ...keys.at(-1) });
+      // A snapshot brings a new list even if the keys are the same, or if there are none.
+      const isSame = newest?.keyId === before?.keyId && newest?.from === before?.from;
+      if (newest !== undefined && !isSame) tracer.trace("key.changed", { ...newest });
     } catch (thrown) {
       fail(thrown);
     }

@@ -90,7 +90,7 @@ export class LogMaintenance implements MaintenanceApi {
 
   /** Rewrites the checkpoints that were corrupt at the start, and begins to check the rules. */
   start({ captured, corrupt }: Pick<RestoredState, "captured" | "corrupt">): void {
-    for (const { file, corruption } of corrupt)
+    for (const { file, corruption = "it cannot be used" } of corrupt)
       this.#context.tracer.trace("snapshot.damaged", { file, reason: corruption });
     for (const { index, image } of captured)
       if (corrupt.some((one) => one.index === index))

@@ -1,7 +1,7 @@
 import type { LogIndex } from "../../../common/brand.ts";
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
-import { EVENT_TEXTS } from "../../../common/event-text.ts";
+import { eventText } from "../../../common/event-text.ts";
 import { randomHex } from "../../../common/ports.ts";
 import {
   isObjectOf,
@@ -293,8 +293,8 @@ export class RemoteTier {
     const unknown = listed.filter((name) => isUnknown(segmentObjectOf(name)));
     const [first] = unknown;
     const facts = { place: store.place, objects: unknown.length, first };
-    if (first !== undefined) tracer.trace("remote.unknown", facts);
-    this.#unknownObjects = first && EVENT_TEXTS["remote.unknown"]?.(facts);
+    if (first !== undefined) tracer.trace("remote.unknown", { ...facts, first });
+    this.#unknownObjects = eventText("remote.unknown", facts);
     this.#listedInTerm = leader.term;
     return false;
   }

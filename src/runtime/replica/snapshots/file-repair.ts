@@ -1,6 +1,7 @@
 import type { LogIndex, NodeId } from "../../../common/brand.ts";
 import { DoublingDelay } from "../../../common/doubling-delay.ts";
 import { LogError } from "../../../common/errors.ts";
+import type { FactsOf, TraceEventName } from "../../../common/trace.ts";
 import { deferred } from "../../../common/promises.ts";
 import { sleep } from "../../../common/scope.ts";
 import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
@@ -45,7 +46,7 @@ export class FileRepair {
   repairIfCorrupt(): void {
     if (this.#stopped) return;
     for (const { file, position, what } of this.#context.compacted.corruption)
-      this.#traceOnce("snapshot.damaged", `byte ${position}: ${what}`, { file });
+      this.#traceOnce("snapshot.damaged", { file, reason: `byte ${position}: ${what}` });
     if (this.#running || this.#context.members.peers.length === 0 || !this.#isNeeded()) return;
     this.#running = true;
     this.#ended = this.#run().catch(this.#context.fail);
@@ -117,7 +118,9 @@ export class FileRepair {
         if (this.#compactedRepair.isRefused) refusals++;
       } catch (thrown) {
         if (!(thrown instanceof LogError)) throw thrown;
-        this.#traceOnce("upkeep.delayed", `repair from ${peer} failed: ${thrown.message}`);
+        this.#traceOnce("upkeep.delayed", {
+          reason: `repair from ${peer} failed: ${thrown.message}`,
+        });
       }
       if (this.#stopped) return false;
     }
@@ -134,14 +137,10 @@ export class FileRepair {
     this.#wasRefusedByAll = byAll;
   }
 
-  #traceOnce(
-    event: "snapshot.damaged" | "upkeep.delayed",
-    reason: string,
-    facts: { readonly file?: string } = {},
-  ): void {
+  #traceOnce<Name extends TraceEventName>(event: Name, facts: FactsOf<Name>): void {
     const { size } = this.#traced;
-    if (this.#traced.add(`${facts.file} ${reason}`).size > size)
-      this.#context.tracer.trace(event, { ...facts, reason });
+    if (this.#traced.add(JSON.stringify(facts)).size > size)
+      this.#context.tracer.trace(event, facts);
   }
 
   #pause(delayMs: number): Promise<void> {

@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
+import { NODE_LIMITS } from "../src/common/node-limits.ts";
 import { readTree } from "./support/tidy/source-file.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
@@ -27,6 +28,8 @@ function numbersIn(text: string): number[] {
 
 /** Reads the value of a constant from the source, because most constants are not exported. */
 function constantOf(name: string, folder = ""): number {
+  const [, field] = name.split(".");
+  if (field !== undefined) return NODE_LIMITS[field];
   const definition = new RegExp(`^(?:export )?const ${name}(?:: number)? =([^;]+);`, "m");
   const values = source.flatMap(({ path, text }) => {
     if (!path.startsWith(`src/${folder}`)) return [];
@@ -51,7 +54,9 @@ describe("the table of limits", () => {
     const [, limit = "", beyond = "", , names = ""] = cells;
     // A name that several files define is followed by its folder: `in service/`.
     const folder = / in (\S+)$/.exec(names)?.[1];
-    const values = (names.match(/[A-Z][A-Z_]+/g) ?? []).map((name) => constantOf(name, folder));
+    const values = (names.match(/[A-Z][A-Z_]+(\.\w+)?/g) ?? []).map((name) =>
+      constantOf(name, folder),
+    );
     expect(values).not.toEqual([]);
     // Each number of the limit has a constant. Further constants belong to what happens beyond it.
     const stated = numbersIn(limit);

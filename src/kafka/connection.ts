@@ -1,6 +1,6 @@
 import type { Holder } from "../common/budget.ts";
 import { LogError } from "../common/errors.ts";
-import { MAX_STREAM_PENDING_BYTES, type PendingAppends } from "../service/append.ts";
+import type { PendingAppends } from "../service/append.ts";
 import type { KafkaBudgets } from "./budgets.ts";
 import type { AdminCall, KafkaCaller, KafkaSession, LastRead, RequestControl } from "./context.ts";
 import { MessageSplitter } from "./message-splitter.ts";
@@ -12,10 +12,6 @@ export const MAX_REQUEST_BYTES = 16 << 20;
 export const MAX_STRANGER_REQUEST_BYTES = 16 << 10;
 /** Up to this much of a connection is not counted, because closing it would free too little. */
 const FREE_CONNECTION_BYTES = 8 << 10;
-/** The limit on the unanswered requests of one connection. Above it, the connection is not read. */
-const MAX_OPEN_REQUESTS = 256;
-/** A connection is read this far ahead while its next request waits. */
-const READ_AHEAD_BYTES = 64 << 10;
 
 const CONNECTION_CLOSED = new LogError("ABORTED", "the caller went away");
 
@@ -153,7 +149,7 @@ export class KafkaConnection implements KafkaSession, Holder {
       this.#begin(input.take());
       return this.#proceed();
     }
-    const isAhead = input.bytes > READ_AHEAD_BYTES;
+    const isAhead = input.bytes > this.#budgets.limits.kafkaReadAheadBytes;
     this.#pauseIf(isAhead && (lacksRoom || input.hasMessage || !this.#hasTime()));
     this.#countMemory();
   };
@@ -167,8 +163,9 @@ export class KafkaConnection implements KafkaSession, Holder {
 
   #mayBegin(): boolean {
     if (this.#turn !== undefined || this.#unreadBytes > 0) return false;
-    if (this.#open.length >= MAX_OPEN_REQUESTS) return false;
-    return this.#openBytes < MAX_STREAM_PENDING_BYTES && this.#hasTime();
+    const { kafkaOpenRequests, streamPendingBytes } = this.#budgets.limits;
+    if (this.#open.length >= kafkaOpenRequests) return false;
+    return this.#openBytes < streamPendingBytes && this.#hasTime();
   }
 
   /** Returns whether this turn of the event loop has time. If not, it proceeds in a later one. */

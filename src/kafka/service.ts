@@ -95,7 +95,7 @@ export class KafkaService {
     this.#context = {
       ...ports,
       brokers: new Brokers(context),
-      budgets: new KafkaBudgets(clock, scheduler),
+      budgets: new KafkaBudgets(node.limits, clock, scheduler),
       coordination: new Coordination(ports),
     };
   }

@@ -2,6 +2,7 @@ import type { NodeId } from "../common/brand.ts";
 import { Allowance, Budget } from "../common/budget.ts";
 import { MAX_LOGS, MAX_NAMED_LOG_FILES } from "../common/limits.ts";
 import type { LogId } from "../common/log-id.ts";
+import { NODE_LIMITS, type NodeLimits } from "../common/node-limits.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
 import { Semaphore } from "../common/semaphore.ts";
 import { StorageBudgets } from "../storage/budgets.ts";
@@ -13,16 +14,6 @@ import { InflightWindows } from "./inflight-windows.ts";
 import { type KeyBudgets, keyBudgets } from "./replica/reads/key-budgets.ts";
 import { Scrubber } from "./scrubber.ts";
 import { SharedTick } from "./shared-tick.ts";
-
-/**
- * The limit on elections that a node starts at once. More would only wait for each other's syncs.
- */
-const MAX_ELECTIONS = 3;
-/**
- * The limit on concurrent snapshot transfers to one peer. It is two, so that one large log does not
- * block the small ones.
- */
-const MAX_SNAPSHOTS_TO_PEER = 2;
 
 /** The options of a node that apply to all its logs together. */
 export interface BudgetOptions {
@@ -38,6 +29,8 @@ export interface BudgetOptions {
    * applies.
    */
   readonly namedLogFiles?: number | undefined;
+  /** Only the simulator sets these. */
+  readonly limits?: NodeLimits | undefined;
 }
 
 interface BudgetPorts {
@@ -51,6 +44,7 @@ interface BudgetPorts {
  * number of logs (docs/internals/budgets.md).
  */
 export class NodeBudgets {
+  readonly limits: NodeLimits;
   readonly busyLogs: BusyLogs;
   readonly storage: StorageBudgets;
   /**
@@ -59,10 +53,10 @@ export class NodeBudgets {
    */
   readonly sharedDisk: SharedDisk;
   /** Limits the concurrent elections of named logs. */
-  readonly elections = new Semaphore(MAX_ELECTIONS);
+  readonly elections: Semaphore;
   /** Allows one transfer of a named log to its preferred leader at a time. */
   readonly handOvers = new Semaphore(1);
-  readonly keys: KeyBudgets = keyBudgets();
+  readonly keys: KeyBudgets;
   readonly remoteCache: Budget;
   readonly inflight: InflightWindows;
   readonly tick: SharedTick;
@@ -80,10 +74,17 @@ export class NodeBudgets {
 
   constructor(options: BudgetOptions, ports: BudgetPorts) {
     const { clock, fileSystem, scheduler } = ports;
-    const { namedLogFiles = MAX_NAMED_LOG_FILES, scrubBytesPerSecond } = options;
+    const {
+      limits = NODE_LIMITS,
+      namedLogFiles = MAX_NAMED_LOG_FILES,
+      scrubBytesPerSecond,
+    } = options;
+    this.limits = limits;
+    this.elections = new Semaphore(limits.elections);
+    this.keys = keyBudgets(limits);
     this.busyLogs = new BusyLogs(clock);
-    this.storage = new StorageBudgets(fileSystem, this.busyLogs);
-    this.sharedDisk = sharedDisk(fileSystem, namedLogFiles);
+    this.storage = new StorageBudgets(fileSystem, this.busyLogs, limits);
+    this.sharedDisk = sharedDisk(fileSystem, namedLogFiles, limits.syncs);
     this.remoteCache = new Budget(options.remoteCacheBytes ?? DEFAULT_REMOTE_CACHE_BYTES);
     this.tick = new SharedTick(clock, scheduler, options.heartbeatIntervalMs);
     this.inflight = new InflightWindows(clock, options.maxInflightBytes);
@@ -94,7 +95,7 @@ export class NodeBudgets {
 
   /** Returns the semaphore from which every snapshot transfer to `peer` takes a permit. */
   snapshotsTo(peer: NodeId): Semaphore {
-    const permits = this.#snapshots.get(peer) ?? new Semaphore(MAX_SNAPSHOTS_TO_PEER);
+    const permits = this.#snapshots.get(peer) ?? new Semaphore(this.limits.snapshotsToPeer);
     this.#snapshots.set(peer, permits);
     return permits;
   }

@@ -1,5 +1,6 @@
 import type { NodeId } from "../common/brand.ts";
 import type { LogId, LogRef, NamedLog } from "../common/log-id.ts";
+import type { NodeLimits } from "../common/node-limits.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import type { SegmentStatus } from "../storage/types.ts";
@@ -65,6 +66,7 @@ export interface NodeApi {
   /** Returns the logs that are open on this node, the default log first. */
   logs(): readonly LogApi[];
   readonly catalogue: CatalogueApi;
+  readonly limits: NodeLimits;
   /** Returns why the cluster cannot rely on this node in every log, or undefined if it can. */
   whyNotReady(): string | undefined;
   /**

@@ -3,6 +3,7 @@ import { FatalError, LogError } from "../common/errors.ts";
 import { RECOVERING } from "../common/event-text.ts";
 import { MAX_TAIL_CACHE_BYTES } from "../common/limits.ts";
 import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
+import type { NodeLimits } from "../common/node-limits.ts";
 import { hasDeleted } from "../statemachine/catalogue.ts";
 import { type DataDirectory, openDataDirectory, withNewDisk } from "../storage/data-directory.ts";
 import { DEFAULT_SPACE_MARKS } from "../storage/index.ts";
@@ -197,6 +198,10 @@ export class LogNode implements NodeApi {
 
   onMembersChange(listener: () => void): void {
     this.#context.members.onChange(listener);
+  }
+
+  get limits(): NodeLimits {
+    return this.#context.budgets.limits;
   }
 
   whyNotReady(): string | undefined {

@@ -24,13 +24,6 @@ import { countRecords } from "../wire/records/record-batch.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import type { ServiceContext } from "./context.ts";
 
-/** The limit on the bytes of one stream's unanswered appends. Above it, the stream is not read. */
-export const MAX_STREAM_PENDING_BYTES = 8 << 20;
-/**
- * The limit on the bytes of all unanswered appends. Above it, the node reads no stream and refuses
- * single appends.
- */
-const MAX_TOTAL_PENDING_BYTES = 48 << 20;
 /** The memory counted for an append besides its batch. It bounds a flood of empty records. */
 export const APPEND_OVERHEAD_BYTES = 128;
 
@@ -293,7 +286,9 @@ class AppendStream {
   }
 
   get #full(): boolean {
-    return this.#pendingBytes >= MAX_STREAM_PENDING_BYTES || this.#allPending.full;
+    return (
+      this.#pendingBytes >= this.#context.node.limits.streamPendingBytes || this.#allPending.full
+    );
   }
 
   #pause(): void {
@@ -432,7 +427,7 @@ export class PendingAppends {
   readonly #waiting = new Set<() => void>();
   #bytes = 0;
 
-  constructor(maxBytes = MAX_TOTAL_PENDING_BYTES) {
+  constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
   }
 

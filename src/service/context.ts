@@ -82,8 +82,6 @@ export class ServiceMetrics {
 export const DEFAULT_READ_BYTES = 1 << 20;
 /** The most bytes that a reader may request. It equals the size of the largest batch. */
 export const MAX_READ_BYTES = 4 << 20;
-/** The limit on the unsent bytes of one tail. It bounds the memory that a stalled reader holds. */
-export const MAX_TAIL_PENDING_BYTES = 2 << 20;
 /** The limit on concurrent calls on one connection. */
 export const MAX_CONCURRENT_STREAMS = 1024;
 /** How long a linearizable tail stays on a node that knows no leader. */

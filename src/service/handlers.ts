@@ -70,17 +70,18 @@ export class NodeService {
   /** The context of the default log. */
   readonly context: ServiceContext;
   readonly logs: ServedLogs;
-  readonly pending = new PendingAppends();
+  readonly pending: PendingAppends;
   readonly handlers: Handlers;
   readonly #network: CallNetwork;
   #clusterId: string | undefined;
 
   constructor({ metrics, network, node, ...options }: NodeServiceOptions) {
     const members = new MemberStatusClient(network, options.scheduler);
-    const keyReads = new KeyReads(options.scheduler);
+    const keyReads = new KeyReads(options.scheduler, node.limits.keyReads);
     const shared = { ...options, node, members, keyReads, http: {}, kafka: {} };
     this.logs = new ServedLogs(shared, metrics);
     this.context = this.logs.defaultContext;
+    this.pending = new PendingAppends(node.limits.pendingBytes);
     this.handlers = handlersOf(this.logs, this.pending);
     this.#network = network;
   }

@@ -5,7 +5,7 @@ import type { ReadAnswer } from "../runtime/replica/reads/read-api.ts";
 import { accept, type ServerStream } from "../wire/call-network.ts";
 import type { TailRequest, TailResponse } from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
-import { MAX_TAIL_PENDING_BYTES, type ServiceContext } from "./context.ts";
+import type { ServiceContext } from "./context.ts";
 import { KeyHistoryTail, KeySelection } from "./keys.ts";
 import {
   endsOf,
@@ -45,7 +45,7 @@ async function pump(
   call: TailCall,
   signal: AbortSignal,
 ): Promise<void> {
-  const writer = new BoundedWriter(call, MAX_TAIL_PENDING_BYTES, signal);
+  const writer = new BoundedWriter(call, context.node.limits.unsentBytes, signal);
   for await (const { message, bytes } of tailMessages(context, accept(request), signal))
     await writer.write(message, bytes);
 }

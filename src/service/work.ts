@@ -13,7 +13,7 @@ import type {
   WorkResponse,
 } from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
-import { DEFAULT_READ_BYTES, MAX_TAIL_PENDING_BYTES, type ServiceContext } from "./context.ts";
+import { DEFAULT_READ_BYTES, type ServiceContext } from "./context.ts";
 import { denied } from "./logs.ts";
 import { readableSource } from "./queues.ts";
 import { checkedLogId, outcomeOf, workerOptionsOf } from "./work-options.ts";
@@ -67,7 +67,7 @@ class WorkStream implements WorkerStream {
   }
 
   get isCongested(): boolean {
-    return this.#unsentBytes >= MAX_TAIL_PENDING_BYTES;
+    return this.#unsentBytes >= this.#context.node.limits.unsentBytes;
   }
 
   answer(closed: readonly JobId[], taken: readonly JobId[]): void {

@@ -8,7 +8,7 @@ import { LocalCluster } from "../../scripts/local-cluster/local-cluster.ts";
 import { type Client, connect } from "../../src/client/index.ts";
 import { hostOf, portOf } from "../../src/common/address.ts";
 import { MAX_MESSAGE_BYTES } from "../../src/common/limits.ts";
-import { MAX_KAFKA_MEMORY_BYTES } from "../../src/kafka/budgets.ts";
+import { NODE_LIMITS } from "../../src/common/node-limits.ts";
 import { MAX_REQUEST_BYTES } from "../../src/kafka/connection.ts";
 import { encodeRequest } from "../../src/kafka/protocol/api.ts";
 import { API_VERSIONS, METADATA } from "../../src/kafka/protocol/connect.ts";
@@ -99,7 +99,7 @@ describe("a leader whose Kafka port gets bad requests", () => {
   it("closes connections whose unfinished requests take too much memory", async () => {
     const unfinished = Buffer.alloc(MAX_REQUEST_BYTES);
     unfinished.writeInt32BE(MAX_REQUEST_BYTES);
-    const fitting = MAX_KAFKA_MEMORY_BYTES / MAX_REQUEST_BYTES;
+    const fitting = NODE_LIMITS.kafkaMemoryBytes / MAX_REQUEST_BYTES;
     const callers = times(fitting + 2, open);
     for (const caller of callers) caller.exchange(unfinished).catch(() => undefined);
     const stillOpen = () => callers.filter(({ isClosed }) => !isClosed).length;

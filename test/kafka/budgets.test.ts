@@ -1,10 +1,7 @@
 import { describe, expect, it } from "vitest";
+import { NODE_LIMITS } from "../../src/common/node-limits.ts";
 import { deferred } from "../../src/common/promises.ts";
-import {
-  KafkaBudgets,
-  MAX_KAFKA_DECOMPRESSIONS,
-  MAX_KAFKA_MEMORY_BYTES,
-} from "../../src/kafka/budgets.ts";
+import { KafkaBudgets, MAX_KAFKA_DECOMPRESSIONS } from "../../src/kafka/budgets.ts";
 import {
   KafkaConnection,
   MAX_REQUEST_BYTES,
@@ -38,6 +35,7 @@ class Port {
   readonly pending = new PendingAppends(1);
   readonly #deferred: (() => void)[] = [];
   readonly budgets = new KafkaBudgets(
+    NODE_LIMITS,
     { nowMs: () => this.nowMs, wallMs: () => 0 },
     { after: () => () => undefined, defer: (run) => void this.#deferred.push(run) },
   );
@@ -95,7 +93,7 @@ describe("the size of a request", () => {
 });
 
 describe("the memory of all connections", () => {
-  const count = MAX_KAFKA_MEMORY_BYTES / MIB + 2;
+  const count = NODE_LIMITS.kafkaMemoryBytes / MIB + 2;
   const answer = Buffer.alloc(MIB);
   const never = () => new Promise<undefined>(() => undefined);
 

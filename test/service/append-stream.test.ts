@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
 import { DEFAULT_LOG } from "../../src/common/log-id.ts";
-import { MAX_STREAM_PENDING_BYTES } from "../../src/service/append.ts";
+import { NODE_LIMITS } from "../../src/common/node-limits.ts";
 import type { ServerListener } from "../../src/wire/call-network.ts";
 import type {
   AppendAcks,
@@ -243,7 +243,7 @@ class UnreadCall {
 
 describe("A flood of appends", () => {
   const VALUE = "x".repeat(512 * 1024);
-  const MOST = Math.ceil(MAX_STREAM_PENDING_BYTES / VALUE.length);
+  const MOST = Math.ceil(NODE_LIMITS.streamPendingBytes / VALUE.length);
 
   /** Sends `count` large appends on one stream and ends it. */
   function flood(log: RawLogClient, count: number) {

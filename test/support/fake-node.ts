@@ -2,6 +2,7 @@ import { LogIndex, type NodeId, Offset, Term } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { encodeFrame, type EntryType, type Frame } from "../../src/common/frame.ts";
 import { DEFAULT_LOG, type LogId } from "../../src/common/log-id.ts";
+import { NODE_LIMITS } from "../../src/common/node-limits.ts";
 import type { TraceEvent } from "../../src/common/trace.ts";
 import type { LogTerms, Membership } from "../../src/raft/types.ts";
 import { type MetricFamily, NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
@@ -46,6 +47,7 @@ const noNamedLogs = () => new LogError("UNAVAILABLE", "a fake node has only the 
  * consensus.
  */
 export class FakeNode implements NodeApi, LogApi {
+  limits = NODE_LIMITS;
   readonly nodeId: NodeId;
   readonly id = DEFAULT_LOG.id;
   readonly name = DEFAULT_LOG.name;

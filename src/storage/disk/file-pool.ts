@@ -1,7 +1,6 @@
+import { NODE_LIMITS } from "../../common/node-limits.ts";
 import type { File, FileSystem } from "./file-system.ts";
 import { join } from "./layout.ts";
-
-const MAX_OPEN_FILES = 32;
 
 interface PooledFile {
   readonly file: Promise<File>;
@@ -11,16 +10,18 @@ interface PooledFile {
 }
 
 /**
- * Files that are open for reading, at most {@link MAX_OPEN_FILES}. A read that needs another one
+ * Files that are open for reading, at most `maxFiles` of them. A read that needs another one
  * waits until one of them is free, so that many readers do not exhaust the process's descriptors.
  */
 export class FilePool {
   readonly #fileSystem: FileSystem;
+  readonly #maxFiles: number;
   readonly #files = new Map<string, PooledFile>();
   /** The reads that wait for room in the pool, in order of arrival. */
   readonly #waiting: (() => void)[] = [];
 
-  constructor(fileSystem: FileSystem) {
+  constructor(fileSystem: FileSystem, maxFiles = NODE_LIMITS.readFiles) {
+    this.#maxFiles = maxFiles;
     this.#fileSystem = fileSystem;
   }
 
@@ -73,13 +74,13 @@ export class FilePool {
   }
 
   #hasRoom(): boolean {
-    if (this.#files.size < MAX_OPEN_FILES) return true;
+    if (this.#files.size < this.#maxFiles) return true;
     for (const { readers } of this.#files.values()) if (readers === 0) return true;
     return false;
   }
 
   async #makeRoom(): Promise<void> {
-    if (this.#files.size < MAX_OPEN_FILES) return;
+    if (this.#files.size < this.#maxFiles) return;
     for (const [path, pooled] of this.#files)
       if (pooled.readers === 0) return this.#drop(path, pooled);
   }

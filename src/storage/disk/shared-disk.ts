@@ -1,13 +1,8 @@
 import { assert } from "../../common/assert.ts";
+import { NODE_LIMITS } from "../../common/node-limits.ts";
 import { Semaphore } from "../../common/semaphore.ts";
 import { altered, type File, type FileSystem } from "./file-system.ts";
 import { HARD_STATE_FILE, KNOWN_DISKS_FILE, nameOf, pairOf } from "./layout.ts";
-
-/**
- * The number of concurrent syncs equals the number of threads that Node.js has for files. Further
- * syncs would wait in Node's own queue, where the sync of a vote cannot overtake them.
- */
-const MAX_SYNCS = 4;
 
 /** Elections wait for these files, so their syncs go first. */
 const URGENT_NAMES: readonly string[] = [...pairOf(HARD_STATE_FILE), ...pairOf(KNOWN_DISKS_FILE)];
@@ -26,8 +21,12 @@ export interface SharedDisk extends FileSystem {
  * votes go first. Logs keep some files open for writing. At most `maxOpenFiles` of these keep their
  * descriptor while idle, and the others are reopened on demand.
  */
-export function sharedDisk(beneath: FileSystem, maxOpenFiles: number): SharedDisk {
-  const permits = new Semaphore(MAX_SYNCS);
+export function sharedDisk(
+  beneath: FileSystem,
+  maxOpenFiles: number,
+  maxSyncs = NODE_LIMITS.syncs,
+): SharedDisk {
+  const permits = new Semaphore(maxSyncs);
   let done = 0;
   const inTurn: Disk["inTurn"] = async (sync, priority) => {
     await permits.run(sync, priority);

@@ -1,5 +1,6 @@
 import { countHolding } from "../../common/binary-search.ts";
 import type { Offset } from "../../common/brand.ts";
+import { NODE_LIMITS } from "../../common/node-limits.ts";
 import {
   BLOCK_BYTES,
   filterBlock,
@@ -17,8 +18,6 @@ import {
   pairRecord,
 } from "./key-pairs.ts";
 
-/** Memory for the blocks of key files, of all logs together. */
-const MAX_CACHED_KEY_BYTES = 32 << 20;
 /** No key file has so many blocks, so a file's number and a block's number fit into one. */
 const MAX_BLOCKS = 2 ** 24;
 
@@ -26,7 +25,12 @@ const MAX_BLOCKS = 2 ** 24;
 export class KeyBlockCache {
   readonly #blocks = new Map<number, DataView>();
   readonly #numbers = new WeakMap<KeyFile, number>();
+  readonly #maxBytes: number;
   #files = 0;
+
+  constructor(maxBytes = NODE_LIMITS.cachedKeyBytes) {
+    this.#maxBytes = maxBytes;
+  }
 
   /** Identifies a block. A file that is opened again shares no id with its predecessor. */
   idOf(file: KeyFile, block: number): number {
@@ -43,7 +47,7 @@ export class KeyBlockCache {
   set(id: number, block: DataView): void {
     this.#blocks.delete(id);
     this.#blocks.set(id, block);
-    if (this.#blocks.size * BLOCK_BYTES <= MAX_CACHED_KEY_BYTES) return;
+    if (this.#blocks.size * BLOCK_BYTES <= this.#maxBytes) return;
     const [oldest = id] = this.#blocks.keys();
     this.#blocks.delete(oldest);
   }

@@ -130,6 +130,7 @@ export class Dealer {
       workers: this.pool.all(),
       records: this.#records,
       nowMs,
+      roundBytes: this.#context.budgets.limits.roundBytes,
       sinceMs: (job) => this.pool.sinceMs(job),
       seal: (text) => this.#texts.seal(text),
     });
@@ -180,7 +181,8 @@ export class Dealer {
   #followSource(): void {
     if (this.#reader === undefined || this.pool.connected().length === 0)
       return this.#stopReading();
-    this.#records ??= new JobRecords(this.#queue, this.#reader, {
+    const { jobRecordBytes } = this.#context.budgets.limits;
+    this.#records ??= new JobRecords(this.#queue, this.#reader, jobRecordBytes, {
       clock: this.#context.clock,
       scheduler: this.#context.scheduler,
       ended: () => this.#wake(),

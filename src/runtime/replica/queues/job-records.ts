@@ -14,8 +14,6 @@ import type { SourceReader } from "./queues-api.ts";
 /** The size of one read of new records, and of one read for an open job. */
 const AHEAD_READ_BYTES = 256 << 10;
 const OPEN_READ_BYTES = 32 << 10;
-/** The limit for the new records in memory, and separately for those of open jobs. */
-const KEPT_BYTES = 1 << 20;
 /** The memory counted for a record besides its bytes. */
 const RECORD_OVERHEAD_BYTES = 256;
 /** A longer key is remembered by its beginning and its hash. */
@@ -52,14 +50,16 @@ export class JobRecords implements KnownRecords {
   readonly #reader: SourceReader;
   readonly #scheduler: Scheduler;
   readonly #life = new Scope();
-  readonly #ahead = new KeptRecords();
-  readonly #open = new KeptRecords();
+  readonly #ahead: KeptRecords;
+  readonly #open: KeptRecords;
   readonly #keys = new Map<number, string | null>();
   readonly #compacted = new Set<number>();
   readonly #aheadLoop: ReadLoop;
   readonly #openLoop: ReadLoop;
 
-  constructor(queue: Queue, reader: SourceReader, ports: ReadLoopPorts) {
+  constructor(queue: Queue, reader: SourceReader, maxBytes: number, ports: ReadLoopPorts) {
+    this.#ahead = new KeptRecords(maxBytes);
+    this.#open = new KeptRecords(maxBytes);
     this.readTo = queue.next;
     this.#queue = queue;
     this.#reader = reader;
@@ -152,7 +152,7 @@ export class JobRecords implements KnownRecords {
 
   /** Reads the keys of the `missing` jobs, and keeps the `wanted` records as far as they fit. */
   async #readOpen(missing: readonly number[], wanted: ReadonlySet<number>): Promise<void> {
-    const found = new KeptRecords();
+    const found = new KeptRecords(this.#open.maxBytes);
     let end = 0;
     let byOffset = new Map<number, LogRecord>();
     for (const offset of missing) {
@@ -231,14 +231,19 @@ function* recordsOf(frames: readonly Frame[], from: number): Iterable<LogRecord>
 /** Records by their offsets, in the order in which they were added. */
 class KeptRecords {
   readonly #records = new Map<number, LogRecord>();
+  readonly maxBytes: number;
   #bytes = 0;
 
+  constructor(maxBytes: number) {
+    this.maxBytes = maxBytes;
+  }
+
   get isFull(): boolean {
-    return this.#bytes >= KEPT_BYTES;
+    return this.#bytes >= this.maxBytes;
   }
 
   get isHalfFull(): boolean {
-    return this.#bytes >= KEPT_BYTES / 2;
+    return this.#bytes >= this.maxBytes / 2;
   }
 
   offsets(): Iterable<number> {

@@ -10,8 +10,6 @@ import type { Outcome, WorkerOptions, WorkerStream } from "./queues-api.ts";
  * a reset connection does not cost the work of an hour.
  */
 const RECONNECT_MS = 250;
-/** The leader stops reading from a worker whose uncommitted outcomes have this many bytes. */
-const MAX_OUTCOME_BYTES = 1 << 20;
 /** The memory counted for an outcome besides its results. */
 const OUTCOME_OVERHEAD_BYTES = 256;
 /** JSON needs at most this many bytes for one character of an error. */
@@ -39,14 +37,22 @@ export class JoinedWorker {
   stopping: { readonly reason: LogError | undefined } | undefined;
   /** Whether its lease was over at the latest call of `checkLease`. */
   isLost = false;
+  readonly #maxOutcomeBytes: number;
   #lease: Lease;
   #heardMs = Number.NEGATIVE_INFINITY;
   #outcomeBytes = 0;
 
-  constructor(id: number, options: WorkerOptions, held: readonly Delivery[], nowMs: number) {
+  constructor(
+    id: number,
+    options: WorkerOptions,
+    held: readonly Delivery[],
+    nowMs: number,
+    maxOutcomeBytes: number,
+  ) {
     const { deadLetters, leaseMs, maxAttempts } = options;
     this.holder = { id, leaseMs, maxAttempts, deadLetters };
     this.options = options;
+    this.#maxOutcomeBytes = maxOutcomeBytes;
     this.delivered = new Map(held.map((delivery) => [delivery.id.offset, delivery]));
     this.#lease = new Lease(leaseMs, nowMs);
   }
@@ -63,7 +69,7 @@ export class JoinedWorker {
       this.outcomes.push(outcome);
       this.#outcomeBytes += bytesOf(outcome);
     }
-    if (this.#outcomeBytes >= MAX_OUTCOME_BYTES) this.stream?.pause();
+    if (this.#outcomeBytes >= this.#maxOutcomeBytes) this.stream?.pause();
   }
 
   /**
@@ -95,7 +101,7 @@ export class JoinedWorker {
   /** Updates `isLost`, and returns the time at which it may change by itself. */
   checkLease(nowMs: number): number {
     // The heartbeats of a paused stream are not read, which is not the worker's fault.
-    if (this.stream !== undefined && this.#outcomeBytes >= MAX_OUTCOME_BYTES)
+    if (this.stream !== undefined && this.#outcomeBytes >= this.#maxOutcomeBytes)
       this.#lease.renew(nowMs);
     const lookMs = this.#lease.nextLookMs(nowMs);
     this.isLost = lookMs <= nowMs;
@@ -130,7 +136,7 @@ export class JoinedWorker {
     }
     if (closed.length + taken.length === 0) return;
     this.stream?.answer(closed, taken);
-    if (this.#outcomeBytes < MAX_OUTCOME_BYTES) this.stream?.resume();
+    if (this.#outcomeBytes < this.#maxOutcomeBytes) this.stream?.resume();
   }
 }
 

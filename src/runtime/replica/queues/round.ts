@@ -1,6 +1,5 @@
 // This file decides the next entries of a queue. It has no clock and no I/O, and changes nothing.
 import { QUEUE_ID_BASE } from "../../../common/frame.ts";
-import { MAX_APPEND_ENTRIES_BYTES } from "../../../common/limits.ts";
 import type { LogId } from "../../../common/log-id.ts";
 import type { Closing, Deal, Release, StoredText } from "../../../statemachine/queue-controls.ts";
 import { type OpenJob, type Queue, trimmedJobs } from "../../../statemachine/queues.ts";
@@ -11,9 +10,6 @@ import { JobAssigner } from "./job-assigner.ts";
 import type { Outcome } from "./queues-api.ts";
 import { bytesOf, type JoinedWorker } from "./joined-worker.ts";
 
-/** A round takes outcomes until they have this many bytes, so that its entries stay small. */
-const ROUND_BYTES = MAX_APPEND_ENTRIES_BYTES / 2;
-
 /** All that the leader knows about a queue while none of its entries is under way. */
 export interface Situation {
   readonly queue: Queue;
@@ -22,6 +18,8 @@ export interface Situation {
   /** Undefined while no worker is connected. */
   readonly records: KnownRecords | undefined;
   readonly nowMs: number;
+  /** The round takes outcomes until they have this many bytes. */
+  readonly roundBytes: number;
   /** Returns the time at which the job got its state, on the same clock as `nowMs`. */
   sinceMs(job: OpenJob): number;
   seal(text: string): StoredText;
@@ -82,7 +80,7 @@ class RoundPlanner {
     for (const outcome of worker.outcomes) {
       const job = worker.held(this.#queue, outcome.id);
       if (job === undefined || this.#isChanged(job)) continue;
-      if (this.#outcomeBytes >= ROUND_BYTES) return false;
+      if (this.#outcomeBytes >= this.#situation.roundBytes) return false;
       this.#outcomeBytes += bytesOf(outcome);
       this.#record(outcome, job, worker);
     }

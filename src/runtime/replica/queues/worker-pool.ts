@@ -42,11 +42,12 @@ export class WorkerPool {
 
   /** Gives each worker that holds jobs and has not joined here one lease to come back. */
   awaitHolders(nowMs: number): void {
+    const { outcomeBytes } = this.#context.budgets.limits;
     for (const [id, jobs] of jobsByWorker(this.#queue)) {
       if (this.#workers.has(id)) continue;
       const options = { ...ABSENT, ...jobs[0]?.holder };
       const held = earlierDeliveries(jobs.map(idOf), undefined, nowMs);
-      this.#workers.set(id, new JoinedWorker(id, options, held, nowMs));
+      this.#workers.set(id, new JoinedWorker(id, options, held, nowMs, outcomeBytes));
     }
   }
 
@@ -90,7 +91,14 @@ export class WorkerPool {
     const nowMs = this.#context.clock.nowMs();
     const before = this.#workers.get(id);
     before?.stream?.end(REPLACED);
-    const worker = new JoinedWorker(id, options, earlierDeliveries(held, before, nowMs), nowMs);
+    const { outcomeBytes } = this.#context.budgets.limits;
+    const worker = new JoinedWorker(
+      id,
+      options,
+      earlierDeliveries(held, before, nowMs),
+      nowMs,
+      outcomeBytes,
+    );
     worker.stream = stream;
     this.#workers.set(id, worker);
     return worker;

@@ -1,12 +1,9 @@
 import { Budget } from "../../../common/budget.ts";
+import type { NodeLimits } from "../../../common/node-limits.ts";
 import { Semaphore } from "../../../common/semaphore.ts";
 
 /** The maximum number of keys that a node indexes, in all its logs. They take at most 170 MB. */
 export const MAX_INDEXED_KEYS = 1 << 22;
-/** The additional memory for keeping keys in order. If they need more, a list searches the log. */
-export const MAX_ORDERED_KEY_BYTES = 64 << 20;
-/** The pairs that all logs with `key.index` have not written to files. They take about 20 MB. */
-const MAX_RECENT_PAIRS = 1 << 19;
 
 /**
  * The limits that the key indexes of a node share. If they exceed a limit together, the largest
@@ -21,14 +18,11 @@ export interface KeyBudgets {
   readonly merges: Semaphore;
 }
 
-export function keyBudgets(
-  maxKeys = MAX_INDEXED_KEYS,
-  maxOrderedBytes = MAX_ORDERED_KEY_BYTES,
-): KeyBudgets {
+export function keyBudgets(limits: NodeLimits, maxKeys = MAX_INDEXED_KEYS): KeyBudgets {
   return {
     keys: new Budget(maxKeys, "largest"),
-    orderedBytes: new Budget(maxOrderedBytes, "largest"),
-    recentPairs: new Budget(MAX_RECENT_PAIRS, "largest"),
+    orderedBytes: new Budget(limits.orderedKeyBytes, "largest"),
+    recentPairs: new Budget(limits.recentPairs, "largest"),
     merges: new Semaphore(1),
   };
 }

@@ -1,6 +1,7 @@
 import type { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { Frame } from "../../../common/frame.ts";
+import { NODE_LIMITS } from "../../../common/node-limits.ts";
 import type { Scheduler } from "../../../common/ports.ts";
 import { Semaphore } from "../../../common/semaphore.ts";
 import { selectOffset } from "../../../wire/records/frame-records.ts";
@@ -15,18 +16,16 @@ import type {
 } from "./read-api.ts";
 import { bytesOfRun } from "./record-source.ts";
 
-/** The maximum number of records that are read at once. Each is read with its whole batch. */
-const MAX_READS = 8;
-
 /**
  * Limits the memory and event loop time that a node spends on reads by key, however many clients
  * ask at once.
  */
 export class KeyReads {
   readonly #scheduler: Pick<Scheduler, "defer">;
-  readonly #permits = new Semaphore(MAX_READS);
+  readonly #permits: Semaphore;
 
-  constructor(scheduler: Pick<Scheduler, "defer">) {
+  constructor(scheduler: Pick<Scheduler, "defer">, maxReads = NODE_LIMITS.keyReads) {
+    this.#permits = new Semaphore(maxReads);
     this.#scheduler = scheduler;
   }
 

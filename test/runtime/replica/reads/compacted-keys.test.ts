@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import { LogIndex, Offset, Term } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import { encodeFrame } from "../../../../src/common/frame.ts";
+import { NODE_LIMITS } from "../../../../src/common/node-limits.ts";
 import { randomInteger, seededRandom } from "../../../../src/common/ports.ts";
 import { systemScheduler } from "../../../../src/common/system-ports.ts";
 import { keyBudgets } from "../../../../src/runtime/replica/reads/key-budgets.ts";
@@ -97,7 +98,7 @@ class KeyedLog {
   readonly #frames: Uint8Array[] = [];
   readonly #dropped = new Set<number>();
 
-  constructor(keys = keyBudgets()) {
+  constructor(keys = keyBudgets(NODE_LIMITS)) {
     const { compacted, state } = this;
     const random = seededRandom(3);
     const context = testReplicaContext({ compacted, random, scheduler: systemScheduler, state });
@@ -176,7 +177,7 @@ describe("the key index", () => {
   });
 
   it("finds the keys of a prefix, unless the keys take too much memory", async () => {
-    const log = new KeyedLog(keyBudgets(100, 8192));
+    const log = new KeyedLog(keyBudgets({ ...NODE_LIMITS, orderedKeyBytes: 8192 }, 100));
     log.append("a0=1", "a1=1", "b=1", "a2=1", "a3=1", "a1=2", "a2");
     log.logStartOffset = Offset(1);
     await log.newest("b");
@@ -258,7 +259,7 @@ describe("the key index", () => {
   });
 
   it("gives up if there are too many keys, until a compaction has dropped some", async () => {
-    const log = new KeyedLog(keyBudgets(2));
+    const log = new KeyedLog(keyBudgets(NODE_LIMITS, 2));
     log.append("a=1", "b=1", "c=1");
     await expect(log.newest("a")).rejects.toThrow("the log has more than 2 keys");
     log.append("c");
@@ -271,7 +272,7 @@ describe("the key index", () => {
 
 describe("the key indexes of a node", () => {
   it("share one limit, and the largest gives up until another index is released", async () => {
-    const budgets = keyBudgets(4);
+    const budgets = keyBudgets(NODE_LIMITS, 4);
     const [large, small] = [new KeyedLog(budgets), new KeyedLog(budgets)];
     large.append("a=1", "b=1", "c=1");
     expect(await large.newest("c")).toBe(2);

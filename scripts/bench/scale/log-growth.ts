@@ -1,6 +1,11 @@
 import { type LogIndex, Term } from "#dist/common/brand.js";
 import { type Random, seededRandom } from "#dist/common/ports.js";
-import { originOf, restoreState, termAt } from "#dist/runtime/replica/maintenance/checkpoints.js";
+import {
+  applyRest,
+  originOf,
+  restoreState,
+  termAt,
+} from "#dist/runtime/replica/maintenance/checkpoints.js";
 import { encodeStateImage } from "#dist/statemachine/log-state.js";
 import {
   type DataDirectory,
@@ -71,8 +76,8 @@ class Grower {
     const log = await this.#data.openLog(this.#listener());
     this.#log = log;
     const origin = originOf(this.#data.identity.current);
-    const { state, changes } = await restoreState(log, this.#data.checkpoints, origin);
-    for (const change of changes) state.apply(change);
+    const { state } = await restoreState(log, this.#data.checkpoints, origin);
+    await applyRest(log, state);
     this.#image = encodeStateImage(state.image());
     const term = this.#data.hardState.current.currentTerm;
     this.#nowMs = Math.max(this.#nowMs, log.tail.timestamp);

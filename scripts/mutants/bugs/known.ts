@@ -547,13 +547,8 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/applier.ts",
-        find: `        this.#applyChanges(end);
-        this.#checkpoints.captured(end, this.#context.state.image());
-`,
-        replace: `        const image = this.#context.state.image();
-        this.#applyChanges(end);
-        this.#checkpoints.captured(end, image);
-`,
+        find: "this.#captureEnds(frame.header.index - 1);",
+        replace: "this.#captureEnds(index);",
       },
     ],
   },

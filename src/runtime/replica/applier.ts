@@ -1,20 +1,32 @@
 import { LogIndex, type Offset, Term } from "../../common/brand.ts";
+import { LogError } from "../../common/errors.ts";
 import { changesState, type Frame, type FrameBlock } from "../../common/frame.ts";
-import type { Checkpointer } from "./maintenance/checkpoints.ts";
+import { changesIn, STATE_READ_BYTES } from "../../storage/log/lookup.ts";
+import type { Checkpointer, RestoredState } from "./maintenance/checkpoints.ts";
 import type { ReplicaContext } from "./replica-context.ts";
+import { UnappliedChanges } from "./unapplied-changes.ts";
 
-const NO_BYTES = new Uint8Array(0);
+/** This holds 16 000 data entries, which is more than a busy log has in flight. */
+const MAX_UNAPPLIED_BYTES = 4 << 20;
 
 /**
  * A callback that runs each time the applied index advances. `term` is the term of the entry at
- * `index`. It is undefined if a corrupt entry stopped the advance before the commit index.
+ * `index`. It is undefined if the advance has ended before the commit index.
  */
 type Applied = (index: LogIndex, term: Term | undefined) => void;
+
+/** The entries up to `index` that one read of the log has returned. */
+interface Piece {
+  readonly index: LogIndex;
+  readonly nextOffset: Offset;
+  readonly changes: Iterable<Frame>;
+}
 
 /**
  * Applies committed entries to the state machine. Most data entries only move the high watermark,
  * so they are never read back. Entries that change more of the state are kept here from the moment
- * they enter the log. Applying stops at the first corrupt entry until that entry is repaired
+ * they enter the log. If too many of them wait, as after a start, they are read from the log in
+ * pieces. Applying stops at the first corrupt entry until that entry is repaired
  * (docs/internals/repair.md).
  */
 export class Applier {
@@ -22,14 +34,14 @@ export class Applier {
   /** Receives the state at the end of every segment. */
   readonly #checkpoints: Pick<Checkpointer, "captured">;
   readonly #applied: Applied;
-  /** The unapplied entries that change the state, in order. Data entries have no payload here. */
-  #changes: Frame[] = [];
+  readonly #changes: UnappliedChanges;
   /** The last index of each segment that has ended and is not completely applied. */
   #ends: LogIndex[] = [];
   #committed: { index: LogIndex; term: Term };
   #busy = false;
   /**
-   * Increases when a snapshot replaces entries, so that the results of earlier reads are ignored.
+   * Increases when a snapshot replaces entries or the applier stops, so that the results of earlier
+   * reads are ignored.
    */
   #generation = 0;
 
@@ -41,12 +53,14 @@ export class Applier {
     this.#context = context;
     this.#checkpoints = checkpoints;
     this.#applied = applied;
+    this.#changes = new UnappliedChanges(context.options.maxUnappliedBytes ?? MAX_UNAPPLIED_BYTES);
     this.#committed = { index: context.state.appliedIndex, term: Term(0) };
   }
 
   /** Takes over the unapplied `changes` and the segment ends that recovery found in the log. */
-  recovered(changes: readonly Frame[]): void {
-    this.#changes = [...changes];
+  recovered({ changes, droppedUpTo }: Pick<RestoredState, "changes" | "droppedUpTo">): void {
+    this.#changes.drop(droppedUpTo);
+    for (const frame of changes) this.#changes.add(frame);
     for (const { state, lastIndex } of this.#context.log.segments())
       if (state !== "active") this.#segmentEnded(lastIndex);
   }
@@ -54,7 +68,7 @@ export class Applier {
   /** Must be called before entries are appended to the log. */
   appending(frames: FrameBlock): void {
     for (let at = 0; at < frames.count; at++)
-      if (frames.changesState(at)) this.#changes.push(withoutRecords(frames.frame(at)));
+      if (frames.changesState(at)) this.#changes.add(frames.frame(at));
     if (frames.segmentFirstIndex(frames.count - 1) < frames.index(0)) return;
     for (let at = 0; at < frames.count; at++)
       if (frames.segmentFirstIndex(at) === frames.index(at))
@@ -65,7 +79,7 @@ export class Applier {
   reset(): void {
     this.#generation++;
     this.#busy = false;
-    this.#changes = [];
+    this.#changes.truncate(LogIndex(1));
     this.#ends = [];
     this.#committed = { index: this.#context.state.appliedIndex, term: Term(0) };
   }
@@ -77,7 +91,7 @@ export class Applier {
   compactedLogReplaced(index: LogIndex): void {
     this.#generation++;
     this.#busy = false;
-    this.#changes = this.#changes.filter((frame) => frame.header.index > index);
+    this.#changes.drop(index);
     this.#ends = this.#ends.filter((end) => end > index);
     if (this.#committed.index < index) this.#committed = { index, term: Term(0) };
     this.resume();
@@ -85,13 +99,9 @@ export class Applier {
 
   /** Continues applying after a corrupt entry has been repaired. */
   repaired(frame: Frame): void {
-    const { index } = frame.header;
-    // If the corruption was found while the node was running, the entry is still in memory.
-    const waits = this.#changes.some(({ header }) => header.index === index);
-    if (index > this.#context.state.appliedIndex && !waits && changesState(frame.header)) {
-      this.#changes.push(withoutRecords(frame));
-      this.#changes.sort((a, b) => a.header.index - b.header.index);
-    }
+    const { header } = frame;
+    if (header.index > this.#context.state.appliedIndex && changesState(header))
+      this.#changes.add(frame);
     this.resume();
   }
 
@@ -101,7 +111,7 @@ export class Applier {
   }
 
   truncated(from: LogIndex): void {
-    this.#changes = this.#changes.filter((frame) => frame.header.index < from);
+    this.#changes.truncate(from);
     // A segment becomes the active one again if all entries after its end are truncated.
     this.#ends = this.#ends.filter((index) => index + 1 < from);
   }
@@ -110,6 +120,12 @@ export class Applier {
   commit(index: LogIndex, term: Term): void {
     this.#committed = { index, term };
     this.resume();
+  }
+
+  /** Applies nothing more, and begins no further read. */
+  stop(): void {
+    this.#generation++;
+    this.#busy = true;
   }
 
   #segmentEnded(index: LogIndex): void {
@@ -121,20 +137,52 @@ export class Applier {
 
   #advance(): void {
     const { index, term } = this.#target();
-    if (index <= this.#context.state.appliedIndex) return;
-    const nextOffset = this.#context.log.offsetAfter(index);
-    if (typeof nextOffset === "number") {
-      this.#reach(index, term, nextOffset);
-      return;
+    const { log, state } = this.#context;
+    if (index <= state.appliedIndex) return;
+    if (state.appliedIndex < this.#changes.droppedUpTo) return this.#applyFromLog(index, term);
+    const nextOffset = log.offsetAfter(index);
+    if (typeof nextOffset === "number")
+      return this.#reach(index, term, nextOffset, this.#changes.take(index));
+    this.#continueAfter(nextOffset, (offset) => {
+      // The entries may have been dropped meanwhile.
+      if (state.appliedIndex >= this.#changes.droppedUpTo)
+        this.#reach(index, term, offset, this.#changes.take(index));
+    });
+  }
+
+  /** Applies one piece of the dropped entries. They are committed, so no leader truncates them. */
+  #applyFromLog(target: LogIndex, term: Term | undefined): void {
+    const upTo = LogIndex(Math.min(target, this.#changes.droppedUpTo));
+    this.#continueAfter(this.#readPiece(upTo), (piece) => {
+      if (piece === undefined) return;
+      const { index, nextOffset, changes } = piece;
+      this.#reach(index, index === target ? term : undefined, nextOffset, changes);
+    });
+  }
+
+  /** Returns undefined if the next entry is corrupt. The log then lists it as faulty. */
+  async #readPiece(upTo: LogIndex): Promise<Piece | undefined> {
+    const { log, state } = this.#context;
+    try {
+      const run = await log.read(LogIndex(state.appliedIndex + 1), STATE_READ_BYTES, upTo);
+      const { index } = run.last;
+      return { index, changes: changesIn(run), nextOffset: await log.offsetAfter(index) };
+    } catch (thrown) {
+      if (thrown instanceof LogError && thrown.code === "CORRUPT") return undefined;
+      throw thrown;
     }
+  }
+
+  /** Pauses until a read of the log has ended, and then uses its result unless it is outdated. */
+  #continueAfter<T>(reading: Promise<T>, use: (result: T) => void): void {
     const generation = this.#generation;
     this.#busy = true;
-    nextOffset.then(
-      (offset) => {
+    reading.then(
+      (result) => {
         if (generation !== this.#generation) return;
         this.#busy = false;
-        this.#reach(index, term, offset);
-        this.#advance();
+        use(result);
+        this.resume();
       },
       (thrown: unknown) => {
         if (generation === this.#generation) this.#context.fail(thrown);
@@ -155,32 +203,32 @@ export class Applier {
     return { index: LogIndex(faulty.index - 1), term: undefined };
   }
 
-  #reach(index: LogIndex, term: Term | undefined, nextOffset: Offset): void {
+  /** Applies all entries up to `index`, of which `changes` are those that change the state. */
+  #reach(
+    index: LogIndex,
+    term: Term | undefined,
+    nextOffset: Offset,
+    changes: Iterable<Frame>,
+  ): void {
+    const { fail, state } = this.#context;
     try {
-      for (;;) {
-        const [end] = this.#ends;
-        if (end === undefined || end > index) break;
-        this.#ends.shift();
-        this.#applyChanges(end);
-        this.#checkpoints.captured(end, this.#context.state.image());
+      for (const frame of changes) {
+        this.#captureEnds(frame.header.index - 1);
+        state.apply(frame);
       }
-      this.#applyChanges(index);
-      this.#context.state.advance(index, nextOffset);
+      this.#captureEnds(index);
+      state.advance(index, nextOffset);
       this.#applied(index, term);
     } catch (thrown) {
-      this.#context.fail(thrown);
+      this.stop();
+      fail(thrown);
     }
   }
 
-  #applyChanges(upTo: LogIndex): void {
-    const after = this.#changes.findIndex(({ header }) => header.index > upTo);
-    const count = after < 0 ? this.#changes.length : after;
-    if (count === 0) return;
-    for (const frame of this.#changes.splice(0, count)) this.#context.state.apply(frame);
+  #captureEnds(upTo: number): void {
+    for (let end = this.#ends[0]; end !== undefined && end <= upTo; end = this.#ends[0]) {
+      this.#ends.shift();
+      this.#checkpoints.captured(end, this.#context.state.image());
+    }
   }
-}
-
-/** Drops the records of a data entry to save memory. Only its header changes the state. */
-function withoutRecords(frame: Frame): Frame {
-  return frame.header.type === "data" ? { header: frame.header, bytes: NO_BYTES } : frame;
 }

@@ -2,7 +2,6 @@ import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { FatalError, LogError } from "../../common/errors.ts";
 import {
   ENCRYPTED_FLAG,
-  type Frame,
   frameLengthAt,
   headerFlagsAt,
   viewOf,
@@ -12,7 +11,7 @@ import { isDefaultLog } from "../../common/log-id.ts";
 import type { Scheduler } from "../../common/ports.ts";
 import { Sequencer } from "../../common/promises.ts";
 import { decodeControl } from "../../statemachine/control.ts";
-import { checkControl, type KeyInForce } from "../../statemachine/log-state.ts";
+import type { KeyInForce } from "../../statemachine/log-state.ts";
 import type { PayloadCipher } from "../../storage/encryption/payload-cipher.ts";
 import type { FrameRun, SegmentStatus, StampInput } from "../../storage/types.ts";
 import type { ReplicaContext } from "./replica-context.ts";
@@ -88,34 +87,8 @@ export function keyNamedIn(entries: readonly StampInput[]): string | undefined {
 }
 
 /**
- * Returns the keys of a log: the `keys` of its state, followed by those that `later` entries name.
- */
-export function keysWith(
-  keys: readonly KeyInForce[],
-  later: readonly Frame[],
-): readonly KeyInForce[] {
-  const all = [...keys];
-  for (const frame of later) {
-    const control = checkControl(frame);
-    if (control?.control === "key" && control.keyId !== all.at(-1)?.keyId)
-      all.push({ from: frame.header.baseOffset, keyId: control.keyId });
-  }
-  return all;
-}
-
-/** Returns the highest log start offset that a trim among these entries sets, or 0. */
-function startAfter(later: readonly Frame[]): number {
-  const trims = later.flatMap((frame) => {
-    const control = checkControl(frame);
-    return control?.control === "trim" ? [control.logStartOffset] : [];
-  });
-  return Math.max(0, ...trims);
-}
-
-/**
  * Checks that this node has the keys of all entries that it holds or will receive, because it could
- * not serve them otherwise. Records that the `later` entries trim need no key, because nobody reads
- * them.
+ * not serve them otherwise. Records before `trimmedTo` need no key, because nobody reads them.
  * @throws FatalError("config") if a key is missing
  */
 export function needKeys(
@@ -127,10 +100,10 @@ export function needKeys(
     remote,
   }: Pick<ReplicaContext, "compacted" | "encryption" | "log" | "logRef" | "remote">,
   keys: readonly KeyInForce[],
-  later: readonly Frame[] = [],
+  trimmedTo = 0,
 ): void {
   const { baseOffset = log.start.nextOffset } = remote.segments()[0] ?? {};
-  const first = Math.max(startAfter(later), Math.min(baseOffset, log.start.nextOffset));
+  const first = Math.max(trimmedTo, Math.min(baseOffset, log.start.nextOffset));
   const held = encryption?.keyIds ?? [];
   const needed = [
     ...compacted.segments().map(({ baseOffset: from, keyId }) => ({ from, keyId })),

@@ -19,7 +19,7 @@ import { ProposalQueue } from "./appends/proposals.ts";
 import { Applier } from "./applier.ts";
 import { CoreLoop } from "./core-loop.ts";
 import { Effects } from "./effects.ts";
-import { awaitedKey, keysWith, needKeys } from "./encryption.ts";
+import { awaitedKey, needKeys } from "./encryption.ts";
 import { EntryRepair } from "./entry-repair.ts";
 import { groupStatistics, type ReplicaStatistics, type SourceLogs } from "./gauges.ts";
 import { KeyIndex } from "./history/key-index.ts";
@@ -73,7 +73,7 @@ export class Replica implements ReplicaApi {
   readonly fileRepair: FileRepair;
   readonly fileServer: FileServer;
   readonly #context: ReplicaContext;
-  /** The changes are left out, because they can be many and only the applier needs them. */
+  /** The changes are left out, because only the applier needs them. */
   readonly #restored: Omit<RestoredState, "changes">;
   readonly #cleaner: Cleaner;
   readonly #tier: RemoteTier;
@@ -97,7 +97,7 @@ export class Replica implements ReplicaApi {
 
   private constructor(context: ReplicaContext, core: CoreLoop, restored: RestoredState) {
     this.#context = context;
-    const { changes, ...kept } = restored;
+    const { changes: _changes, ...kept } = restored;
     this.#restored = kept;
     this.#encryptionKeys = restored.state.encryptionKeys;
     this.core = core;
@@ -142,7 +142,7 @@ export class Replica implements ReplicaApi {
     this.#wasMember =
       this.#isMember() ||
       committed.some(({ membership }) => membersOf(membership).has(context.nodeId));
-    this.#applier.recovered(changes);
+    this.#applier.recovered(restored);
   }
 
   /** Recovers the log. The replica sends nothing before `start`. */
@@ -162,9 +162,9 @@ export class Replica implements ReplicaApi {
       repairFile,
     );
     traceCorrupt(tracer, log.faulty);
-    const { changes, state } = restored;
+    const { keys, state, trimmedTo } = restored;
     const remote = remoteLogOf(node, directory, state);
-    needKeys({ ...node, compacted, log, remote }, keysWith(state.encryptionKeys, changes), changes);
+    needKeys({ ...node, compacted, log, remote }, keys, trimmedTo);
     const configuration = restored.configurations.at(-1);
     if (configuration !== undefined) members.changed(configuration);
     const ignored = members.ignoredVoters;
@@ -373,6 +373,7 @@ export class Replica implements ReplicaApi {
   stop(error: LogError): void {
     this.core.stop();
     this.#effects.stop();
+    this.#applier.stop();
     this.#entryRepair.stop();
     this.#context.budgets.scrubber?.remove(this.#context);
     this.messages.confirmations.stop();

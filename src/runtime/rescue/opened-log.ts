@@ -9,7 +9,7 @@ import { DEFAULT_SPACE_MARKS, DirectorySpace } from "../../storage/disk/reserve.
 import { type LogDirectory, openLogDirectory } from "../../storage/log-directory.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { LogListener } from "../../storage/types.ts";
-import { originOf, restoreState } from "../replica/maintenance/checkpoints.ts";
+import { applyRest, originOf, restoreState } from "../replica/maintenance/checkpoints.ts";
 import type { JoinedIdentity } from "./identities.ts";
 import type { SalvagedJournal } from "./salvaged-journal.ts";
 
@@ -88,7 +88,7 @@ class LogFailure implements LogListener {
 /** Returns the state after the last entry, whether or not that entry was committed. */
 export async function stateAtEnd({ data, log }: Pick<OpenedLog, "data" | "log">) {
   const origin = originOf(data.identity.current);
-  const { changes, committed, state } = await restoreState(log, data.checkpoints, origin);
-  for (const change of changes) state.apply(change);
+  const { committed, state } = await restoreState(log, data.checkpoints, origin);
+  await applyRest(log, state);
   return { state, committed: committed?.index ?? 0 };
 }

@@ -26,6 +26,20 @@ import type { SegmentFiles } from "./segment-files.ts";
 
 const NO_BYTES = new Uint8Array(0);
 
+/** The size of a read for the state. It is small, because all logs may read at the same time. */
+export const STATE_READ_BYTES = 128 << 10;
+
+/** Yields the entries of a run that change more than the high watermark, one at a time. */
+export function* changesIn({ chunks }: FrameRun): Generator<Frame, void, undefined> {
+  const [first] = chunks;
+  const bytes = first !== undefined && chunks.length === 1 ? first : Buffer.concat(chunks);
+  const view = viewOf(bytes);
+  for (let at = 0; at < bytes.length; at += frameLengthAt(view, at)) {
+    const frame = frameAt(bytes, view, at);
+    if (changesState(frame.header)) yield frame;
+  }
+}
+
 /** Finds entries by index, offset, time and type. */
 export class Lookup {
   readonly #contents: LogContents;
@@ -144,22 +158,14 @@ export class Lookup {
   ): AsyncGenerator<Frame, void, undefined> {
     const { last } = this.#contents.tail;
     for (let index = from; index <= last.index; index++) {
-      const run = await this.#run(index, MAX_APPEND_ENTRIES_BYTES);
+      const run = await this.#run(index, STATE_READ_BYTES);
       if (run === undefined) {
         const header = await this.#headerIfHeld(index);
         if (header?.type !== "data") leftOut(index);
         else if (changesState(header)) yield { header, bytes: NO_BYTES };
         continue;
       }
-      const bytes = Buffer.concat(run.chunks);
-      const view = viewOf(bytes);
-      for (let at = 0; at < bytes.length; at += frameLengthAt(view, at)) {
-        const { header, bytes: frame } = frameAt(bytes, view, at);
-        // Records must not stay in memory. So a data entry keeps only its header, and any other
-        // entry is copied out of the run.
-        if (changesState(header))
-          yield { header, bytes: header.type === "data" ? NO_BYTES : Buffer.from(frame) };
-      }
+      for (const frame of changesIn(run)) yield frame;
       index = run.last.index;
     }
   }

@@ -303,8 +303,8 @@ export class WriteAheadLog {
   }
 
   /**
-   * Works like `nonDataFrames`, but also yields the entries of named producers and groups, without
-   * their payloads. It reads the whole log from `from` on.
+   * Works like `nonDataFrames`, but also yields the entries of named producers and groups. It reads
+   * the whole log from `from` on. A frame that is kept holds all bytes that were read with it.
    */
   stateFrames(from: LogIndex, leftOut: (index: LogIndex) => void): AsyncIterable<Frame> {
     return this.#lookup.stateFrames(from, leftOut);

@@ -1,5 +1,7 @@
-import { describe, expect, it } from "vitest";
+import { setImmediate } from "node:timers/promises";
+import { describe, expect, it, vi } from "vitest";
 import { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
+import { LogError } from "../../../src/common/errors.ts";
 import { encodeFrame, FrameBlock } from "../../../src/common/frame.ts";
 import { deferred } from "../../../src/common/promises.ts";
 import { Applier } from "../../../src/runtime/replica/applier.ts";
@@ -114,5 +116,77 @@ describe("an applier whose log is corrupt", () => {
     log.faulty = [];
     applier.resume();
     expect(state.appliedIndex).toBe(3);
+  });
+});
+
+describe("an applier with more entries than it may hold", () => {
+  /** It has room for two entries. Its log returns four entries in a read. */
+  function smallApplier(corrupt = new Set<number>()) {
+    const faulty: { index: number }[] = [];
+    const read = vi.fn<(from: number, bytes: number, upTo: number) => unknown>((from, _, upTo) => {
+      if (corrupt.has(from)) {
+        faulty.push({ index: from });
+        return Promise.reject(new LogError("CORRUPT", "the entry is corrupt"));
+      }
+      const index = Math.min(upTo, from + 3);
+      return Promise.resolve({ chunks: [trims(from, index).bytes], last: { index } });
+    });
+    const state = new LogState();
+    const apply = vi.spyOn(state, "apply");
+    const log = { faulty, read, offsetAfter: () => Offset(1000) };
+    const context = testReplicaContext({ log, state, options: { maxUnappliedBytes: 1000 } });
+    const captured: number[] = [];
+    const steps: string[] = [];
+    const applier = new Applier(
+      context,
+      { captured: (_, image) => void captured.push(image.logStartOffset) },
+      (index, term) => void steps.push(`${index} ${term}`),
+    );
+    const applied = () => apply.mock.calls.map(([{ header }]) => header.index);
+    applier.appending(trims(1, 10));
+    return { applier, applied, captured, faulty, read, steps };
+  }
+  const ALL = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
+
+  it("reads the older ones from the log, and names the term only at the commit index", async () => {
+    const { applier, applied, captured, steps } = smallApplier();
+    applier.commit(LogIndex(10), Term(1));
+    await setImmediate();
+    expect(applied()).toEqual(ALL);
+    expect(captured).toEqual([3, 6, 9]);
+    expect(steps).toEqual(["4 undefined", "8 undefined", "9 undefined", "10 1"]);
+  });
+
+  it("reads none that is not committed, and holds those that replace them", async () => {
+    const { applier, applied, read } = smallApplier();
+    applier.commit(LogIndex(2), Term(1));
+    applier.truncated(LogIndex(3));
+    applier.appending(trims(3, 4));
+    applier.commit(LogIndex(4), Term(1));
+    await setImmediate();
+    expect(applied()).toEqual([1, 2, 3, 4]);
+    expect(read).toHaveBeenCalledOnce();
+  });
+
+  it("waits at a corrupt one, and applies it once after the repair", async () => {
+    const corrupt = new Set([5]);
+    const { applier, applied, faulty } = smallApplier(corrupt);
+    applier.commit(LogIndex(10), Term(1));
+    await setImmediate();
+    expect(applied()).toEqual([1, 2, 3, 4]);
+    corrupt.clear();
+    faulty.pop();
+    applier.repaired(trims(5, 5).frame(0));
+    await setImmediate();
+    expect(applied()).toEqual(ALL);
+  });
+
+  it.each(["reset", "stop"] as const)("ignores a read that ends after a %s", async (end) => {
+    const { applier, applied, read } = smallApplier();
+    applier.commit(LogIndex(10), Term(1));
+    applier[end]();
+    await setImmediate();
+    expect(applied()).toEqual([]);
+    expect(read).toHaveBeenCalledOnce();
   });
 });

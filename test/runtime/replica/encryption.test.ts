@@ -1,17 +1,10 @@
 import { describe, expect, it } from "vitest";
-import { LogIndex, type NodeId, Offset, Term } from "../../../src/common/brand.ts";
-import {
-  encodeFrame,
-  ENCRYPTED_FLAG,
-  type Frame,
-  headerFlagsAt,
-  viewOf,
-} from "../../../src/common/frame.ts";
+import { LogIndex, type NodeId, Offset } from "../../../src/common/brand.ts";
+import { ENCRYPTED_FLAG, headerFlagsAt, viewOf } from "../../../src/common/frame.ts";
 import { DEFAULT_LOG } from "../../../src/common/log-id.ts";
 import { needKeys, nextKey } from "../../../src/runtime/replica/encryption.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
 import type { ReplicaContext } from "../../../src/runtime/replica/replica-context.ts";
-import { encodeControl } from "../../../src/statemachine/control.ts";
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
 import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
 import { testKey } from "../../support/encryption.ts";
@@ -174,22 +167,7 @@ describe("the keys that a node needs at its start", () => {
     logRef: DEFAULT_LOG,
     remote: inStore,
   };
-  const start = (...later: readonly Frame[]) =>
-    needKeys(context as unknown as ReplicaContext, keys, later);
-  const trimTo = (logStartOffset: number) => {
-    const payload = encodeControl({ control: "trim", logStartOffset: Offset(logStartOffset) });
-    const stamp = {
-      type: "control" as const,
-      index: LogIndex(1),
-      term: Term(1),
-      timestamp: 1,
-      baseOffset: Offset(20),
-      segmentFirstIndex: LogIndex(1),
-      recordCount: 0,
-      producer: undefined,
-    };
-    return encodeFrame(stamp, payload, 0);
-  };
+  const start = (trimmedTo = 0) => needKeys(context as unknown as ReplicaContext, keys, trimmedTo);
 
   it("include the keys of the records in the remote storage", () => {
     expect(() => start()).toThrow(old);
@@ -198,7 +176,7 @@ describe("the keys that a node needs at its start", () => {
   // The log may delete records after its last checkpoint. Then `segments list` shows their key no
   // more, and the operator may have destroyed it.
   it("exclude the keys of records that were deleted since the checkpoint", () => {
-    expect(() => start(trimTo(10))).not.toThrow();
+    expect(() => start(10)).not.toThrow();
   });
 });
 

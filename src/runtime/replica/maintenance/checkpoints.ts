@@ -7,6 +7,7 @@ import {
   checkControl,
   decodeStateImage,
   encodeStateImage,
+  type KeyInForce,
   type LogOrigin,
   LogState,
   type StateImage,
@@ -24,6 +25,13 @@ import type {
   SegmentStatus,
 } from "../../../storage/types.ts";
 import type { ReplicaContext } from "../replica-context.ts";
+import { UnappliedChanges } from "../unapplied-changes.ts";
+
+/**
+ * The memory in which a starting log keeps unapplied entries. All logs fill it at once. It spares a
+ * log with few such entries from reading its records a second time.
+ */
+const MAX_RESTORED_BYTES = 64 << 10;
 
 /**
  * Saves a checkpoint at the end of every segment that is both sealed and applied. Only then is the
@@ -165,23 +173,27 @@ export interface RestoredState {
   readonly state: LogState;
   /** The last entry of the newest intact checkpoint. It is committed, and applied in `state`. */
   readonly committed: EntryId | undefined;
-  /** The entries after `committed` that change more than the high watermark, in order. */
+  /** The newest entries after `committed` that change more than the high watermark, in order. */
   readonly changes: readonly Frame[];
+  /** `changes` lacks the entries up to this one, because they are too many. */
+  readonly droppedUpTo: LogIndex;
+  /** The keys of `state`, followed by those that later entries name. */
+  readonly keys: readonly KeyInForce[];
+  /** The highest log start offset that a trim after `committed` sets, or 0. */
+  readonly trimmedTo: number;
   /** The configuration in effect at `committed`, followed by those in all later entries. */
   readonly configurations: readonly Configuration[];
   /** The corrupt entries after `committed` that may change the membership. */
   readonly unread: readonly LogIndex[];
-  /**
-   * The states at the ends of segments whose checkpoint is corrupt or missing, to be saved again.
-   */
+  /** The states of the corrupt checkpoints, to be saved again. */
   readonly captured: readonly { readonly index: LogIndex; readonly image: StateImage }[];
   readonly corrupt: readonly CheckpointStatus[];
 }
 
 /**
  * Restores the state from the newest intact checkpoint. The entries that it covers are committed
- * and are not replayed. If an older checkpoint is corrupt, the replay begins before that one, so
- * that it can be written again.
+ * and are not replayed, except to compute an older checkpoint that is corrupt. The later entries
+ * are read, but only a few are kept.
  * @throws FatalError("corruption") if the log's start is deleted and no checkpoint has its state
  */
 export async function restoreState(
@@ -194,33 +206,51 @@ export async function restoreState(
   const newest = await newestInLog(store, log);
   const corrupt = store.list().filter(({ corruption }) => corruption !== undefined);
   if (newest === undefined && start > 0) throw lost(start, store.directory, corrupt);
-  const base = newest && (await replayFrom(log, store, newest, corrupt));
-  const replayedTo = newest?.start.last.index ?? LogIndex(0);
-  let state = base === undefined ? new LogState(origin) : stateAt(base);
-  let behind = await allChangesBehind(log, state);
-  if (newest !== undefined && behind.leftOut.some((index) => index <= replayedTo)) {
-    // The replay found more corruption. The newest checkpoint does not need those entries.
-    state = stateAt(newest);
-    behind = await allChangesBehind(log, state);
+  const state = newest === undefined ? new LogState(origin) : stateAt(newest);
+  const captured: { index: LogIndex; image: StateImage }[] = [];
+  for (const { index } of corrupt) {
+    if (index >= state.appliedIndex || log.segmentEndingAt(index)?.state !== "sealed") continue;
+    const image = await deriveImage(log, store, origin, index).catch(unlessCorrupt);
+    if (image !== undefined) captured.push({ index, image });
   }
-  const { changes } = behind;
-  const captured = replay(log, state, changes, replayedTo);
-  if (newest !== undefined) state.advance(replayedTo, newest.start.nextOffset);
-  const open = changes.filter(({ header }) => header.index > replayedTo);
+  return { state, captured, corrupt, committed: newest?.start.last, ...(await survey(log, state)) };
+}
+
+/** Ignores further corruption, because the newest checkpoint does not need the older entries. */
+function unlessCorrupt(thrown: unknown): undefined {
+  if (thrown instanceof LogError && thrown.code === "CORRUPT") return undefined;
+  throw thrown;
+}
+
+/** Reads the entries after `state` for what a node must know before they are committed. */
+async function survey(
+  log: WriteAheadLog,
+  state: LogState,
+): Promise<Omit<RestoredState, "captured" | "committed" | "corrupt" | "state">> {
+  const held = new UnappliedChanges(MAX_RESTORED_BYTES);
+  const configurations = state.configuration === undefined ? [] : [state.configuration];
+  const keys = [...state.encryptionKeys];
+  let trimmedTo = 0;
+  const leftOut: LogIndex[] = [];
+  const last = log.tail.last.index;
+  for await (const frame of changesBehind(log, state, leftOut, last)) {
+    held.add(frame);
+    const configuration = configurationIn(frame);
+    if (configuration !== undefined) configurations.push(configuration);
+    const control = checkControl(frame);
+    if (control?.control === "trim") trimmedTo = Math.max(trimmedTo, control.logStartOffset);
+    if (control?.control === "key" && control.keyId !== keys.at(-1)?.keyId)
+      keys.push({ from: frame.header.baseOffset, keyId: control.keyId });
+  }
   const unread: LogIndex[] = [];
-  for (const index of behind.leftOut)
-    if (index > replayedTo && (await mayNameMembers(log, index))) unread.push(index);
-  return {
-    state,
-    captured,
-    corrupt,
-    committed: newest?.start.last,
-    changes: open,
-    configurations: [state.configuration, ...open.map(configurationIn)].filter(
-      (configuration) => configuration !== undefined,
-    ),
-    unread,
-  };
+  for (const index of leftOut) if (await mayNameMembers(log, index)) unread.push(index);
+  const { frames: changes, droppedUpTo } = held;
+  return { changes, droppedUpTo, configurations, keys, trimmedTo, unread };
+}
+
+/** Applies all intact entries after `state` to it, whether or not they were committed. */
+export async function applyRest(log: WriteAheadLog, state: LogState): Promise<void> {
+  for await (const frame of changesBehind(log, state, [], log.tail.last.index)) state.apply(frame);
 }
 
 /**
@@ -234,12 +264,6 @@ async function mayNameMembers(log: WriteAheadLog, index: LogIndex): Promise<bool
   return recordCount === 0 && length !== FRAME_HEADER_BYTES;
 }
 
-interface Changes {
-  readonly changes: readonly Frame[];
-  /** Corrupt entries that may have changed the state, too. */
-  readonly leftOut: readonly LogIndex[];
-}
-
 /**
  * Yields the entries up to `upTo` that change the given state and are not applied in it yet.
  * Corrupt entries, which might change the state too, are added to `leftOut`.
@@ -251,35 +275,33 @@ async function* changesBehind(
   upTo: LogIndex,
 ): AsyncGenerator<Frame, void, undefined> {
   const from = LogIndex(appliedIndex + 1);
-  const note = (index: LogIndex) => void leftOut.push(index);
-  // Data entries change the state only once the log has a cursor or a queue. A corrupt entry may
-  // have created one.
+  // Data entries change the state only once the log has a cursor or a queue.
   const hadNames = cursors.lastEpoch > 0 || queues.lastId > 0;
-  const found = hadNames ? undefined : await changesWithoutNames(log, from, upTo, note);
-  if (found !== undefined && leftOut.length === 0) return yield* found;
-  for await (const frame of log.stateFrames(from, note)) {
+  const named = hadNames ? from : yield* changesWithoutNames(log, from, upTo);
+  if (named === undefined || named > upTo) return;
+  for await (const frame of log.stateFrames(named, (index) => void leftOut.push(index))) {
     if (frame.header.index > upTo) return;
     yield frame;
   }
 }
 
 /**
- * Reads the entries without records one by one. Returns undefined as soon as one creates a cursor
- * or a queue, because then there may be very many.
+ * Yields the entries without records, and stops before one that creates a cursor or a queue. A
+ * corrupt entry may have done that, too.
+ * @returns the index of that entry, or undefined if there is none
  */
-async function changesWithoutNames(
+async function* changesWithoutNames(
   log: WriteAheadLog,
   from: LogIndex,
   upTo: LogIndex,
-  leftOut: (index: LogIndex) => void,
-): Promise<readonly Frame[] | undefined> {
-  const found: Frame[] = [];
-  for await (const frame of log.nonDataFrames(from, leftOut)) {
-    if (frame.header.index > upTo) break;
-    if (opensName(frame)) return undefined;
-    found.push(frame);
+): AsyncGenerator<Frame, LogIndex | undefined, undefined> {
+  const corrupt: LogIndex[] = [];
+  for await (const frame of log.nonDataFrames(from, (index) => void corrupt.push(index))) {
+    if (corrupt.length > 0 || frame.header.index > upTo) break;
+    if (opensName(frame)) return frame.header.index;
+    yield frame;
   }
-  return found;
+  return corrupt[0];
 }
 
 function opensName(frame: Frame): boolean {
@@ -287,69 +309,10 @@ function opensName(frame: Frame): boolean {
   return control === "open" || control === "createQueue";
 }
 
-async function allChangesBehind(log: WriteAheadLog, state: LogState): Promise<Changes> {
-  const changes: Frame[] = [];
-  const leftOut: LogIndex[] = [];
-  const { index } = log.tail.last;
-  for await (const frame of changesBehind(log, state, leftOut, index)) changes.push(frame);
-  return { changes, leftOut: [...new Set(leftOut)] };
-}
-
 /** The state that a checkpoint holds. */
 function stateAt({ start, state }: Checkpoint): LogState {
   const { last, nextOffset } = start;
   return LogState.restore(decodeStateImage(state), { index: last.index, nextOffset });
-}
-
-/**
- * Returns the checkpoint at which the replay begins. That is the intact checkpoint before the
- * oldest corrupt one if the entries after it are intact, and otherwise `newest`.
- */
-async function replayFrom(
-  log: WriteAheadLog,
-  store: CheckpointStore,
-  newest: Checkpoint,
-  corrupt: readonly CheckpointStatus[],
-): Promise<Checkpoint | undefined> {
-  const start = log.start.last.index;
-  const until = newest.start.last.index;
-  const oldest = corrupt.find(({ index }) => index > start && index < until);
-  if (oldest === undefined) return newest;
-  const older = notBefore(await store.newest(LogIndex(oldest.index - 1)), start);
-  if (older === undefined && start > 0) return newest;
-  const from = older?.start.last.index ?? 0;
-  const torn = log.faulty.some(({ index }) => index > from && index <= until);
-  return torn ? newest : older;
-}
-
-/** Applies the entries up to `upTo`; returns the states at the ends of segments on the way. */
-function replay(
-  log: WriteAheadLog,
-  state: LogState,
-  changes: readonly Frame[],
-  upTo: LogIndex,
-): RestoredState["captured"] {
-  const captured: { index: LogIndex; image: StateImage }[] = [];
-  const from = state.appliedIndex;
-  let at = 0;
-  const applyUpTo = (index: LogIndex) => {
-    for (; at < changes.length; at++) {
-      const change = changes[at];
-      if (change === undefined || change.header.index > index) break;
-      state.apply(change);
-    }
-  };
-  for (const { lastIndex: index, state: kind } of log.segments()) {
-    if (index <= from || index >= upTo || kind !== "sealed") continue;
-    applyUpTo(index);
-    captured.push({ index, image: state.image() });
-  }
-  applyUpTo(upTo);
-  return captured;
-}
-
-function notBefore(found: Checkpoint | undefined, start: LogIndex): Checkpoint | undefined {
-  return found !== undefined && found.start.last.index >= start ? found : undefined;
 }
 
 function lost(

@@ -92,9 +92,7 @@ export class LogMaintenance implements MaintenanceApi {
   start({ captured, corrupt }: Pick<RestoredState, "captured" | "corrupt">): void {
     for (const { file, corruption = "it cannot be used" } of corrupt)
       this.#context.tracer.trace("snapshot.damaged", { file, reason: corruption });
-    for (const { index, image } of captured)
-      if (corrupt.some((one) => one.index === index))
-        this.#cleaner.checkpointer.captured(index, image);
+    for (const { index, image } of captured) this.#cleaner.checkpointer.captured(index, image);
     this.#checkLater();
     this.#cleaner.wake();
   }

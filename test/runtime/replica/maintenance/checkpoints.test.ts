@@ -26,11 +26,19 @@ describe("the state that a start restores", () => {
   // checkpoint may be the first to meet corruption. It went on without that entry: state and
   // checkpoint lacked its word.
   it("comes from the newest checkpoint alone if an earlier entry is corrupt", async () => {
-    const log = new ControlLog(14, 9);
+    const log = new ControlLog(14, 5);
     const restored = await restoreState(log.store, checkpointsAt([3, 9], [6]), FIRST_ORIGIN);
     expect(restored.state.logStartOffset).toBe(trimBy(9));
     expect(restored.captured).toEqual([]);
     expect(restored.changes.map(({ header }) => header.index)).toEqual([10, 11, 12, 13, 14]);
+  });
+
+  it("holds only a few of many later entries, but knows how far they trim", async () => {
+    const { store } = new ControlLog(3000);
+    const restored = await restoreState(store, checkpointsAt([3]), FIRST_ORIGIN);
+    expect(restored.changes.length).toBeLessThan(256);
+    expect(restored.droppedUpTo + restored.changes.length).toBe(3000);
+    expect(restored.trimmedTo).toBe(trimBy(3000));
   });
 
   it("does not include a corrupt entry after the newest checkpoint", async () => {

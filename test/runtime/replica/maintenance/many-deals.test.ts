@@ -5,6 +5,7 @@ import type { Deal } from "../../../../src/statemachine/queue-controls.ts";
 import type { LogSettings } from "../../../../src/statemachine/settings.ts";
 import { FrameReader } from "../../../../src/storage/log/frame-reader.ts";
 import { MAX_NON_DATA_BYTES } from "../../../../src/storage/log/log-tail.ts";
+import { STATE_READ_BYTES } from "../../../../src/storage/log/lookup.ts";
 import { SmallCluster } from "./small-cluster.ts";
 
 /** Returns a deal of about `bytes` bytes that changes nothing. */
@@ -43,7 +44,8 @@ describe("a log with many deals", () => {
     await cluster.restarted(host);
     await cluster.leader();
     expect(applies.mock.calls.length).toBeLessThan(perSegment);
-    expect(reads.mock.calls.length).toBeLessThan(10);
+    // Half a segment is read twice: before its entries are committed, and to apply them.
+    expect(reads.mock.calls.length).toBeLessThan((2.5 * MAX_NON_DATA_BYTES) / STATE_READ_BYTES);
   });
 
   it("does not read them one by one at a start before its first checkpoint", async () => {

@@ -1,4 +1,3 @@
-import { SINCE_VERSION } from "../common/cluster-version.ts";
 import {
   COMPACTION_STRATEGIES,
   type CompactionStrategy,
@@ -156,15 +155,6 @@ export function settingsProblem(settings: LogSettings): string | undefined {
     if (!BOUNDS[key](value)) return `${key} cannot be ${JSON.stringify(value)}`;
   }
   return badCombination(settings)?.message;
-}
-
-/** Returns one line if a log of this version cannot have a setting: older nodes would drop it. */
-export function versionProblem(
-  { keyIndex }: Partial<LogSettings>,
-  clusterVersion: number,
-): string | undefined {
-  if (keyIndex !== true || clusterVersion >= SINCE_VERSION.keyIndex) return undefined;
-  return "key.index needs a newer cluster version: run `balsa upgrade` first";
 }
 
 /** Finds settings whose values are valid alone but not together. */

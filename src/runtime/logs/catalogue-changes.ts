@@ -1,5 +1,4 @@
 import { crc32 } from "node:zlib";
-import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { LogError } from "../../common/errors.ts";
 import { MAX_LOGS } from "../../common/limits.ts";
 import {
@@ -12,14 +11,10 @@ import {
 } from "../../common/log-id.ts";
 import { Sequencer } from "../../common/promises.ts";
 import type { Catalogue } from "../../statemachine/catalogue.ts";
-import {
-  badCombination,
-  type LogSettings,
-  settingsProblem,
-  versionProblem,
-} from "../../statemachine/settings.ts";
+import { badCombination, type LogSettings, settingsProblem } from "../../statemachine/settings.ts";
 import type { LocalLog } from "../local-log.ts";
 import type { CatalogueApi, CatalogueConsistency } from "../node-api.ts";
+import { requireFeature, requireFeaturesOf } from "../replica/features.ts";
 import type { Replica } from "../replica/replica.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { leaderInTurn } from "./log-founding.ts";
@@ -91,23 +86,26 @@ export class CatalogueChanges implements CatalogueApi {
   }
 
   /** @throws LogError if the log cannot be created */
-  #settingsOfNew(name: string, changes: Partial<LogSettings>, { state }: Replica): LogSettings {
-    const { catalogue, clusterVersion } = state;
+  #settingsOfNew(name: string, changes: Partial<LogSettings>, replica: Replica): LogSettings {
+    const { catalogue } = replica.state;
     if (checkLogName(name) === DEFAULT_LOG_NAME || catalogue.logs.some((log) => log.name === name))
       throw new LogError("LOG_EXISTS", `the log ${name} exists already`, {
         hint: `\`balsa log describe ${name}\` shows it`,
       });
-    checkRoom(catalogue, clusterVersion);
-    return this.#settingsWith(changes, clusterVersion);
+    requireFeature(replica, "logs");
+    checkRoom(catalogue);
+    const settings = this.#settingsWith(changes);
+    requireFeaturesOf(replica, settings);
+    return settings;
   }
 
-  #settingsWith(changes: Partial<LogSettings>, clusterVersion: number): LogSettings {
+  #settingsWith(changes: Partial<LogSettings>): LogSettings {
     const { options, remoteStore } = this.#defaultLog.context;
     const settings = { ...options.settings, ...changes };
     const problem =
       settings.remoteStorageEnable && remoteStore === undefined
         ? "this node has no remote storage: set remote.storage.location on every node first"
-        : (settingsProblem(settings) ?? versionProblem(settings, clusterVersion));
+        : settingsProblem(settings);
     if (problem === undefined) return settings;
     const hint =
       "settings that you do not give come from the nodes' configuration; " +
@@ -116,11 +114,7 @@ export class CatalogueChanges implements CatalogueApi {
   }
 }
 
-function checkRoom({ logs }: Catalogue, clusterVersion: number): void {
-  if (clusterVersion < SINCE_VERSION.logs)
-    throw new LogError("INVALID_ARGUMENT", "this cluster can have only one log yet", {
-      hint: "run `balsa upgrade` when every node runs this version",
-    });
+function checkRoom({ logs }: Catalogue): void {
   if (logs.length + 1 >= MAX_LOGS)
     throw new LogError(
       "INVALID_ARGUMENT",

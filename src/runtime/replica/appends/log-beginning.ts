@@ -1,7 +1,6 @@
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { Control } from "../../../statemachine/control.ts";
-import { versionProblem } from "../../../statemachine/settings.ts";
 import { nextKey } from "../encryption.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Settle } from "./append-api.ts";
@@ -48,8 +47,7 @@ export class LogBeginning {
     if (key === "awaited") return this.#beginLater();
     const mayBeRemote = state.clusterVersion >= SINCE_VERSION.remoteStorage;
     const remoteStorageEnable = mayBeRemote && options.settings.remoteStorageEnable;
-    const keyIndex =
-      options.settings.keyIndex && !versionProblem(options.settings, state.clusterVersion);
+    const keyIndex = options.settings.keyIndex && state.clusterVersion >= SINCE_VERSION.keyIndex;
     const settings = { ...options.settings, keyIndex, remoteStorageEnable };
     const entry = { control: "settings", settings } as const;
     this.#queue.propose(key === undefined ? [entry] : [key, entry], (result) => {

@@ -1,6 +1,5 @@
 // This file holds the rules for the names and ids of cursors, which all kinds share.
 import { createHash } from "node:crypto";
-import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import { FIRST_NAMED_ID, QUEUE_ID_BASE } from "../../../common/frame.ts";
 import {
@@ -9,6 +8,7 @@ import {
   MAX_NAME_BYTES,
   type OpenedCursor,
 } from "../../../statemachine/cursors.ts";
+import { requireFeature } from "../features.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
 /** An epoch is a u32 in the header of a frame. The id of a name contains its first epoch. */
@@ -48,18 +48,13 @@ export function plainName(
   return encrypted ? encryption?.openName(name, hash) : name;
 }
 
-/** @throws LogError INVALID_ARGUMENT unless the log can store a cursor of this kind and name */
-export function checkName({ state }: ReplicaContext, kind: CursorKind, name: string): void {
+/** @throws LogError unless the log can store a cursor of this kind and name */
+export function checkName(context: ReplicaContext, kind: CursorKind, name: string): void {
   const bytes = Buffer.byteLength(name);
   if (bytes === 0 || bytes > MAX_NAME_BYTES)
     throw new LogError(
       "INVALID_ARGUMENT",
       `the name of a ${kind} must have 1 to ${MAX_NAME_BYTES} bytes, not ${bytes}`,
     );
-  const isOfKafka = kind.startsWith("kafka");
-  const which = isOfKafka ? "Kafka's producers and groups" : `named ${kind}s`;
-  if (state.clusterVersion < SINCE_VERSION[isOfKafka ? "kafka" : "names"])
-    throw new LogError("INVALID_ARGUMENT", `this cluster does not know ${which} yet`, {
-      hint: "start the new program on all nodes, and then run: balsa upgrade",
-    });
+  requireFeature(context, kind.startsWith("kafka") ? "kafka" : "names");
 }

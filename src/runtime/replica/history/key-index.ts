@@ -1,6 +1,6 @@
 import { Offset } from "../../../common/brand.ts";
+import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
-import { versionProblem } from "../../../statemachine/settings.ts";
 import { join, KEYS_DIRECTORY } from "../../../storage/disk/layout.ts";
 import type { KeyFile } from "../../../storage/keys/key-file.ts";
 import { KeyFolder } from "../../../storage/keys/key-folder.ts";
@@ -140,8 +140,12 @@ export class KeyIndex implements KeyIndexApi {
   get delay(): string | undefined {
     const { clock, options, state } = this.#context;
     // The first leader has left the setting out.
-    const refusal = state.settings && versionProblem(options.settings, state.clusterVersion);
-    if (refusal !== undefined) return `${refusal}, and then \`balsa config set key.index=true\``;
+    const isTooOld = state.settings !== undefined && state.clusterVersion < SINCE_VERSION.keyIndex;
+    if (options.settings.keyIndex && isTooOld)
+      return (
+        "key.index needs a newer cluster version: run `balsa upgrade` first, " +
+        "and then `balsa config set key.index=true`"
+      );
     const isLasting = (one: Failure | undefined) =>
       one && clock.nowMs() >= one.sinceMs + LASTING_MS;
     const failure = [this.#index?.tasks.failure, this.#rebuilding].find(isLasting);

@@ -4,7 +4,7 @@ import { LogError } from "../../../common/errors.ts";
 import { FRAME_HEADER_BYTES } from "../../../common/frame.ts";
 import type { Cancel } from "../../../common/ports.ts";
 import { type Deferred, deferred } from "../../../common/promises.ts";
-import { compacts, type LogSettings, versionProblem } from "../../../statemachine/settings.ts";
+import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { upgradeProblem } from "../../peers/peer-versions.ts";
 import type { MaintenanceEntry, ProposalQueue } from "../appends/proposals.ts";
@@ -15,6 +15,7 @@ import {
   withoutDeletion,
 } from "../embedded-state.ts";
 import { keysOf } from "../encryption.ts";
+import { requireFeaturesOf } from "../features.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { RestoredState } from "./checkpoints.ts";
 import type { Cleaner } from "./cleaner.ts";
@@ -155,14 +156,12 @@ export class LogMaintenance implements MaintenanceApi {
     this.#abandon(this.#context.leader.lost());
   }
 
-  changeSettings(changes: Partial<LogSettings>): Promise<LogSettings> {
+  async changeSettings(changes: Partial<LogSettings>): Promise<LogSettings> {
     const refusal = this.#context.embedded && settingsRefusal(changes);
-    if (refusal !== undefined) return Promise.reject(refusal);
-    const problem =
-      this.#proposals.open &&
-      (versionProblem(changes, this.clusterVersion()) ??
-        remoteStorageProblem(this.#context, changes));
-    if (problem) return Promise.reject(new LogError("INVALID_ARGUMENT", problem));
+    if (refusal !== undefined) throw refusal;
+    requireFeaturesOf(this.#context, changes);
+    const problem = this.#proposals.open && remoteStorageProblem(this.#context, changes);
+    if (problem) throw new LogError("INVALID_ARGUMENT", problem);
     return this.#proposals.changeSettings(changes);
   }
 

@@ -378,14 +378,7 @@ export function remoteStorageProblem(
   changes: Partial<LogSettings>,
 ): string | undefined {
   const { settings } = state;
-  const { localRetentionBytes, localRetentionMs } = changes;
-  const isLocal = localRetentionBytes !== undefined || localRetentionMs !== undefined;
-  // Nodes of older versions would drop these settings.
-  if (isLocal && state.clusterVersion < SINCE_VERSION.remoteStorage)
-    return "local.retention.* needs a newer cluster version: run `balsa upgrade` first";
   if (changes.remoteStorageEnable === true && settings?.remoteStorageEnable !== true) {
-    if (state.clusterVersion < SINCE_VERSION.remoteStorage)
-      return "remote storage needs a newer cluster version: run `balsa upgrade` first";
     if (remote.store === undefined)
       return "this node has no remote storage: set remote.storage.location on every node first";
     if (compacted.segments().length > 0)

@@ -1,6 +1,5 @@
 import { assert } from "../../../common/assert.ts";
 import type { LogIndex, NodeId } from "../../../common/brand.ts";
-import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import {
   type Membership,
@@ -17,6 +16,7 @@ import type { PeerProgressStatus } from "../../../raft/progress.ts";
 import type { SegmentStatus, Voter } from "../../../storage/types.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
+import { requireFeature } from "../features.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { correctedMembers, describeMembers, diskOf, voterProblem } from "./member-details.ts";
 import type { LearnerProgress, MembersApi } from "./members-api.ts";
@@ -73,12 +73,9 @@ export class MemberChanges implements MembersApi {
   }
 
   present(): Membership {
-    const { core, leader, state } = this.#context;
+    const { core, leader } = this.#context;
     if (!this.#proposals.open) throw leader.refusal();
-    if (state.clusterVersion < SINCE_VERSION.members)
-      throw new LogError("INVALID_ARGUMENT", "this cluster's members cannot change yet", {
-        hint: "run `balsa upgrade` when every node runs this version",
-      });
+    requireFeature(this.#context, "members");
     const { commitIndex, configuration } = core.status();
     const { index, membership } = configuration;
     if (membership.outgoing !== undefined || index > commitIndex)

@@ -1,5 +1,4 @@
 import { createHash } from "node:crypto";
-import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import { unknownQueue } from "../../../common/log-errors.ts";
 import { DEFAULT_QUEUE_WINDOW } from "../../../common/limits.ts";
@@ -8,6 +7,7 @@ import { type Queue, stateOf, trimmedCount } from "../../../statemachine/queues.
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { LeadershipTransfer } from "../members/transfer.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
+import { requireFeature } from "../features.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { Dealer } from "./dealer.ts";
 import { deletedQueue, noRoom, otherOptions, replacedQueue } from "./queue-errors.ts";
@@ -103,7 +103,7 @@ export class Queues implements QueuesApi {
   async #create(wanted: WantedQueue): Promise<Queue> {
     const { byKey, name, source, window = DEFAULT_QUEUE_WINDOW } = wanted;
     const { state } = this.#context;
-    this.#checkVersion();
+    requireFeature(this.#context, "queues");
     const next = await firstOffset(wanted);
     const hash = hashOf(name);
     // The entry has no effect if another worker is faster, or if the log is full by then.
@@ -118,18 +118,6 @@ export class Queues implements QueuesApi {
     const created = state.queues.find(hash);
     if (created === undefined) throw noRoom(name, window, state.queues);
     return created;
-  }
-
-  #checkVersion(): void {
-    const { defaultLog, state } = this.#context;
-    if (state.clusterVersion >= SINCE_VERSION.queues) return;
-    if ((defaultLog?.clusterVersion() ?? 0) >= SINCE_VERSION.queues)
-      throw new LogError("UNAVAILABLE", "the upgrade has not reached this log yet", {
-        hint: "try again",
-      });
-    throw new LogError("INVALID_ARGUMENT", "this cluster does not know queues yet", {
-      hint: "start the new program on all nodes, and then run: balsa upgrade",
-    });
   }
 
   /** @throws LogError if this node does not lead */

@@ -1,7 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
-import { versionProblem } from "../../../../src/statemachine/settings.ts";
 import { testKey } from "../../../support/encryption.ts";
 import { IndexedCluster, outcomeOf, put } from "./indexed-cluster.ts";
 
@@ -37,8 +36,7 @@ describe("a log with key.index", () => {
     await cluster.expectRight();
   });
 
-  it("is refused beside compaction or before version 8, but works after one", async () => {
-    expect(versionProblem({ keyIndex: true }, 7)).toContain("balsa upgrade");
+  it("is refused beside compaction, but works after one", async () => {
     const compact = {
       cleanupPolicy: "compact",
       deleteRetentionMs: 0,

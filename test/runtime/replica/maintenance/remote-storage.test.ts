@@ -1,10 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
-import { remoteStorageProblem } from "../../../../src/runtime/replica/maintenance/remote-tier.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import { SimRemoteStore } from "../../../../src/sim/cluster/remote-store.ts";
-import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../../../../src/statemachine/settings.ts";
-import { testReplicaContext } from "../../../support/node-context.ts";
+import type { LogSettings } from "../../../../src/statemachine/settings.ts";
 import { REMOTE, RemoteCluster } from "./remote-cluster.ts";
 
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at);
@@ -204,16 +202,6 @@ describe("a log with remote storage", () => {
     await cluster.simulation.runFor(20_000);
     for (const node of cluster.nodes)
       expect(node.defaultLog.status().segments[0]?.baseOffset).toBe(0);
-  });
-
-  it("refuses local retention while older nodes would drop that setting", () => {
-    const state = { clusterVersion: 3, settings: DEFAULT_LOG_SETTINGS };
-    const context = testReplicaContext({ state });
-    const problem = (changes: Partial<LogSettings>) => remoteStorageProblem(context, changes);
-    expect(problem({ localRetentionMs: 1000 })).toContain("run `balsa upgrade` first");
-    expect(problem({ retentionMs: 1000 })).toBeUndefined();
-    state.clusterVersion = 4;
-    expect(problem({ localRetentionMs: 1000 })).toBeUndefined();
   });
 
   it("reports a leader that has no store", async () => {

@@ -1,0 +1,45 @@
+import { SINCE_VERSION } from "../../common/cluster-version.ts";
+import { LogError } from "../../common/errors.ts";
+import type { LogSettings } from "../../statemachine/settings.ts";
+import type { ReplicaContext } from "./replica-context.ts";
+
+/** The features that a call may need, as errors name them. */
+const FEATURE_NAMES = {
+  members: "changes of the members",
+  remoteStorage: "remote storage",
+  names: "named producers and groups",
+  logs: "named logs",
+  queues: "queues",
+  keyIndex: "key.index",
+  kafka: "Kafka's producers and groups",
+} as const;
+
+type FeatureContext = Pick<ReplicaContext, "core" | "defaultLog" | "leader" | "state">;
+
+/**
+ * Refuses a call that needs a newer cluster version than its log has.
+ * @throws LogError INVALID_ARGUMENT if the cluster needs an upgrade, and an error that may be
+ *   retried if the upgrade may only not have arrived here
+ */
+export function requireFeature(context: FeatureContext, feature: keyof typeof FEATURE_NAMES): void {
+  const { core, defaultLog, leader, state } = context;
+  if (state.clusterVersion >= SINCE_VERSION[feature]) return;
+  // Only a leader that has applied its log knows the version.
+  if (!core.status().ready) throw leader.refusal();
+  if ((defaultLog?.clusterVersion() ?? 0) >= SINCE_VERSION[feature])
+    throw new LogError("UNAVAILABLE", "the upgrade has not reached this log yet", {
+      hint: "try again",
+    });
+  const message = `this cluster does not know ${FEATURE_NAMES[feature]} yet`;
+  throw new LogError("INVALID_ARGUMENT", message, {
+    hint: "start the new program on all nodes, and then run: balsa upgrade",
+  });
+}
+
+/** Refuses settings that the nodes of the log's version would drop. */
+export function requireFeaturesOf(context: FeatureContext, settings: Partial<LogSettings>): void {
+  const { keyIndex, localRetentionBytes, localRetentionMs, remoteStorageEnable } = settings;
+  if (keyIndex === true) requireFeature(context, "keyIndex");
+  if (remoteStorageEnable === true || (localRetentionBytes ?? localRetentionMs) !== undefined)
+    requireFeature(context, "remoteStorage");
+}

@@ -32,6 +32,7 @@ const UNPREFIXED = new Set([
 /** Fields that Balsa leaves out of some messages. The receiver sees their default. */
 const SOMETIMES_OMITTED = new Set([
   "NodeStatus.problems",
+  "Name.activity",
   "NamesResponse.logStartOffset",
   "GroupSource.logStartOffset",
   "FetchEntriesResponse.held",

@@ -208,6 +208,18 @@ groups:
             --log {{ or $labels.topic $labels.log "default" }}{{ if $labels.topic }} --kafka{{ end }}`
             accepts the loss
 
+      - alert: BalsaGroupWithoutMember
+        expr: max by (log, id, group, topic) (balsa_group_unattended) == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            The {{ if $labels.topic }}Kafka {{ end }}group {{ or $labels.group $labels.id }}
+            of the log {{ or $labels.topic $labels.log "default" }} has a lag and no member
+          fix: >-
+            Start its consumer, or delete the group with its position if nobody needs it;
+            `balsa group list --log {{ or $labels.topic $labels.log "default" }}` shows its lag
+
       - alert: BalsaQueueStopped
         expr: max by (log, id, queue, reason) (balsa_queue_stopped) == 1
         for: 1m

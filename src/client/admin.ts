@@ -25,6 +25,7 @@ import type {
 } from "../wire/messages/log-messages.ts";
 import { allSegments, statusWithSegments } from "../wire/answers/segment-pages.ts";
 import { confirmUnlisted } from "../wire/answers/unlisted-node.ts";
+import type { GroupActivity } from "../common/scene.ts";
 import { positionOf } from "../wire/answers/group-position.ts";
 import {
   Backoff,
@@ -103,7 +104,7 @@ export interface NamedProducer {
   readonly usedTimestamp: number;
 }
 
-export interface ConsumerGroup {
+export interface ConsumerGroup extends Partial<GroupActivity> {
   /**
    * The id that identifies the group in the metric `balsa_group_lag`. It is also the producer id of
    * the records that the group appends.

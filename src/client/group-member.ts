@@ -124,7 +124,14 @@ export class GroupMember {
     this.#first ??= await startOffset(source, from, { signal: left });
     const channel = await this.#context.binding.channel(address, left);
     left.throwIfAborted();
-    const join = { group: name, leaseMs, epoch: this.#epoch, firstOffset: this.#first, sourceId };
+    const join = {
+      group: name,
+      leaseMs,
+      epoch: this.#epoch,
+      firstOffset: this.#first,
+      sourceId,
+      memberName: this.#context.processName,
+    };
     const stream = new MemberStream(this.#context, address, channel, join, (opened) => {
       liveness.term = opened.term;
       if (!left.aborted) this.#activated(stream, opened);

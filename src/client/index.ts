@@ -54,3 +54,4 @@ export type {
   ViewOptions,
   WatchOptions,
 } from "./view.ts";
+export type { GroupMemberInfo } from "../common/scene.ts";

@@ -17,6 +17,14 @@ export function timeText(wallMs: number): string {
   return new Date(wallMs).toISOString();
 }
 
+/** Formats a duration, such as `12s`, `3m20s` or `5h7m`. */
+export function elapsedText(ms: number): string {
+  const seconds = Math.max(0, Math.floor(ms / 1000));
+  if (seconds < 60) return `${seconds}s`;
+  if (seconds < 3600) return `${Math.floor(seconds / 60)}m${seconds % 60}s`;
+  return `${Math.floor(seconds / 3600)}h${Math.floor((seconds % 3600) / 60)}m`;
+}
+
 /** The explanation that is printed below the steps of a lookup. */
 export const WHY_ONE_INDEX_ENTRY =
   "One index entry for each batch is enough: a batch is written, checked and read as\n" +

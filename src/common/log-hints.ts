@@ -25,6 +25,14 @@ export const COMMANDS_OF_A_LOG: readonly string[] = [
 
 const COMMAND = new RegExp(`\`(balsa (?:${COMMANDS_OF_A_LOG.join("|")})(?: [^\`]*)?)\``, "g");
 
+/**
+ * Returns the name to use for a command in a hint. People paste such commands into a shell, so
+ * a name that a shell would act on is left out.
+ */
+export function nameInCommand(name: string | undefined): string {
+  return name !== undefined && /^\w[\w.:/@-]*$/.test(name) ? name : "NAME";
+}
+
 /** Adds `--log` to the commands that a text advises, which would otherwise act on another log. */
 export function namingLog(text: string, log: string | undefined): string {
   if (log === undefined) return text;

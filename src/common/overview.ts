@@ -63,6 +63,9 @@ export interface GroupRow extends Row {
   readonly log: string;
   readonly isOfKafka: boolean;
   readonly lag?: number | undefined;
+  /** The age of the oldest record that the group has not committed. */
+  readonly lagSeconds?: number | undefined;
+  readonly members?: number | undefined;
   readonly lost?: number | undefined;
 }
 

@@ -323,7 +323,27 @@ export interface WholeRecord extends Omit<RecordPicture, "value" | "supersededBy
   readonly valueBase64: string | undefined;
 }
 
-export interface GroupPosition {
+/** A program that is connected to a group. */
+export interface GroupMemberInfo {
+  /** Its host and process id, or for a Kafka group its client id and address. It may be empty. */
+  readonly name: string;
+  /**
+   * One member is `active`, and the others are `waiting`. The active one is `silent` if its lease
+   * has run out. The members of a Kafka group are `subscribed` to the topic.
+   */
+  readonly state: "active" | "waiting" | "silent" | "subscribed";
+}
+
+/** What only the leader knows about a group. */
+export interface GroupActivity {
+  readonly members: readonly GroupMemberInfo[];
+  /** The age of the oldest record that the group has not committed, or 0 if there is none. */
+  readonly lagMs?: number | undefined;
+  /** True if the group has no member, and has let records wait for a minute without a commit. */
+  readonly unattended: boolean;
+}
+
+export interface GroupPosition extends Partial<GroupActivity> {
   readonly nextOffset: number;
   /** Committed records that the group has not finished, and can still read. */
   readonly lag: number;

@@ -13,6 +13,7 @@ import type {
 import { MILLION, UNLIMITED_SETTINGS } from "../wire/settings-fields.ts";
 import { pageOf } from "../wire/answers/segment-pages.ts";
 import type { ServiceContext } from "./context.ts";
+import { measureLags } from "./group-sources.ts";
 import { metricsText } from "./metrics-text.ts";
 import type * as admin from "../wire/messages/admin-messages.ts";
 
@@ -120,13 +121,14 @@ export async function readFile(
 const USEFUL_PREFIXES = 32;
 
 /**
- * Returns the metrics and configuration. It never reads the disk, so it works when the disk hangs.
+ * Returns the metrics and configuration. It also works when the disk hangs.
  */
-export function diagnostics(
+export async function diagnostics(
   { node, configuration }: ServiceContext,
   { metricPrefixes }: admin.DiagnosticsRequest,
 ): Promise<admin.DiagnosticsResponse> {
-  return Promise.resolve({
+  await measureLags(node);
+  return {
     nodeId: node.nodeId,
     metrics: metricsText(
       node.metrics(metricPrefixes.length > USEFUL_PREFIXES ? [] : metricPrefixes),
@@ -136,7 +138,7 @@ export function diagnostics(
       // The command may contain the token of a key service, or the keys themselves.
       value: one.key === "encryption.key.command" ? "(not shown)" : settingText(one.value),
     })),
-  });
+  };
 }
 
 /** @throws LogError INVALID_ARGUMENT for a kind of file that this version does not know */

@@ -24,7 +24,14 @@ import type {
 import type { Received } from "../wire/method.ts";
 import { confirmedLogs, confirmLeader } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";
-import { checkedSource, checkedTopic, checkKafkaGroup, describeSources } from "./group-sources.ts";
+import {
+  checkedSource,
+  checkedTopic,
+  checkKafkaGroup,
+  describeSources,
+  measureLags,
+} from "./group-sources.ts";
+import { firstLine } from "./work-options.ts";
 
 /** Handles `OpenName`: gives the caller the producer name and the sequence to continue with. */
 export async function openName(
@@ -47,6 +54,13 @@ export async function names(
   const { highWatermark, logStartOffset } = log.status();
   const cursors = log.replica().cursors.all();
   const sources = await describeSources(node, cursors, call);
+  await measureLags(node, [log]);
+  const activityOf = (id: number) => {
+    const source = sources.get(id);
+    // The caller learns nothing about the readers of a log that is hidden from it.
+    if (source?.name === "") return undefined;
+    return log.replica().cursors.activityOf(id, source ?? { highWatermark, logStartOffset });
+  };
   // A Kafka producer has no name of a user's, and a Kafka group's position ends with its topic.
   const isListed = ({ id, kind }: CursorStatus): boolean =>
     kind !== "kafkaProducer" && (kind !== "kafkaGroup" || sources.get(id)?.name !== undefined);
@@ -58,6 +72,7 @@ export async function names(
     next,
     usedTimestamp: usedMs,
     source: sources.get(id) ?? null,
+    activity: activityOf(id) ?? null,
   }));
   return {
     names: found,
@@ -161,12 +176,13 @@ class GroupStream {
     }
   }
 
-  #join({ epoch, firstOffset, group, leaseMs, sourceId }: JoinGroup): void {
+  #join({ epoch, firstOffset, group, leaseMs, memberName = "", sourceId }: JoinGroup): void {
     if (leaseMs !== 0 && (leaseMs < MIN_LEASE_MS || leaseMs > MAX_LEASE_MS))
       throw new LogError("INVALID_ARGUMENT", `lease_ms is ${leaseMs}`, {
         hint: `give a number from ${MIN_LEASE_MS} to ${MAX_LEASE_MS}`,
       });
     this.#place = this.#context.log.replica().cursors.join(group, {
+      name: firstLine(memberName),
       leaseMs: leaseMs || DEFAULT_LEASE_MS,
       epoch,
       first: firstOffset as Offset,

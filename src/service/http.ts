@@ -11,6 +11,7 @@ import { type Connection, type ConnectionLimits, Connections } from "../wire/por
 import type { TlsCredentials } from "../wire/tls/tls.ts";
 import { TlsServer } from "../wire/tls/tls-server.ts";
 import { HttpRecords, type LogHandlers, logOfUrl } from "./http-records.ts";
+import { measureLags } from "./group-sources.ts";
 import { METRICS_CONTENT_TYPE, metricsText } from "./metrics-text.ts";
 
 interface HttpOptions {
@@ -64,7 +65,7 @@ export async function startHttp(
     const connection = connectionOf.get(request.socket);
     const name = logOfUrl(request.url);
     if (connection === undefined || name === undefined)
-      send(request, response, pageOf(node, request));
+      void pageOf(node, request).then((page) => send(request, response, page));
     else void records.serve(request, response, connection, name);
   };
   const server = createServer(serve).on("checkContinue", serve);
@@ -115,14 +116,14 @@ function send({ method }: IncomingMessage, response: ServerResponse, page: Page)
 }
 
 /** Builds the requested page. It never throws: a failure becomes a page with status 500. */
-function pageOf(node: NodeApi, { method = "", url = "/" }: IncomingMessage): Page {
+async function pageOf(node: NodeApi, { method = "", url = "/" }: IncomingMessage): Promise<Page> {
   const [path = "/"] = url.split("?", 1);
   const page = PAGES.get(method === "OPTIONS" && path === "*" ? "/" : path);
   if (page === undefined) return text(404, `no such page; there are ${paths()}`);
   if (!PAGE_METHODS.includes(method))
     return text(405, `this page is only read; records are appended at ${RECORDS.join(" and ")}`);
   try {
-    return page(node);
+    return await page(node);
   } catch (thrown) {
     const reason = thrown instanceof Error ? thrown.message : String(thrown);
     return text(500, `cannot make this page: ${reason}`);
@@ -141,8 +142,10 @@ const RECORDS = ["/records", "/logs/NAME/records"];
 /** OPTIONS gets the status of the page, because some load balancers probe with it. */
 const PAGE_METHODS = ["GET", "HEAD", "OPTIONS"];
 
+type MakePage = (node: NodeApi) => Page | Promise<Page>;
+
 /** The pages by path. */
-const PAGES: ReadonlyMap<string, (node: NodeApi) => Page> = new Map([
+const PAGES: ReadonlyMap<string, MakePage> = new Map<string, MakePage>([
   ["/", index],
   ["/metrics", metrics],
   ["/livez", live],
@@ -157,7 +160,8 @@ function index(node: NodeApi): Page {
   return text(200, `balsa node ${node.nodeId}: ${paths()}`);
 }
 
-function metrics(node: NodeApi): Page {
+async function metrics(node: NodeApi): Promise<Page> {
+  await measureLags(node);
   return { status: 200, contentType: METRICS_CONTENT_TYPE, body: metricsText(node.metrics()) };
 }
 

@@ -94,7 +94,7 @@ const encoder = new TextEncoder();
 const scratch = new Uint8Array(MAX_JOB_ERROR_BYTES);
 
 /** Returns as many whole characters of the first line that is not empty as a queue keeps. */
-function firstLine(text: string): string {
+export function firstLine(text: string): string {
   const [line = ""] = text.trimStart().split(/[\r\n]/, 1);
   return Buffer.from(scratch.subarray(0, encoder.encodeInto(line, scratch).written)).toString();
 }

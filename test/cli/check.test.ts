@@ -87,6 +87,18 @@ it("names each log with a stopped group once", () => {
   );
 });
 
+it("reports a group without a member, with its own lag and age", () => {
+  const page = [
+    'balsa_group_lag{id="1",group="other"} 9',
+    'balsa_group_lag{log="a",id="1",group="mail"} 3',
+    'balsa_group_lag_seconds{log="a",id="1",group="mail"} 75',
+    'balsa_group_unattended{log="a",id="1",group="mail"} 1',
+  ].join("\n");
+  expect(found("groups", cluster({ metrics: { n1: page } }))).toEqual([
+    "warning: log a: the group mail has no member for 3 records; the oldest is 1m15s old",
+  ]);
+});
+
 it("parses labels that contain what looks like the end of a sample", () => {
   const page = parseMetrics('# HELP a b 1\na{group="x\\"} 1\\n\\\\",log="b"} +Inf\n');
   expect([...page.values()]).toEqual([

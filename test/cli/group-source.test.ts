@@ -51,7 +51,7 @@ async function billOne(token: string): Promise<void> {
 
 async function lagSeries(): Promise<readonly string[]> {
   const lines = (await (await fetch(`http://${http}/metrics`)).text()).split("\n");
-  return lines.filter((line) => line.startsWith("balsa_group_lag"));
+  return lines.filter((line) => line.startsWith("balsa_group_lag{"));
 }
 
 describe("a group with a source", () => {
@@ -66,7 +66,9 @@ describe("a group with a source", () => {
   });
 
   it("is shown with its source, and with the lag there", async () => {
-    expect(await group("list")).toMatch(/SOURCE\nbilling +1 +2 .* orders\n/);
+    expect(await group("list")).toMatch(
+      /SOURCE +MEMBERS +LAG AGE\nbilling +1 +2 .* orders +0 +\w+s\n/,
+    );
     expect(await lagSeries()).toEqual([expect.stringMatching(/log="bills".*"billing"\} 2$/)]);
     expect(await group("seek", "billing", "--to", "5")).toContain("the log ends at offset 3");
     await group("seek", "audit", "--source", "orders", "--to", "-1");
@@ -79,7 +81,9 @@ describe("a group with a source", () => {
     expect(billing).toMatchObject({ name: "billing", source: "", lag: 0 });
     const file = join(folder, "token");
     writeFileSync(file, "not-orders", { mode: 0o600 });
-    expect(await group("list", "--token-file", file)).toMatch(/billing +5 +- .* \(hidden\)\n/);
+    expect(await group("list", "--token-file", file)).toMatch(
+      /billing +5 +- .* \(hidden\) +- +-\n/,
+    );
     const seek = ["group", "seek", "billing", "--to", "1", "--log", "bills", "--token-file", file];
     expect((await node.balsa(seek)).stderr).toContain("needs the right read to the group's source");
   });
@@ -88,8 +92,8 @@ describe("a group with a source", () => {
     const check = async () => (await node.balsa(["check"])).stdout.toString();
     expect(await check()).not.toContain("stopped");
     await node.balsa(["log", "delete", "orders", "--yes"]);
-    expect(await check()).toMatch(/groups +warning +log bills: a group is stopped/);
-    expect(await group("list")).toMatch(/billing +5 +- .* \(deleted\)\n/);
+    expect(await check()).toMatch(/groups +warning +log bills: the group \w+ is stopped/);
+    expect(await group("list")).toMatch(/billing +5 +- .* \(deleted\) +0 +-\n/);
     expect(await lagSeries()).toEqual([]);
   });
 });
@@ -110,7 +114,9 @@ describe("a Kafka group", () => {
       { name: "send", source: "default", lag: 0 },
     ];
     expect(await client.admin.names()).toMatchObject({ groups: [], kafkaGroups });
-    expect(await said("group list --log mails")).toMatch(/KIND\nsend +1 +2 .* mails +kafka\n$/);
+    expect(await said("group list --log mails")).toMatch(
+      /KIND .*\nsend +1 +2 .* mails +kafka +0 +\w+s\n$/,
+    );
     expect((await lagSeries())[0]).toMatch(/group="send",topic="mails"\} 2$/);
   });
 
@@ -121,8 +127,8 @@ describe("a Kafka group", () => {
     expect(report).toContain(
       "log mails: retention or a trim has deleted 1 record before the Kafka",
     );
-    const advice = /`balsa (group seek GROUP[^`]*)`/.exec(report)?.[1] ?? "";
-    expect(await said(advice.replace("GROUP", "send"))).toContain("at offset 2 of mails");
+    const advice = /`balsa (group seek send[^`]*)`/.exec(report)?.[1] ?? "";
+    expect(await said(advice)).toContain("at offset 2 of mails");
   });
 
   it("is changed only by a command that says which group and topic it means", async () => {

@@ -43,6 +43,25 @@ describe("A group with a source", () => {
     expect((await client.log("orders").admin.names()).groups).toEqual([]);
   });
 
+  it("shows its members, and the age of the oldest unread record of the source", async () => {
+    const { bills, cluster, join, listed, orders } = await start();
+    await bills.admin.seekGroup("billing", "start", { source: "orders" });
+    await bills.admin.seekGroup("late", "end", { source: "orders" });
+    await cluster.sleep(61_000);
+    expect((await listed())[1]).toMatchObject({ lagMs: 0, unattended: false });
+    await orders.producer().append("new");
+    const [old, late] = await listed();
+    expect([old, late]).toMatchObject([{ members: [], unattended: true }, { unattended: false }]);
+    expect(old?.lagMs).toBeGreaterThan(60_000);
+    expect(late?.lagMs).toBeLessThan(5000);
+    await using billing = join();
+    for await (const _ of billing) {
+      const members = [{ state: "active" }];
+      expect((await listed())[0]).toMatchObject({ members, unattended: false });
+      break;
+    }
+  });
+
   it("uses the source's offsets for its start, its seeks and its lag", async () => {
     const { bills, join, listed } = await start();
     await bills.producer().appendBatch(Array(20).fill("other"));

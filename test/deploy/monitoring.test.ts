@@ -217,6 +217,11 @@ const CASES: readonly Case[] = [
     series: { [of("balsa_group_lost_records", "n1", 'id="7",group="g",topic="orders"')]: ALWAYS },
     alerts: ["BalsaGroupLostRecords"],
   },
+  {
+    title: "a group has a lag and no member",
+    series: { [of("balsa_group_unattended", "n1", 'log="bills",id="7",group="g"')]: ALWAYS },
+    alerts: ["BalsaGroupWithoutMember"],
+  },
   { title: "a queue is busy", series: queue({ lag: 90_000 }), alerts: [] },
   { title: "a queue has neither jobs nor workers", series: queue({ workers: 0 }), alerts: [] },
   {

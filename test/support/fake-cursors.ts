@@ -48,6 +48,12 @@ export class FakeCursors implements CursorsApi {
     return { heard: () => undefined, leave: () => undefined };
   }
 
+  async measureLags(): Promise<void> {}
+
+  activityOf(): undefined {
+    return undefined;
+  }
+
   all(): readonly CursorStatus[] {
     return [...this.#cursors.values()];
   }

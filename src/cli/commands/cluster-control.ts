@@ -1,10 +1,10 @@
 import { constants } from "node:os";
+import { elapsedText } from "../../common/event-text.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import { localNodeNames } from "../connection/endpoints.ts";
 import { type Command, defineCommand, integer } from "../command.ts";
 import { EXIT, invalidValue } from "../failure.ts";
 import { clockTime, describeLine, parseLogLine } from "../../server/log-line.ts";
-import { elapsedText } from "../output/numbers.ts";
 import { type OutputFormat, printObject, printRows, write } from "../output/output.ts";
 import { type ControlRequest, type Requester, requireAnswer } from "../supervisor/control.ts";
 import { procfileFlag, readLocalCluster } from "../supervisor/local-cluster.ts";

@@ -11,12 +11,17 @@ import {
   onlyTopic,
   positionMeant,
 } from "../connection/listed-groups.ts";
+import {
+  type AdvisedGroup,
+  lostAdvice,
+  stoppedAdvice,
+  unattendedAdvice,
+} from "../health/group-advice.ts";
 import { grouped } from "../output/numbers.ts";
 import { type Column, printObject, printRows } from "../output/output.ts";
 import { LogError } from "../../common/errors.ts";
-import { namingLog } from "../../common/log-hints.ts";
 import { printable } from "../../common/printable.ts";
-import { lagText, sourceText } from "../../wire/answers/group-position.ts";
+import { lagAgeText, lagText, membersText, sourceText } from "../../wire/answers/group-position.ts";
 import { say } from "../output/terminal.ts";
 import { parseFrom } from "../records/read-position.ts";
 
@@ -33,10 +38,18 @@ const COLUMNS: readonly Column<ConsumerGroup>[] = [
   { header: "LAST USED", value: ({ usedTimestamp }) => new Date(usedTimestamp).toISOString() },
 ];
 
-function lostText({ kafka, source }: ListedGroup, log: string | undefined): string {
-  const seek = `balsa group seek GROUP --to start${kafka ? " --kafka" : ""}`;
-  const text = `were deleted before the group read them; \`${seek}\` accepts the loss`;
-  return namingLog(text, kafka ? (source ?? undefined) : log);
+/** These columns come last, because scripts count the others from the left. */
+const ACTIVITY: readonly Column<ConsumerGroup>[] = [
+  { header: "MEMBERS", align: "right", value: membersText },
+  { header: "LAG AGE", align: "right", value: lagAgeText },
+];
+
+function advised({ kafka, name, source }: ListedGroup, log: string | undefined): AdvisedGroup {
+  return { name, log: kafka ? source || undefined : log, isOfKafka: kafka === true };
+}
+
+function lostText(group: AdvisedGroup): string {
+  return `were deleted before the group read them; ${lostAdvice(group)}`;
 }
 
 /** This column is shown only if a group reads another log than the one that stores it. */
@@ -48,21 +61,27 @@ export const list = defineCommand({
   details:
     "The log keeps the position of a consumer group, and one member at a time is active.\n" +
     "The lag is what the group has not committed yet, in records of the log that it reads.\n" +
+    "LAG AGE is the age of the oldest of these records.\n" +
     "Records that retention or a trim deleted before the group read them are shown as lost.\n" +
     "A Kafka group has a row for each topic that it reads. The default log lists them all.",
   flags: logFlags,
-  examples: [["group list", "position and lag of every group"]],
+  examples: [["group list", "position, lag and members of every group"]],
   async run(args) {
     const groups = await withLog(args, listGroups);
     const columns = [
       ...COLUMNS,
       ...(groups.some(({ source }) => source !== undefined) ? [SOURCE] : []),
       ...(groups.some(({ kafka }) => kafka) ? [KIND] : []),
+      ...ACTIVITY,
     ];
     await printRows(args.writeOut, groups, columns);
-    const losers = groups.filter(({ lost }) => lost !== undefined);
-    for (const text of new Set(losers.map((group) => lostText(group, chosenLog(args)))))
-      say(`balsa: lost records ${text}`);
+    for (const group of groups) {
+      const about = advised(group, chosenLog(args));
+      const name = printable(group.name ?? "a group");
+      if (group.lost !== undefined) say(`balsa: lost records ${lostText(about)}`);
+      if (group.unattended === true)
+        say(`balsa: ${name} has no member: ${unattendedAdvice(about)}`);
+    }
   },
 });
 
@@ -83,15 +102,20 @@ export const describe = defineCommand({
     }
     const { lost, ...position } = found;
     const { id, kafka, nextOffset, source, stopped, usedTimestamp } = position;
-    const seek = `balsa group seek${kafka ? " --kafka" : ""}`;
-    const why = `its source has lost records that it had passed: it needs \`${seek}\``;
+    const { members = [], unattended } = position;
+    const about = advised(found, chosenLog(args));
+    const why = `its source has lost records that it had passed; ${stoppedAdvice(about)}`;
     const lines = [
       `group        ${printable(args.group)}${kafka ? " (Kafka)" : ""}`,
       ...(source === undefined ? [] : [`source       ${sourceText(found)}`]),
       `next offset  ${nextOffset}`,
       `lag          ${stopped === true ? "-" : lagText(position)}`,
-      ...(lost === undefined ? [] : [`lost         ${lost} ${lostText(found, chosenLog(args))}`]),
-      ...(stopped === true ? [`stopped      ${namingLog(why, chosenLog(args))}`] : []),
+      ...(lost === undefined ? [] : [`lost         ${lost} ${lostText(about)}`]),
+      ...(stopped === true ? [`stopped      ${why}`] : []),
+      `lag age      ${lagAgeText(found)}`,
+      `members      ${membersText(found)}`,
+      ...members.map(({ name, state }) => `  ${state.padEnd(11)}${printable(name || "(no name)")}`),
+      ...(unattended === true ? [`to do        ${unattendedAdvice(about)}`] : []),
       `last used    ${new Date(usedTimestamp).toISOString()}`,
       `id           ${id}`,
     ];

@@ -1,3 +1,4 @@
+import { elapsedText } from "../../common/event-text.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import { chosenLog } from "../arguments/log-flag.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
@@ -13,7 +14,7 @@ import { requireReachable } from "../connection/reachability.ts";
 import { badUsage, defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { clockTime } from "../../server/log-line.ts";
-import { elapsedText, grouped } from "../output/numbers.ts";
+import { grouped } from "../output/numbers.ts";
 import { printObject, printRows } from "../output/output.ts";
 import { askTraces } from "./trace.ts";
 

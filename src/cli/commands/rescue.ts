@@ -1,4 +1,4 @@
-import { timeText } from "../../common/event-text.ts";
+import { elapsedText, timeText } from "../../common/event-text.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { systemRandom } from "../../common/system-ports.ts";
 import { parsePath } from "../../runtime/config/quantity.ts";
@@ -10,7 +10,7 @@ import type { FaultyEntry } from "../../storage/types.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
-import { counted, elapsedText, grouped } from "../output/numbers.ts";
+import { counted, grouped } from "../output/numbers.ts";
 import { asTable, printObject, writeText } from "../output/output.ts";
 import { ask, say } from "../output/terminal.ts";
 import { requireDataDirectory } from "./repair.ts";

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { elapsedText } from "../../common/event-text.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
@@ -15,7 +16,7 @@ import { resolveEndpoints } from "../connection/endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure, reportOf } from "../failure.ts";
 import { chosenLog } from "../arguments/log-flag.ts";
-import { counted, elapsedText, transferText } from "../output/numbers.ts";
+import { counted, transferText } from "../output/numbers.ts";
 import { asTable, type Column, printObject, printRows, wrapped, write } from "../output/output.ts";
 import { Screen } from "../output/screen.ts";
 

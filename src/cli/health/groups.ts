@@ -1,46 +1,79 @@
 import { LogError } from "../../common/errors.ts";
+import { elapsedText } from "../../common/event-text.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { printable } from "../../common/printable.ts";
 import type { MetricSample } from "../../runtime/metrics/metrics.ts";
 import { counted } from "../output/numbers.ts";
 import { type Check, critical, type Finding, warning } from "./finding.ts";
+import {
+  type AdvisedGroup,
+  deletionAdvice,
+  lostAdvice,
+  stoppedAdvice,
+  unattendedAdvice,
+} from "./group-advice.ts";
+import type { MetricsPage } from "./metrics-page.ts";
 import type { Observed } from "./observed.ts";
 
-/** A sample about a group, with the log by which `balsa group` finds the group. */
+/** A sample about a group. */
 export interface GroupSample extends MetricSample {
-  readonly log: string;
-  readonly isOfKafka: boolean;
+  readonly group: AdvisedGroup & { readonly log: string };
+  /** The metrics that the sample is from. */
+  readonly page: MetricsPage;
 }
 
 /** The finding about a group whose metric of that name is above 0. */
 const FINDINGS: Readonly<Record<string, (sample: GroupSample) => Finding>> = {
-  balsa_group_stopped: ({ isOfKafka, log }) =>
-    isOfKafka
-      ? warning(
-          `log ${log}: a Kafka group is stopped, because the log has lost records`,
-          `\`balsa group list --log ${log}\` names it; \`balsa group seek GROUP --kafka ` +
-            `--log ${log} --to OFFSET\` says where it continues`,
-        )
-      : warning(
-          `log ${log}: a group is stopped, because its source has lost records or was deleted`,
-          `\`balsa group list --log ${log}\` names it; seek it, or delete it if its source is gone`,
-        ),
+  balsa_group_stopped(sample) {
+    const { group } = sample;
+    const stopped = `log ${group.log}: ${who(group)} is stopped, because`;
+    const seek = `${listAdvice(group)}; ${stoppedAdvice(group)}`;
+    if (group.isOfKafka) return warning(`${stopped} the log has lost records`, seek);
+    // A group has a lag as long as its source is open.
+    if (sibling(sample, "balsa_group_lag") !== undefined)
+      return warning(`${stopped} its source has lost records`, seek);
+    return warning(
+      `${stopped} its source was deleted, or is not open`,
+      `${listAdvice(group)}; if the source is deleted, ${deletionAdvice(group)}`,
+    );
+  },
 
-  balsa_group_lost_records({ isOfKafka, labels, log, value }) {
-    const [kind, flag] = isOfKafka ? ["Kafka group", " --kafka"] : ["group", ""];
-    // The metrics of an encrypted log do not show the names of its groups.
-    const { group } = labels;
-    const who = group === undefined ? `a ${kind}` : `the ${kind} ${printable(group)}`;
-    return critical(
-      `log ${log}: retention or a trim has deleted ${counted(value, "record")} before ` +
-        `${who} read them`,
-      `\`balsa group list --log ${log}\` shows all such groups; \`balsa group seek GROUP${flag} ` +
-        `--log ${log} --to start\` accepts the loss; then keep records for longer`,
+  balsa_group_lost_records: ({ group, value }) =>
+    critical(
+      `log ${group.log}: retention or a trim has deleted ${counted(value, "record")} before ` +
+        `${who(group)} read them`,
+      `${listAdvice(group)}; ${lostAdvice(group)}; then keep records for longer`,
+    ),
+
+  balsa_group_unattended(sample) {
+    const { group } = sample;
+    const records = counted(sibling(sample, "balsa_group_lag") ?? 0, "record");
+    const seconds = sibling(sample, "balsa_group_lag_seconds");
+    const age = seconds === undefined ? "" : `; the oldest is ${elapsedText(seconds * 1000)} old`;
+    return warning(
+      `log ${group.log}: ${who(group)} has no member for ${records}${age}`,
+      `${unattendedAdvice(group)}; ${listAdvice(group)}`,
     );
   },
 };
 
-/** Reports the groups that are stopped or have lost records. */
+/** The metrics of an encrypted log do not show the names of its groups. */
+function who({ isOfKafka, name }: AdvisedGroup): string {
+  const kind = isOfKafka ? "Kafka group" : "group";
+  return name === undefined ? `a ${kind}` : `the ${kind} ${printable(name)}`;
+}
+
+function listAdvice({ log }: GroupSample["group"]): string {
+  return `\`balsa group list --log ${log}\` shows all such groups`;
+}
+
+/** Returns another metric of the same group. */
+function sibling({ labels: { id, log }, page }: GroupSample, metric: string): number | undefined {
+  return page.get(metric)?.find(({ labels }) => labels["id"] === id && labels["log"] === log)
+    ?.value;
+}
+
+/** Reports the groups that are stopped, have lost records, or have no member for their lag. */
 export const checkGroups: Check = (cluster) =>
   Object.entries(FINDINGS).flatMap(([metric, finding]) => worstByLog(cluster, metric).map(finding));
 
@@ -50,19 +83,21 @@ export function findingsOnGroup(sample: GroupSample): readonly Finding[] {
   return finding === undefined ? [] : [finding];
 }
 
-export function groupSampleOf(sample: MetricSample): GroupSample {
-  const { topic, log: keeper = DEFAULT_LOG_NAME } = sample.labels;
-  return { ...sample, log: topic ?? keeper, isOfKafka: topic !== undefined };
+export function groupSampleOf(sample: MetricSample, page: MetricsPage): GroupSample {
+  const { group: name, topic, log: keeper = DEFAULT_LOG_NAME } = sample.labels;
+  return { ...sample, page, group: { name, log: topic ?? keeper, isOfKafka: topic !== undefined } };
 }
 
 /** Returns the highest sample above 0 on any node, for each log and kind of group. */
 function worstByLog({ metrics }: Observed, metric: string): readonly GroupSample[] {
   const worst = new Map<string, GroupSample>();
-  for (const page of metrics.values())
-    for (const sample of page instanceof LogError ? [] : (page.get(metric) ?? [])) {
-      const found = groupSampleOf(sample);
-      const key = `${found.log} ${found.isOfKafka}`;
+  for (const page of metrics.values()) {
+    if (page instanceof LogError) continue;
+    for (const sample of page.get(metric) ?? []) {
+      const found = groupSampleOf(sample, page);
+      const key = `${found.group.log} ${found.group.isOfKafka}`;
       if (sample.value > (worst.get(key)?.value ?? 0)) worst.set(key, found);
     }
+  }
   return [...worst.values()];
 }

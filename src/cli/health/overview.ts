@@ -29,8 +29,6 @@ export interface Earlier {
 
 type Verdict = Pick<Row, "level" | "what">;
 
-const GROUP_METRICS = ["balsa_group_lag", "balsa_group_lost_records", "balsa_group_stopped"];
-
 export function overviewOf(cluster: Observed, earlier?: Earlier): Omit<Overview, "ageMs"> {
   const logs = logsOf(cluster);
   const groups = logs.flatMap(groupRows).toSorted(byAttention);
@@ -162,22 +160,26 @@ function numbersOf(
 /** Returns the groups whose positions this log stores. */
 function groupRows(keeper: Observed): readonly GroupRow[] {
   const page = pageOfQueues(keeper);
+  if (page === undefined) return [];
+  const ofGroups = [...page].filter(([metric]) => metric.startsWith("balsa_group_"));
   const byId = new Map<string | undefined, [GroupSample, ...GroupSample[]]>();
-  for (const sample of GROUP_METRICS.flatMap((metric) => page?.get(metric) ?? [])) {
+  for (const sample of ofGroups.flatMap(([, samples]) => samples)) {
     const { id, log } = sample.labels;
-    if (log === keeper.name) byId.set(id, [groupSampleOf(sample), ...(byId.get(id) ?? [])]);
+    if (log === keeper.name) byId.set(id, [groupSampleOf(sample, page), ...(byId.get(id) ?? [])]);
   }
   return [...byId].map(([id, samples]) => {
-    const [{ labels, log, isOfKafka }] = samples;
+    const { name: group, log, isOfKafka } = samples[0].group;
     const valueOf = (metric: string) => samples.find(({ name }) => name === metric)?.value;
     return {
       // The metrics of an encrypted log do not show the names of its groups and queues.
-      name: printable(labels["group"] ?? `(id ${id})`),
+      name: printable(group ?? `(id ${id})`),
       ...verdictOf(samples.flatMap(findingsOnGroup)),
       isUnconfirmed: isUnconfirmed(keeper),
       log,
       isOfKafka,
       lag: valueOf("balsa_group_lag"),
+      lagSeconds: valueOf("balsa_group_lag_seconds"),
+      members: valueOf("balsa_group_members"),
       lost: valueOf("balsa_group_lost_records"),
     };
   });

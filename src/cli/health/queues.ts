@@ -1,9 +1,10 @@
 import { LogError } from "../../common/errors.ts";
+import { nameInCommand } from "../../common/log-hints.ts";
 import { printable } from "../../common/printable.ts";
 import { bytesText } from "../../runtime/config/quantity.ts";
 import type { QueueStop } from "../../wire/answers/queue-info.ts";
 import { counted } from "../output/numbers.ts";
-import { fillersText, nameInCommand, parkedAdvice, stopText } from "../queues/queue-text.ts";
+import { fillersText, parkedAdvice, stopText } from "../queues/queue-text.ts";
 import { type Check, critical, type Finding, warning } from "./finding.ts";
 import { valueIn } from "./metrics-page.ts";
 import type { Observed } from "./observed.ts";

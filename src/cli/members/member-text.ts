@@ -1,7 +1,8 @@
+import { elapsedText } from "../../common/event-text.ts";
 import type { ClusterMember } from "../../client/admin.ts";
 import { bytesText } from "../../runtime/config/quantity.ts";
 import { logsText } from "../health/named-logs.ts";
-import { elapsedText, grouped } from "../output/numbers.ts";
+import { grouped } from "../output/numbers.ts";
 
 /**
  * Returns the note on a member: the progress and future role of a learner, or the rank of a

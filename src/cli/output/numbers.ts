@@ -16,14 +16,6 @@ export function untilText(wallMs: number): string {
   return ms <= 0 ? "now" : `in ${ageText(ms)}`;
 }
 
-/** Formats a duration, such as `12s`, `3m20s` or `5h7m`. */
-export function elapsedText(ms: number): string {
-  const seconds = Math.max(0, Math.floor(ms / 1000));
-  if (seconds < 60) return `${seconds}s`;
-  if (seconds < 3600) return `${Math.floor(seconds / 60)}m${seconds % 60}s`;
-  return `${Math.floor(seconds / 3600)}h${Math.floor((seconds % 3600) / 60)}m`;
-}
-
 /** Describes a transfer, such as `installing snapshot 61 %` or `sending snapshot to n3 61 %`. */
 export function transferText(
   peer: string,

@@ -1,23 +1,15 @@
 // This file shows queues to people.
 import type { OpenJob, QueueDetails, QueueInfo, QueueStop } from "../../client/index.ts";
-import { listed } from "../../common/event-text.ts";
-import { namingLog } from "../../common/log-hints.ts";
+import { elapsedText, listed } from "../../common/event-text.ts";
+import { nameInCommand, namingLog } from "../../common/log-hints.ts";
 import { printable } from "../../common/printable.ts";
-import { counted, elapsedText, grouped } from "../output/numbers.ts";
+import { counted, grouped } from "../output/numbers.ts";
 import { asTable, type Column } from "../output/output.ts";
 
 /** `describe` shows a running job once it has run for this long. */
 const LONG_RUNNING_MS = 10_000;
 const JOBS_SHOWN = 20;
 const KEYS_SHOWN = 3;
-
-/**
- * Returns the name of a queue for a command in a hint. People paste such commands into a shell, so
- * a name that a shell would act on is left out.
- */
-export function nameInCommand(name: string | undefined): string {
-  return name !== undefined && /^\w[\w.:/@-]*$/.test(name) ? name : "NAME";
-}
 
 /** Says why a queue is stopped, and what lets it continue. */
 export function stopText(

@@ -1,6 +1,10 @@
 import { type Cancel, type Random, randomHex } from "../../common/ports.ts";
 import { deferred } from "../../common/promises.ts";
-import type { KafkaGroupsApi } from "../../runtime/replica/cursors/kafka-groups-api.ts";
+import type {
+  KafkaGroupsApi,
+  KafkaMember,
+  KafkaMemberships,
+} from "../../runtime/replica/cursors/kafka-groups-api.ts";
 import type { ServiceContext } from "../../service/context.ts";
 import { KafkaError } from "../errors.ts";
 import { Coordinator } from "./coordinator.ts";
@@ -13,6 +17,8 @@ const EXPIRY_INTERVAL_MS = 600_000;
  * all positions are old, and their consumers need time to come back.
  */
 const EXPIRY_GRACE_MS = 86_400_000;
+/** A client id may have 32 kB, which would make the list of groups too large to send. */
+const CLIENT_ID_SHOWN = 100;
 
 type Ports = Pick<ServiceContext, "node" | "clock" | "scheduler"> & { readonly random: Random };
 
@@ -58,7 +64,7 @@ export function notCoordinator(): KafkaError {
 }
 
 /** The coordinator of one term, with its timers and the requests that wait for it. */
-export class RunningCoordinator {
+export class RunningCoordinator implements KafkaMemberships {
   readonly term: number;
   readonly positions: KafkaGroupsApi;
   readonly #ports: Ports;
@@ -76,13 +82,24 @@ export class RunningCoordinator {
     this.#sinceMs = ports.clock.nowMs();
     // A restored cluster uses terms again, so the name is also random.
     this.#core = new Coordinator(`${term}-${randomHex(ports.random, 8)}`, this.#sinceMs);
-    positions.onReset((group) => this.#step({ type: "reset", group }));
+    positions.attach(this);
     this.#cancelExpiry = this.#expireLater();
   }
 
   /** The groups that have members. */
   get groups(): ReadonlyMap<string, GroupView> {
     return this.#core.groups;
+  }
+
+  membersOf(group: string): readonly KafkaMember[] {
+    return [...(this.groups.get(group)?.members.values() ?? [])].map(({ profile }) => ({
+      name: `${profile.clientId.slice(0, CLIENT_ID_SHOWN)}@${profile.clientHost}`,
+      topics: [...profile.topics.keys()],
+    }));
+  }
+
+  reset(group: string): void {
+    this.#step({ type: "reset", group });
   }
 
   /** Handles a request that never waits. */
@@ -115,7 +132,7 @@ export class RunningCoordinator {
   end(): void {
     this.#timer?.cancel();
     this.#cancelExpiry();
-    this.positions.onReset(undefined);
+    this.positions.attach(undefined);
     for (const answered of this.#waiting.values()) answered(undefined);
     this.#waiting.clear();
   }

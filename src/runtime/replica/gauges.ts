@@ -1,12 +1,14 @@
 import type { LogIndex, NodeId } from "../../common/brand.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
+import type { GroupActivity } from "../../common/scene.ts";
 import type { RaftStatus } from "../../raft/status.ts";
 import { type Cursor, isGroup } from "../../statemachine/cursors.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
-import { backlogOf, type ReadRange } from "../../wire/answers/group-position.ts";
+import { backlogOf, liveCount, type ReadRange } from "../../wire/answers/group-position.ts";
 import { flag, readersOf } from "../metrics/computed-metrics.ts";
 import type { NodeMetrics } from "../metrics/metrics.ts";
+import type { CursorsApi } from "./cursors/cursors-api.ts";
 import type { KeyIndexStatistics } from "./history/key-index.ts";
 import type { LogStatus } from "./replica-api.ts";
 
@@ -54,6 +56,13 @@ interface Group extends Pick<Cursor, "id" | "name" | "encrypted"> {
   readonly topic: string | undefined;
 }
 
+interface ReadingGroup extends Group {
+  readonly lag: number;
+  readonly lost: number;
+  /** This is a function, because most gauges do not need it. */
+  readonly activity: () => GroupActivity | undefined;
+}
+
 /**
  * Returns the metric labels of a group. Anyone who can reach the page can read them, so a name that
  * is encrypted on the disk is left out.
@@ -83,7 +92,7 @@ export interface ReplicaStatistics {
   /** Undefined unless the log has `key.index`. */
   readonly keyIndex: KeyIndexStatistics | undefined;
   /** The consumer groups, each identified by its producer id. */
-  readonly groups: readonly (Group & { readonly lag: number; readonly lost: number })[];
+  readonly groups: readonly ReadingGroup[];
   /** The consumer groups that read another log. */
   readonly sourcedGroups: readonly (Group & { readonly isStopped: boolean })[];
 }
@@ -91,6 +100,7 @@ export interface ReplicaStatistics {
 export function groupStatistics(
   state: LogState,
   sources: SourceLogs,
+  cursors: Pick<CursorsApi, "activityOf">,
 ): Pick<ReplicaStatistics, "groups" | "sourcedGroups"> {
   const topics = new Map([DEFAULT_LOG, ...state.catalogue.logs].map(({ id, name }) => [id, name]));
   const groups = state.cursors
@@ -105,7 +115,9 @@ export function groupStatistics(
   return {
     groups: groups.flatMap((group) => {
       const range = group.source === undefined ? state : sources.rangeOf(group.source);
-      return range === undefined ? [] : [{ ...group, ...backlogOf(group.next, range) }];
+      if (range === undefined) return [];
+      const activity = () => cursors.activityOf(group.id, range);
+      return [{ ...group, ...backlogOf(group.next, range), activity }];
     }),
     sourcedGroups: groups.flatMap(({ source, stopped = false, ...group }) =>
       source === undefined ? [] : [{ ...group, isStopped: stopped || sources.isDeleted(source) }],
@@ -147,6 +159,7 @@ export function addReplicaGauges(
         value: Number(group.isStopped),
       })),
   );
+  addActivityGauges(metrics, () => statistics()?.groups);
   gauge(
     "peer_match_offset",
     "Offset after the last record a follower is known to have; reported by the leader.",
@@ -163,6 +176,30 @@ export function addReplicaGauges(
         const value = Math.max(0, log.tail.nextOffset - offsetAfter(log, matchIndex));
         return { labels: { peer }, value };
       }),
+  );
+}
+
+function addActivityGauges(
+  metrics: NodeMetrics,
+  groups: () => readonly ReadingGroup[] | undefined,
+): void {
+  const { gauge } = readersOf(metrics, groups);
+  const add = (name: string, help: string, valueOf: (of: GroupActivity) => number | undefined) =>
+    gauge(name, `${help}; reported by the leader.`, (all) =>
+      all.flatMap((group) => {
+        const activity = group.activity();
+        const value = activity && valueOf(activity);
+        return value === undefined ? [] : [{ labels: groupLabels(group), value }];
+      }),
+    );
+  add("group_members", "Members of a group that are not silent", (of) => liveCount(of.members));
+  add("group_lag_seconds", "Age of the oldest record that a group has not committed", (of) =>
+    of.lagMs === undefined ? undefined : of.lagMs / 1000,
+  );
+  add(
+    "group_unattended",
+    "1 if a group has no member, and has let records wait for a minute without a commit",
+    (of) => Number(of.unattended),
   );
 }
 

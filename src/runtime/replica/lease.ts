@@ -22,6 +22,11 @@ export class Lease {
     this.#overdueMs = undefined;
   }
 
+  /** Whether nothing was heard for a whole lease. Unlike `nextLookMs`, this decides nothing. */
+  isSilent(nowMs: number): boolean {
+    return nowMs - this.#heardMs > this.#durationMs;
+  }
+
   /**
    * Returns the time at which the current part of the lease ends. It is at most `nowMs` if the
    * whole lease is over.

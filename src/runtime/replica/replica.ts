@@ -346,7 +346,7 @@ export class Replica implements ReplicaApi {
     return {
       log,
       peers,
-      ...groupStatistics(state, sources),
+      ...groupStatistics(state, sources, this.cursors),
       keyIndex: this.keyIndex.statistics(),
       pendingProposals: this.proposals.pending,
       committed: Math.max(0, commitIndex - atStart),

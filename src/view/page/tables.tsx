@@ -1,7 +1,7 @@
 import { sizeText, timeText } from "../../common/event-text.ts";
 import type { GroupPicture, RecordPicture, SegmentPicture } from "../../common/scene.ts";
 import { GROUP } from "../../sim/sandbox/scenario.ts";
-import { lagText, sourceText } from "../../wire/answers/group-position.ts";
+import { lagAgeText, lagText, membersText, sourceText } from "../../wire/answers/group-position.ts";
 import { PAGE_ROWS } from "../../wire/answers/record-pages.ts";
 import { visible } from "../value-formats.ts";
 import { FieldForm, Pending, type ToolProps, UnderWay } from "./panel.tsx";
@@ -199,6 +199,11 @@ function hasSources(groups: readonly GroupPicture[]): boolean {
   return groups.some(({ source }) => source !== undefined);
 }
 
+/** Only the leader knows the members. */
+function hasMembers(groups: readonly GroupPicture[]): boolean {
+  return groups.some(({ members }) => members !== undefined);
+}
+
 export function Groups({ viewer, node }: ToolProps) {
   const answer = viewer.table({ table: "groups", node });
   const { readers = [], highWatermark = 0 } = viewer.history.at(node, viewer.nowMs) ?? {};
@@ -215,6 +220,8 @@ export function Groups({ viewer, node }: ToolProps) {
           {hasSources(rows) && <th>source</th>}
           <th>reads next</th>
           <th>lag</th>
+          {hasMembers(rows) && <th>lag age</th>}
+          {hasMembers(rows) && <th>members</th>}
         </tr>
       </thead>
       <tbody>
@@ -224,6 +231,8 @@ export function Groups({ viewer, node }: ToolProps) {
             {hasSources(rows) && <td>{sourceText(row)}</td>}
             <td>{row.nextOffset}</td>
             <td>{lagText(row)}</td>
+            {hasMembers(rows) && <td>{lagAgeText(row)}</td>}
+            {hasMembers(rows) && <td>{membersText(row)}</td>}
           </tr>
         ))}
       </tbody>

@@ -1,5 +1,6 @@
 // This file computes the position of a consumer group for programs, commands and the page.
-import type { GroupPosition } from "../../common/scene.ts";
+import { elapsedText } from "../../common/event-text.ts";
+import type { GroupActivity, GroupMemberInfo, GroupPosition } from "../../common/scene.ts";
 import type { WireName } from "../messages/log-messages.ts";
 
 /** The range of offsets in the log that a group reads. Older nodes do not report the start. */
@@ -20,12 +21,35 @@ export function backlogOf(
 }
 
 /** @param range the offsets of the log that stores the group */
-export function positionOf({ next, source }: WireName, range: ReadRange): GroupPosition {
+export function positionOf({ activity, next, source }: WireName, range: ReadRange): GroupPosition {
   const { lag, lost } = backlogOf(next, source ?? range);
-  const position = { nextOffset: next, lag, ...(lost > 0 && { lost }) };
+  const ofLeader = activity as GroupActivity | null | undefined;
+  const position = {
+    nextOffset: next,
+    lag,
+    ...(lost > 0 && { lost }),
+    ...(ofLeader && { members: ofLeader.members, unattended: ofLeader.unattended }),
+    ...(ofLeader?.lagMs !== undefined && { lagMs: ofLeader.lagMs }),
+  };
   if (!source) return position;
   const { name = null, stopped, unconfirmed } = source;
   return { ...position, source: name, stopped, ...(unconfirmed === true && { unconfirmed }) };
+}
+
+/** Counts the members that are not silent. */
+export function liveCount(members: readonly GroupMemberInfo[]): number {
+  return members.filter(({ state }) => state !== "silent").length;
+}
+
+export function membersText({ members }: GroupPosition): string {
+  if (members === undefined) return "-";
+  const live = liveCount(members);
+  return live === members.length ? String(live) : `${live} (${members.length - live} silent)`;
+}
+
+/** Formats the age of the oldest unread record. */
+export function lagAgeText({ lag, lagMs }: GroupPosition): string {
+  return lag === 0 || lagMs === undefined ? "-" : elapsedText(lagMs);
 }
 
 export function lagText(

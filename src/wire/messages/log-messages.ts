@@ -209,6 +209,8 @@ export interface JoinGroup {
    * and refuses members with another one.
    */
   readonly sourceId?: string | undefined;
+  /** The name under which operators see this member, such as its host and its process id. */
+  readonly memberName?: string | undefined;
 }
 
 export interface JoinGroupResponse {
@@ -259,6 +261,27 @@ export interface WireName {
   readonly usedTimestamp: number;
   /** This is set only for a group that reads another log. */
   readonly source: WireGroupSource | null;
+  /** Only the leader sets this, and only for a group. Older nodes never do. */
+  readonly activity?: WireGroupActivity | null | undefined;
+}
+
+export interface WireGroupActivity {
+  readonly members: readonly WireGroupMember[];
+  /**
+   * The age of the oldest record that the group has not committed, or 0 if there is none. Unset if
+   * the node could not look up that record in time.
+   */
+  readonly lagMs?: number | undefined;
+  /**
+   * For a minute, records have waited and the group has committed nothing, and it has no member.
+   */
+  readonly unattended: boolean;
+}
+
+export interface WireGroupMember {
+  readonly name: string;
+  /** The state is "active", "waiting" or "silent", and in a Kafka group "subscribed". */
+  readonly state: string;
 }
 
 export interface WireGroupSource {

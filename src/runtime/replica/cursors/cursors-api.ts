@@ -1,7 +1,10 @@
 import type { Offset } from "../../../common/brand.ts";
 import type { LogError } from "../../../common/errors.ts";
+import type { GroupActivity } from "../../../common/scene.ts";
 import type { Cursor, CursorKind, SourceId } from "../../../statemachine/cursors.ts";
+import type { ReadRange } from "../../../wire/answers/group-position.ts";
 import type { ProducerOpened } from "../appends/append-api.ts";
+import type { ReadApi } from "../reads/read-api.ts";
 import type { KafkaGroupsApi } from "./kafka-groups-api.ts";
 
 /** The named producers and consumer groups of a log. Only the leader changes them. */
@@ -33,7 +36,17 @@ export interface CursorsApi {
    */
   all(): readonly CursorStatus[];
   find(kind: CursorKind, name: string): CursorStatus | undefined;
+  /** Looks up the age of each group's oldest unread record. It waits briefly, and never rejects. */
+  measureLags(readerOf: ReaderOf): Promise<void>;
+  /**
+   * Returns the members of a group and the age of its lag, or undefined unless this node leads.
+   * @param range the offsets of the log that the group reads
+   */
+  activityOf(id: number, range: ReadRange): GroupActivity | undefined;
 }
+
+/** Returns the reader of a group's source, or throws if that log is not open. */
+export type ReaderOf = (source: SourceId | undefined) => Pick<ReadApi, "locate" | "offsets">;
 
 /** A named producer or a group that was just opened. All its earlier epochs are fenced. */
 export interface CursorOpened extends ProducerOpened {
@@ -70,6 +83,8 @@ export interface CursorOpening {
 
 /** A program that wants to read for a group. One member of each group is active. */
 export interface GroupMember {
+  /** The name under which operators see the member. */
+  readonly name?: string | undefined;
   /**
    * If the leader does not hear from the member for this long, another member may take its place.
    */

@@ -2,15 +2,19 @@ import type { Offset } from "../../../common/brand.ts";
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../../../common/limits.ts";
+import { DEFAULT_LOG } from "../../../common/log-id.ts";
+import type { GroupActivity, GroupMemberInfo } from "../../../common/scene.ts";
 import {
   type Cursor,
   type CursorKind,
   type CursorTable,
   hasExpired,
+  isGroup,
   MAX_NAMES,
   type OpenedCursor,
   type SourceId,
 } from "../../../statemachine/cursors.ts";
+import { backlogOf, liveCount, type ReadRange } from "../../../wire/answers/group-position.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { commitBeyondEnd } from "../appends/admission.ts";
@@ -21,14 +25,18 @@ import type {
   CursorStatus,
   GroupMember,
   GroupPlace,
+  ReaderOf,
 } from "./cursors-api.ts";
 import { checkName, hashOf, nextOpening, plainName, storedName } from "./cursor-names.ts";
 import { GroupCoordinator } from "./group-coordinator.ts";
 import { KafkaGroups } from "./kafka-groups.ts";
+import { UnreadTimes } from "./unread-times.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 
 /** A log remembers a Kafka producer at least this long after its last batch. */
 const KAFKA_PRODUCER_IDLE_MS = 900_000;
+/** A consumer that is only restarting, or looking for a new leader, is back within this time. */
+const UNATTENDED_AFTER_MS = 60_000;
 
 /**
  * Changes cursors, which are named producers and consumer groups. Every change is an entry of the
@@ -40,6 +48,7 @@ export class Cursors implements CursorsApi {
   readonly #proposals: ProposalQueue;
   readonly #gate: ReadGate;
   readonly #groups = new Map<string, GroupCoordinator>();
+  readonly #unread: UnreadTimes;
   #ledSinceMs = 0;
   /** The first epoch that this node has assigned since it became the leader. */
   #firstOwnEpoch = Number.POSITIVE_INFINITY;
@@ -49,6 +58,7 @@ export class Cursors implements CursorsApi {
     this.#context = context;
     this.#proposals = proposals;
     this.#gate = gate;
+    this.#unread = new UnreadTimes(context);
     this.kafkaGroups = new KafkaGroups(context, proposals);
   }
 
@@ -148,6 +158,43 @@ export class Cursors implements CursorsApi {
   find(kind: CursorKind, name: string): CursorStatus | undefined {
     const found = this.#context.state.cursors.find(kind, hashOf(kind, name));
     return found && this.#statusOf(found);
+  }
+
+  async measureLags(readerOf: ReaderOf): Promise<void> {
+    if (this.#proposals.open) await this.#unread.refresh(readerOf);
+  }
+
+  activityOf(id: number, range: ReadRange): GroupActivity | undefined {
+    const group = this.#context.state.cursors.get(id);
+    if (!this.#proposals.open || group === undefined || !isGroup(group)) return undefined;
+    const { isPresent, members } = this.#membersOf(group);
+    // The position of a stopped group means nothing, and a finding of its own says so.
+    if (group.stopped === true) return { members, unattended: false };
+    const { lag, lost } = backlogOf(group.next, range);
+    if (lag === 0) return { members, lagMs: 0, unattended: false };
+    const nowMs = this.#context.clock.wallMs();
+    const timestamp = this.#unread.timestampOf(id, group.next + lost);
+    const lagMs = timestamp === undefined ? undefined : Math.max(0, Math.round(nowMs - timestamp));
+    // A Kafka consumer that assigns itself its topics commits, but is never a member.
+    const idleMs = Math.min(nowMs - group.usedMs, lagMs ?? Number.POSITIVE_INFINITY);
+    return { members, lagMs, unattended: !isPresent && idleMs >= UNATTENDED_AFTER_MS };
+  }
+
+  /** Returns the members that read at a position, and whether its group has any live member. */
+  #membersOf(group: Cursor): { members: readonly GroupMemberInfo[]; isPresent: boolean } {
+    const groupName = plainName(this.#context, group) ?? "";
+    if (group.kind === "group") {
+      const members = this.#groups.get(groupName)?.members() ?? [];
+      return { members, isPresent: liveCount(members) > 0 };
+    }
+    const { logs } = this.#context.state.catalogue;
+    const topic = logs.find(({ id }) => id === group.source) ?? DEFAULT_LOG;
+    const all = this.kafkaGroups.membersOf(groupName);
+    const members = all
+      .filter(({ topics }) => topics.includes(topic.name))
+      .map(({ name }): GroupMemberInfo => ({ name, state: "subscribed" }));
+    // A running group keeps its position in a topic that it has given up, which is no fault.
+    return { members, isPresent: all.length > 0 };
   }
 
   #endGroup(name: string, why: string): void {

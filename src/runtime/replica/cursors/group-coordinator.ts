@@ -1,6 +1,7 @@
 import { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { Cancel } from "../../../common/ports.ts";
+import type { GroupMemberInfo } from "../../../common/scene.ts";
 import { Lease } from "../lease.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { CursorOpened, CursorsApi, GroupMember, GroupPlace } from "./cursors-api.ts";
@@ -59,6 +60,16 @@ export class GroupCoordinator {
 
   get firstMember(): GroupMember | undefined {
     return this.#leases[0]?.member;
+  }
+
+  /** A silent member keeps its place until another one wants it. */
+  members(): readonly GroupMemberInfo[] {
+    const nowMs = this.#context.clock.nowMs();
+    return this.#leases.map((lease) => {
+      const { name = "" } = lease.member;
+      if (lease !== this.#active) return { name, state: "waiting" };
+      return { name, state: lease.time.isSilent(nowMs) ? "silent" : "active" };
+    });
   }
 
   join(member: GroupMember): GroupPlace {

@@ -45,6 +45,18 @@ export interface KafkaGroupsApi {
    * @param byAge false if unused groups may still come back, so that they must be kept
    */
   expire(active: readonly string[], byAge?: boolean): Promise<void>;
-  /** Sets the one listener that learns of `seek` and `forget`, before they take effect. */
-  onReset(listener: ((group: string) => void) | undefined): void;
+  /** Sets the coordinator that has the members of the groups, or removes it. */
+  attach(coordinator: KafkaMemberships | undefined): void;
+}
+
+export interface KafkaMember {
+  readonly name: string;
+  /** The names of the topics to which the member subscribes. */
+  readonly topics: readonly string[];
+}
+
+export interface KafkaMemberships {
+  membersOf(group: string): readonly KafkaMember[];
+  /** Called for `seek` and `forget`, before they take effect. */
+  reset(group: string): void;
 }

@@ -12,7 +12,13 @@ import {
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { checkName, hashOf, nextOpening, plainName, storedName } from "./cursor-names.ts";
-import type { CommitRefusal, KafkaGroupsApi, KafkaPosition } from "./kafka-groups-api.ts";
+import type {
+  CommitRefusal,
+  KafkaGroupsApi,
+  KafkaMember,
+  KafkaMemberships,
+  KafkaPosition,
+} from "./kafka-groups-api.ts";
 
 const KIND = "kafkaGroup";
 
@@ -28,7 +34,7 @@ export class KafkaGroups implements KafkaGroupsApi {
   readonly #proposals: ProposalQueue;
   /** The hashes of the groups whose positions were read since the last expiry. */
   readonly #read = new Set<string>();
-  #onReset: ((group: string) => void) | undefined;
+  #coordinator: KafkaMemberships | undefined;
 
   constructor(context: ReplicaContext, proposals: ProposalQueue) {
     this.#context = context;
@@ -86,7 +92,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     };
     // A seek that is refused must not disturb the members.
     if (this.#proposals.open) checkRoom(this.#context.state.cursors);
-    this.#onReset?.(group);
+    this.#coordinator?.reset(group);
     await this.#proposals.changeCursors((cursors) => {
       checkRoom(cursors);
       const known = knownIn(cursors);
@@ -95,7 +101,7 @@ export class KafkaGroups implements KafkaGroupsApi {
   }
 
   async forget(group: string): Promise<void> {
-    if (cursorsOf(this.#context.state.cursors, group).length > 0) this.#onReset?.(group);
+    if (cursorsOf(this.#context.state.cursors, group).length > 0) this.#coordinator?.reset(group);
     await this.#proposals.changeCursors((cursors) => {
       const own = cursorsOf(cursors, group);
       if (own.length === 0) throw unknownGroup(group);
@@ -122,8 +128,12 @@ export class KafkaGroups implements KafkaGroupsApi {
     );
   }
 
-  onReset(listener: ((group: string) => void) | undefined): void {
-    this.#onReset = listener;
+  attach(coordinator: KafkaMemberships | undefined): void {
+    this.#coordinator = coordinator;
+  }
+
+  membersOf(group: string): readonly KafkaMember[] {
+    return this.#coordinator?.membersOf(group) ?? [];
   }
 
   /** Returns the entry that moves or deletes a position, or none if nothing needs to be written. */

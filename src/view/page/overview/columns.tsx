@@ -1,5 +1,5 @@
 // This file defines the columns of the overview's four tables.
-import { sizeText } from "../../../common/event-text.ts";
+import { elapsedText, sizeText } from "../../../common/event-text.ts";
 import type { GroupRow, LogRow, NodeRow, QueueRow } from "../../../common/overview.ts";
 import type { Column } from "./table.tsx";
 
@@ -63,6 +63,13 @@ export function groupColumns(show: ShowLog): Columns<GroupRow> {
     { header: "group", cell: nameOf },
     { header: "log", cell: ({ log }) => logLink(log, show) },
     numbers("lag", "Records that it has not committed yet", (row) => row.lag),
+    numbers(
+      "lag age",
+      "The age of the oldest of these records",
+      (row) => row.lagSeconds || undefined,
+      (seconds) => elapsedText(seconds * 1000),
+    ),
+    numbers("members", "Members that are connected", (row) => row.members),
     numbers("lost", "Records that were deleted before it read them", (row) => row.lost),
   ];
 }

@@ -1,0 +1,36 @@
+// This file says what to do about a group, for `balsa check` and `balsa group`.
+import { nameInCommand, namingLog } from "../../common/log-hints.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+
+export interface AdvisedGroup {
+  /** Undefined if the name is encrypted. */
+  readonly name: string | undefined;
+  /** The log by which `balsa group` finds the group. For a Kafka group, this is the topic. */
+  readonly log: string | undefined;
+  readonly isOfKafka: boolean;
+}
+
+export function lostAdvice(group: AdvisedGroup): string {
+  return `${seekCommand(group, "start")} accepts the loss`;
+}
+
+export function stoppedAdvice(group: AdvisedGroup): string {
+  return `${seekCommand(group, "OFFSET")} lets it continue there, without the records before`;
+}
+
+export function unattendedAdvice(group: AdvisedGroup): string {
+  return `start its consumer; if nobody needs the group, ${deletionAdvice(group)}`;
+}
+
+export function deletionAdvice({ isOfKafka, log, name }: AdvisedGroup): string {
+  const group = nameInCommand(name);
+  return isOfKafka
+    ? `\`balsa group delete ${group} --kafka --log ${DEFAULT_LOG_NAME}\` deletes its positions ` +
+        "in all topics"
+    : namingLog(`\`balsa group delete ${group}\` deletes it with its position`, log);
+}
+
+function seekCommand({ isOfKafka, log, name }: AdvisedGroup, to: string): string {
+  const kafka = isOfKafka ? " --kafka" : "";
+  return namingLog(`\`balsa group seek ${nameInCommand(name)} --to ${to}${kafka}\``, log);
+}

@@ -1,0 +1,64 @@
+import { describe, expect, it, vi } from "vitest";
+import { Offset } from "../../src/common/brand.ts";
+import { measureLags } from "../../src/service/group-sources.ts";
+import { GroupMember } from "./group-member.ts";
+import { KafkaCluster } from "./kafka-cluster.ts";
+
+async function started() {
+  const cluster = await KafkaCluster.start();
+  await cluster.fill(3);
+  const node = await cluster.leader();
+  const { clock } = cluster.host(node.nodeId).service?.context ?? expect.unreachable();
+  const wait = (ms: number) => {
+    const endMs = clock.nowMs() + ms;
+    return cluster.until("the time has passed", () => clock.nowMs() >= endMs, 2 * ms);
+  };
+  /** Returns the metrics of the only group. */
+  const gauges = async (asked = node) => {
+    await cluster.result(measureLags(asked));
+    const samples = asked.metrics(["balsa_group_"]).flatMap((family) => family.samples);
+    return Object.fromEntries(
+      samples.map(({ name, value }) => [name.replace("balsa_group_", ""), value]),
+    );
+  };
+  const member = new GroupMember(cluster.connect(node.nodeId));
+  return { cluster, gauges, member, node, replica: node.defaultLog.replica(), wait };
+}
+
+describe("the metrics of a group", () => {
+  it("call a Kafka group unattended only if it neither has a member nor commits", async () => {
+    const { cluster, gauges, member, wait } = await started();
+    await cluster.result(member.commit({ default: 1 }));
+    await wait(61_000);
+    expect(await gauges()).toMatchObject({ lag: 2, members: 0, unattended: 1 });
+    await cluster.result(member.join(["other"]));
+    expect(await gauges()).toMatchObject({ members: 0, unattended: 0 });
+    await cluster.result(member.join(["default"]));
+    expect(await gauges()).toMatchObject({ members: 1, unattended: 0 });
+    await cluster.result(member.leave());
+    await cluster.result(new GroupMember(member.caller).commit({ default: 2 }));
+    expect(await gauges()).toMatchObject({ lag: 1, members: 0, unattended: 0 });
+    expect((await gauges())["lag_seconds"]).toBeGreaterThan(60);
+  });
+
+  it("count no silent member, and come only from the leader", async () => {
+    const { cluster, gauges, node, replica, wait } = await started();
+    const member = { leaseMs: 3000, epoch: 0, first: Offset(0), activated() {}, ended() {} };
+    const place = replica.cursors.join("billing", member);
+    await wait(61_000);
+    expect(await gauges()).toMatchObject({ members: 0, unattended: 1 });
+    place.heard();
+    expect(await gauges()).toMatchObject({ members: 1, unattended: 0 });
+    const follower = cluster.nodes.find((other) => other !== node);
+    expect(await gauges(follower)).toEqual({ lag: 3, lost_records: 0 });
+  });
+
+  it("lack only the age while its lookup hangs, which is not repeated", async () => {
+    const { cluster, gauges, replica } = await started();
+    await cluster.result(replica.cursors.seek("billing", Offset(0)));
+    const locate = vi.spyOn(replica.reader, "locate").mockReturnValue(new Promise(() => {}));
+    await gauges();
+    expect(await gauges()).toEqual({ lag: 3, lost_records: 0, members: 0, unattended: 0 });
+    expect(locate).toHaveBeenCalledOnce();
+  });
+});

@@ -84,6 +84,9 @@ export const EVENT_TEXTS: EventTexts = {
     `leads term ${text(term)} and takes appends, next offset ${text(highWatermark)}`,
   "leader.followed": ({ leaderId, term }) => `follows ${text(leaderId)} in term ${text(term)}`,
   "leader.steppedDown": ({ term }) => `stops leading, and is in term ${text(term)}`,
+  "replica.unfit": ({ reason }) => `leaves the leadership to fitter nodes: it ${text(reason)}`,
+  "replica.fit": () => "is rid of the fault that kept it from leading",
+  "leader.unfit": ({ reason, to }) => `${text(reason)}, so ${text(to)} should lead`,
   "transfer.started": ({ to }) => `hands its leadership to ${text(to)}`,
   "transfer.failed": ({ reason }) => `keeps its leadership: ${text(reason)}`,
   "log.truncated": ({ from }) =>
@@ -108,8 +111,7 @@ export const EVENT_TEXTS: EventTexts = {
     `the disk has space again (${sizeText(amount(freeBytes))} free)`,
   "disk.stalled": ({ syncedIndex, lastIndex }) =>
     `the disk does not answer: synced up to index ${text(syncedIndex)} of ${text(lastIndex)}`,
-  "queue.stalled": ({ reason }) =>
-    `it cannot read the jobs of a queue, and hands over: ${text(reason)}`,
+  "queue.stalled": ({ reason }) => `it cannot read the jobs of a queue: ${text(reason)}`,
   "disk.slow": () => "its disk is much slower than those of the others",
   "key.awaited": ({ isNewLog, keyId, lacking }) =>
     `${isNewLog === true ? "accepts no records" : "does not encrypt with it"} yet: ` +

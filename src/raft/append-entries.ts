@@ -137,6 +137,7 @@ export function acknowledge(
       diskLow: disk.low,
       firstFaulty: installing === undefined ? log.firstFaulty : undefined,
       readersWait: state.readersWait || undefined,
+      handicap: state.handicap || undefined,
     },
     hardState,
   );
@@ -180,6 +181,13 @@ export function readersChanged(state: RaftState, waiting: boolean): void {
   state.readersWait = waiting;
   if (!waiting || !mayRest || role.role !== "follower" || role.leader === undefined) return;
   if (role.leader.repliedMatch > commitIndex) acknowledge(state, role.leader);
+}
+
+/** Tells the leader at once, because it may be about to hand its leadership to this node. */
+export function handicapChanged(state: RaftState, handicap: number): void {
+  const { role } = state;
+  state.handicap = handicap;
+  if (role.role === "follower" && role.leader !== undefined) acknowledge(state, role.leader);
 }
 
 /**

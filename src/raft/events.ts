@@ -125,6 +125,8 @@ export type RaftEvent =
     }
   /** Whether the free space on this node's disk is below the limit. */
   | { readonly type: "diskSpaceChanged"; readonly low: boolean }
+  /** What keeps this node from serving as a leader, besides a low disk (`handicap.ts`). */
+  | { readonly type: "handicapChanged"; readonly handicap: number }
   /** Whether readers wait at this node for the next commit. */
   | { readonly type: "readersChanged"; readonly waiting: boolean }
   /** A linearizable read needs an index. The core always answers `readReady` or `readRejected`. */

@@ -70,6 +70,8 @@ export interface AppendEntriesResult {
   readonly firstFaulty?: LogIndex | undefined;
   /** Set if readers are waiting at the follower, so that the leader reports commits at once. */
   readonly readersWait?: true | undefined;
+  /** The follower's handicap without `diskLow`, if it has one. */
+  readonly handicap?: number | undefined;
 }
 
 /** The leader asks an up-to-date follower to campaign at once (thesis 3.10). */

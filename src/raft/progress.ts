@@ -1,5 +1,6 @@
 import { assert } from "../common/assert.ts";
 import type { LogIndex, NodeId } from "../common/brand.ts";
+import { FIT, withLowDisk } from "./handicap.ts";
 import { larger, next, ZERO_INDEX } from "./log.ts";
 import type { AppendEntriesResult } from "./messages.ts";
 import type { RaftConfig } from "./types.ts";
@@ -17,6 +18,7 @@ export interface PeerProgressStatus {
   /** True if the follower runs on its known disk and has lost nothing that it acknowledged. */
   readonly admitted: boolean;
   readonly diskLow: boolean;
+  readonly handicap: number;
 }
 
 /** An AppendEntries whose frames were sent. It is removed when the follower has stored `last`. */
@@ -52,6 +54,8 @@ export class Progress {
   noticeMs = Number.NEGATIVE_INFINITY;
   /** Whether the follower's last answer said that readers are waiting for the next commit. */
   readersWait = false;
+  /** The follower's handicap when it last answered. */
+  handicap = FIT;
   #state: PeerProgressStatus["state"] = "probe";
   #matchIndex = ZERO_INDEX;
   /** The highest ReadIndex round that had begun when matchIndex was received. */
@@ -117,7 +121,9 @@ export class Progress {
   }
 
   /** Records what every answer contains, whether the logs match or not. */
-  answered(nowMs: number, { diskLow, readersWait, readRound }: AppendEntriesResult): void {
+  answered(nowMs: number, result: AppendEntriesResult): void {
+    const { diskLow, handicap = FIT, readersWait, readRound } = result;
+    this.handicap = withLowDisk(handicap, diskLow);
     this.lastContactMs = nowMs;
     this.answeredMs = nowMs;
     this.readRound = Math.max(this.readRound, readRound);

@@ -3,6 +3,7 @@ import { LogIndex, type NodeId, Term } from "../common/brand.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import {
   acknowledgeDurable,
+  handicapChanged,
   readersChanged,
   recvAppendEntries,
   recvAppendEntriesResult,
@@ -18,6 +19,7 @@ import {
 import type { Effect } from "./effects.ts";
 import { countOwnVote, recvRequestVote, recvRequestVoteResult, startPreVote } from "./election.ts";
 import type { RaftEvent } from "./events.ts";
+import { FIT, hasCause } from "./handicap.ts";
 import { larger, RaftLog, ZERO_INDEX } from "./log.ts";
 import { membersOf } from "../common/membership.ts";
 import type { ReceivedMessage } from "./messages.ts";
@@ -38,9 +40,11 @@ import {
   counts,
   diskStalled,
   type FollowerState,
+  handicapOf,
   hasQuorum,
   type LeaderState,
   mayLead,
+  otherVoters,
   type Peer,
   type RaftState,
 } from "./state.ts";
@@ -107,7 +111,7 @@ function handle(state: RaftState, event: RaftEvent): void {
       state.armedMs = undefined;
       return timedOut(state, event.early === true);
     case "firstElectionDue":
-      if (state.hardState.currentTerm === 0 && mayLead(state)) campaign(state);
+      if (state.hardState.currentTerm === 0 && mayLead(state) && !holdsBack(state)) campaign(state);
       return;
     case "received":
       return receive(state, event.from, event.message);
@@ -162,6 +166,8 @@ function handle(state: RaftState, event: RaftEvent): void {
     case "diskSpaceChanged":
       state.disk.low = event.low;
       return;
+    case "handicapChanged":
+      return handicapChanged(state, event.handicap);
     case "readersChanged":
       return readersChanged(state, event.waiting);
     case "readRequested":
@@ -203,6 +209,7 @@ function initialState(config: RaftConfig, random: Random, onDisk: OnDisk): RaftS
     role: { role: "follower", leader: undefined, electionDeadlineMs: 0 },
     mayVote: config.mayVote,
     readersWait: false,
+    handicap: FIT,
     mayRest: false,
     resting: false,
     nowMs: 0,
@@ -414,8 +421,24 @@ function timedOut(state: RaftState, early: boolean): void {
 function followerTimedOut(state: RaftState, follower: FollowerState): void {
   if (follower.leader !== undefined) expireForwardedReads(state, follower.leader);
   if (state.nowMs < follower.electionDeadlineMs) return;
-  if (mayLead(state)) campaign(state);
-  else if (mayForgetLeader(state, follower)) stepDown(state);
+  if (mayLead(state) && (follower.hasHeldBack === true || !holdsBack(state)))
+    return campaign(state);
+  if (mayForgetLeader(state, follower)) stepDown(state);
+  if (mayLead(state)) holdBack(state);
+}
+
+function holdsBack(state: RaftState): boolean {
+  return handicapOf(state) !== FIT && otherVoters(state).length > 0;
+}
+
+/**
+ * Gives the other voters one election timeout to elect a fitter node. Then this node campaigns
+ * after all, because they may be no fitter, or it may have the only log that can win.
+ */
+function holdBack({ config, nowMs, role }: RaftState): void {
+  assert(role.role === "follower", "only a follower holds back");
+  role.hasHeldBack = true;
+  role.electionDeadlineMs = nowMs + config.electionTimeoutMsMax;
 }
 
 /**
@@ -425,9 +448,10 @@ function mayForgetLeader({ installing }: RaftState, { leader }: FollowerState): 
   return leader !== undefined && installing === undefined;
 }
 
-/** Starts a pre-vote, unless this node's disk hangs or a snapshot is replacing its log. */
+/** Starts a pre-vote, unless this node stops, its disk hangs, or a snapshot replaces its log. */
 function campaign(state: RaftState): void {
-  if (!diskStalled(state) && state.installing === undefined) return startPreVote(state);
+  const isAble = !diskStalled(state) && !hasCause(state.handicap, "stopping");
+  if (isAble && state.installing === undefined) return startPreVote(state);
   if (state.role.role !== "follower") stepDown(state);
   if (state.role.role === "follower")
     state.role.electionDeadlineMs = randomElectionDeadlineMs(state);

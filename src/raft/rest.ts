@@ -7,6 +7,7 @@ import { acknowledge, rejectOldLeader } from "./append-entries.ts";
 import type { RaftEvent } from "./events.ts";
 import type { Progress } from "./progress.ts";
 import { hasQuorum, type LeaderState, type RaftState } from "./state.ts";
+import { fitterFollower } from "./transfer.ts";
 import { randomElectionDeadlineMs } from "./transitions.ts";
 
 /** Begins to rest if the log was idle for an election timeout. @returns whether it did. */
@@ -14,7 +15,7 @@ export function restIfIdle(state: RaftState, leader: LeaderState): boolean {
   const { config, nowMs } = state;
   if (!state.mayRest || nowMs - leader.activeMs < config.electionTimeoutMsMin) return false;
   if (!leader.ready || leader.transfer !== undefined || leader.reads.underWay) return false;
-  if (!isSettled(state)) return false;
+  if (!isSettled(state) || fitterFollower(state, leader) !== undefined) return false;
   const peers: NodeId[] = [];
   const silent: NodeId[] = [];
   for (const [peer, follower] of leader.followers) {

@@ -1,6 +1,7 @@
 import { unreachable } from "../common/assert.ts";
 import type { LogIndex, NodeId, Term } from "../common/brand.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
+import { withLowDisk } from "./handicap.ts";
 import { type RaftLog, previous } from "./log.ts";
 import type { DiskWatch, Outbox } from "./outbox.ts";
 import type { Progress } from "./progress.ts";
@@ -39,6 +40,8 @@ export interface FollowerState {
   readonly role: "follower";
   readonly leader: FollowedLeader | undefined;
   electionDeadlineMs: number;
+  /** True once this node has let a deadline pass, so that a fitter node can win. */
+  hasHeldBack?: true;
 }
 
 export interface PreCandidateState {
@@ -123,6 +126,8 @@ export interface RaftState {
   mayVote: boolean;
   /** Readers wait at this node for the next commit. */
   readersWait: boolean;
+  /** The handicap that the runner has reported. {@link handicapOf} adds a low disk. */
+  handicap: number;
   /** Whether this node may begin a rest when it leads. */
   mayRest: boolean;
   /** True while the core has no deadline, and waits for the next event (`rest.ts`). */
@@ -182,6 +187,10 @@ export function mayLead(state: RaftState): boolean {
   if (!mayVote || current.index <= commitIndex) return false;
   const { membership } = log.configurations.at(previous(current.index));
   return isVoterOf(membership, config.nodeId);
+}
+
+export function handicapOf({ disk, handicap }: RaftState): number {
+  return withLowDisk(handicap, disk.low);
 }
 
 /** The peers that vote. */

@@ -1,6 +1,7 @@
 import type { LogIndex, NodeId, Term } from "../common/brand.ts";
-import { counts, leaderIdOf, type LeaderState, type RaftState } from "./state.ts";
+import { counts, handicapOf, leaderIdOf, type LeaderState, type RaftState } from "./state.ts";
 import type { PeerProgressStatus } from "./progress.ts";
+import { fitterFollower } from "./transfer.ts";
 import type { Configuration, EntryId, Role } from "./types.ts";
 
 /** A snapshot of the core's state, for `status`, invariants and tests. */
@@ -32,6 +33,10 @@ export interface RaftStatus {
   readonly repairing: boolean;
   /** The follower that this leader hands its leadership to. */
   readonly transferTo: NodeId | undefined;
+  /** What keeps this node from serving as a leader (`handicap.ts`). */
+  readonly handicap: number;
+  /** A follower that is fitter than this leader, and can take over. */
+  readonly fitter: NodeId | undefined;
   /** True while the core sends and expects no heartbeats, because the log is idle. */
   readonly resting: boolean;
   /** When this node campaigns unless it hears from a leader. Undefined on a leader and at rest. */
@@ -52,6 +57,7 @@ function followersOf(state: RaftState, leader: LeaderState): readonly PeerProgre
       lastContactMs: follower.lastContactMs,
       admitted: counts(state, peer),
       diskLow: follower.diskLow,
+      handicap: follower.handicap,
     });
   return peers;
 }
@@ -80,6 +86,8 @@ export function statusOf(state: RaftState): RaftStatus {
     ready: leader?.ready ?? false,
     repairing: leader?.repair !== undefined,
     transferTo: leader?.transfer?.to,
+    handicap: handicapOf(state),
+    fitter: leader && fitterFollower(state, leader),
     resting: state.resting,
     electionDeadlineMs:
       role.role === "leader" || state.resting ? undefined : role.electionDeadlineMs,

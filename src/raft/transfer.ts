@@ -1,10 +1,12 @@
 import type { NodeId } from "../common/brand.ts";
 import { startElection } from "./election.ts";
+import { FIT, handicapText, hasCause, mayTakeOver } from "./handicap.ts";
 import type { TimeoutNow } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import {
   counts,
   diskStalled,
+  handicapOf,
   isVoter,
   type LeaderState,
   mayLead,
@@ -13,28 +15,44 @@ import {
 } from "./state.ts";
 
 /**
- * Hands the leadership to `wanted`, or to the follower with the longest log (thesis 3.10). Until
- * then this leader appends nothing. It gives up after an election timeout, and continues to lead.
+ * Hands the leadership to `wanted`, or to the best follower (thesis 3.10). Until then this leader
+ * appends nothing. It gives up after an election timeout, and continues to lead.
  */
 export function requestTransfer(state: RaftState, wanted: NodeId | undefined): void {
   const { config, nowMs, role } = state;
   if (role.role !== "leader") return fail(state, `${config.nodeId} does not lead`);
   if (!role.ready) return fail(state, `${config.nodeId} is not ready yet`);
-  const to = wanted ?? mostAdvanced(state, role);
+  const to = wanted ?? bestSuccessor(state, role)?.peer;
   if (to === undefined) return fail(state, "no follower can take over");
   role.transfer = { to, untilMs: nowMs + config.electionTimeoutMsMax, requested: false };
   state.outbox.push({ type: "trace", event: "transfer.started", facts: { to } });
 }
 
-function mostAdvanced(state: RaftState, leader: LeaderState): NodeId | undefined {
-  let best: { readonly peer: NodeId; readonly follower: Progress } | undefined;
-  for (const [peer, follower] of leader.followers)
-    if (
-      obstacle(state, peer, follower) === undefined &&
-      follower.matchIndex > (best?.follower.matchIndex ?? -1)
-    )
-      best = { peer, follower };
-  return best?.peer;
+/** Returns the follower that should lead instead of this node because it is fitter, if any. */
+export function fitterFollower(state: RaftState, leader: LeaderState): NodeId | undefined {
+  const own = handicapOf(state);
+  const best = own === FIT ? undefined : bestSuccessor(state, leader);
+  return best !== undefined && best.follower.handicap < own ? best.peer : undefined;
+}
+
+interface Successor {
+  readonly peer: NodeId;
+  readonly follower: Progress;
+}
+
+/** Returns the fittest follower that can take over, and of those the one with the longest log. */
+function bestSuccessor(state: RaftState, leader: LeaderState): Successor | undefined {
+  let best: Successor | undefined;
+  for (const [peer, follower] of leader.followers) {
+    if (obstacle(state, peer, follower) !== undefined) continue;
+    if (best === undefined || isBetter(follower, best.follower)) best = { peer, follower };
+  }
+  return best;
+}
+
+function isBetter(one: Progress, other: Progress): boolean {
+  if (one.handicap !== other.handicap) return one.handicap < other.handicap;
+  return one.matchIndex > other.matchIndex;
 }
 
 /** Returns why `peer` cannot take over, or undefined if it can once it has the whole log. */
@@ -50,7 +68,8 @@ function obstacle(
   if (silentMs > state.config.electionTimeoutMsMin) return `${peer} does not answer`;
   if (follower.state !== "replicate") return `${peer} is not up to date`;
   if (follower.firstFaulty !== undefined) return `${peer} repairs its log`;
-  return follower.diskLow ? `the disk of ${peer} is nearly full` : undefined;
+  if (mayTakeOver(follower.handicap, handicapOf(state))) return undefined;
+  return `${peer} ${handicapText(follower.handicap)}`;
 }
 
 /**
@@ -88,6 +107,7 @@ export function recvTimeoutNow(state: RaftState, from: NodeId, { term }: Timeout
   const { hardState, installing, role } = state;
   if (role.role !== "follower" || role.leader?.leaderId !== from) return;
   if (term !== hardState.currentTerm || !isVoter(state) || !mayLead(state)) return;
-  if (diskStalled(state) || installing !== undefined) return;
+  if (diskStalled(state) || installing !== undefined || hasCause(state.handicap, "stopping"))
+    return;
   startElection(state, true);
 }

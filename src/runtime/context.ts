@@ -2,7 +2,7 @@ import type { NodeId } from "../common/brand.ts";
 import type { FatalError } from "../common/errors.ts";
 import type { FrameBlock } from "../common/frame.ts";
 import type { CompressionType } from "../common/limits.ts";
-import type { LogRef } from "../common/log-id.ts";
+import type { LogId, LogRef } from "../common/log-id.ts";
 import type { Clock, Random, Scheduler } from "../common/ports.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { Effect, RaftEvent, RaftStatus } from "../raft/index.ts";
@@ -137,6 +137,8 @@ export interface NodeContext extends Surroundings {
   readonly compactionWorkers: CompactionWorkers;
   readonly tracer: Tracer;
   readonly metrics: RuntimeMetrics;
+  /** Returns why this node cannot read another log that exists, or undefined if it can. */
+  readonly whyUnreadable: (id: LogId) => string | undefined;
   /** Halts the node because of a fatal error. */
   readonly fail: (thrown: unknown) => void;
 }
@@ -157,8 +159,8 @@ export interface LogPolicy {
    * @param isReady returns whether this node leads the log and accepts appends
    */
   timeouts(context: TimeoutsContext, isReady: () => boolean): Timeouts;
-  /** Runs a transfer of the leadership to a preferred leader. It may delay or skip the transfer. */
-  handOver(transfer: () => Promise<unknown>): void;
+  /** Runs a transfer of the leadership in its turn. Unless it `isNeeded`, it may be skipped. */
+  handOver(transfer: () => Promise<unknown>, options?: { readonly isNeeded: boolean }): void;
 }
 
 interface DefaultLog {

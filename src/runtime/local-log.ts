@@ -35,6 +35,7 @@ export interface LogHost {
   /** Returns the offsets of a log, or undefined if it is not open on this node. */
   readonly rangeOf: (logId: LogId) => ReadRange | undefined;
   readonly isDeleted: (logId: LogId) => boolean;
+  readonly whyUnreadable: NodeContext["whyUnreadable"];
   fail(thrown: unknown): void;
 }
 
@@ -92,6 +93,7 @@ export class LocalLog implements LogApi {
       logRef,
       defaultLog,
       budgets: host.budgets,
+      whyUnreadable: host.whyUnreadable,
       closed: this.#closing.signal,
       transport: parts.connect(this.peerHandler),
       // Errors of a deleted log are ignored, because work in progress finds its files closed or
@@ -213,8 +215,7 @@ export class LocalLog implements LogApi {
    * Transfers leadership if this node leads. If no other node can take over, it remains the leader.
    */
   async resign(): Promise<void> {
-    if (this.#replica?.leader.role !== "leader") return;
-    await this.#replica.transfer.request(undefined).catch(() => undefined);
+    await this.#replica?.fitness.resign();
   }
 
   /** Stops starting new work, and fails all waiting calls with `error`. */

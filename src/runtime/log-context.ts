@@ -18,7 +18,7 @@ import { RECORDED_EVENTS, Tracer } from "./tracer.ts";
 
 /** The parts of a context that each log has in addition to the ports of its node. */
 export interface LogParts
-  extends Pick<NodeContext, "budgets" | "defaultLog" | "fail" | "transport"> {
+  extends Pick<NodeContext, "budgets" | "defaultLog" | "fail" | "transport" | "whyUnreadable"> {
   readonly options: NodeOptions;
   readonly registry: NodeMetrics;
   readonly logRef: LogRef;
@@ -81,6 +81,7 @@ export function logContext(ports: NodePorts, parts: LogParts): NodeContext {
     compactionWorkers: ports.compactionWorkers ?? inlineWorkers(runPorts),
     tracer: new Tracer(nodeId, clock, trace, traceDetails, logRef, recordedEvents),
     metrics,
+    whyUnreadable: parts.whyUnreadable,
     fail,
   };
 }
@@ -104,9 +105,11 @@ function choicesForNamedLog(ports: NodePorts, { budgets, closed, logRef }: LogPa
       tick,
       timeouts: (context, isReady) => new TimeoutsInTurns(context, isReady),
       // After a restart, a third of all logs want a transfer at once. A transfer can wait, but an
-      // election cannot, so transfers are skipped while syncs are waiting.
-      handOver: (transfer) =>
-        void handOvers.run(async () => (sharedDisk.syncs.areWaiting() ? undefined : transfer())),
+      // election cannot, so those transfers are skipped while syncs are waiting.
+      handOver: (transfer, options) =>
+        void handOvers.run(async () => {
+          if (options?.isNeeded === true || !sharedDisk.syncs.areWaiting()) await transfer();
+        }),
     },
   };
 }

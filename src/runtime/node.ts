@@ -86,6 +86,7 @@ export class LogNode implements NodeApi {
         const { catalogue } = this.#default.recoveredReplica?.state ?? {};
         return id !== DEFAULT_LOG.id && catalogue !== undefined && hasDeleted(catalogue, id);
       },
+      whyUnreadable: (id) => this.#whyUnreadable(id),
       fail: (thrown) => this.#halt(thrown),
     };
     this.nodeId = options.nodeId;
@@ -217,7 +218,7 @@ export class LogNode implements NodeApi {
   /**
    * Prepares a shutdown by transferring the leadership of every log that this node leads, so that
    * no client waits for an election. If a transfer fails, the others elect a leader after this node
-   * has closed.
+   * has closed. This node accepts no leadership afterwards.
    */
   async resign(): Promise<void> {
     await Promise.all(this.#all().map((log) => log.resign()));
@@ -241,6 +242,15 @@ export class LogNode implements NodeApi {
 
   #all(): readonly LocalLog[] {
     return [this.#default, ...this.#named.all()];
+  }
+
+  #whyUnreadable(id: LogId): string | undefined {
+    const replica = this.find(id)?.recoveredReplica;
+    const why = replica === undefined ? "it is not open here" : replica.leader.stoppedBy?.message;
+    if (why === undefined) return undefined;
+    const { logs = [] } = this.#default.recoveredReplica?.state.catalogue ?? {};
+    const log = [DEFAULT_LOG, ...logs].find((one) => one.id === id);
+    return log && `it needs the log ${log.name}, but ${why}`;
   }
 
   #ownProblems(): readonly Problem[] {

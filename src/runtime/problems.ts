@@ -29,6 +29,10 @@ export const PROBLEM_KINDS = {
     severity: "warning",
     fix: "check the remote storage and its settings on this node: its disk fills meanwhile",
   },
+  sourceUnreadable: {
+    severity: "warning",
+    fix: "remove that cause: until then this node leaves the leadership of this log to the others",
+  },
   unknownDirectory: {
     severity: "warning",
     fix: "move it away if nobody needs it, and restart the node",

@@ -25,8 +25,11 @@ export function checkedSource(
 ): SourceId | undefined {
   const stored = log.replica().cursors.find("group", group)?.source;
   const other = given === log.id ? undefined : given;
-  for (const id of new Set([stored, other]))
-    if (id !== undefined) checkSource(node, group, id, "inspect", rights);
+  for (const id of new Set([stored, other])) {
+    if (id === undefined) continue;
+    log.replica().fitness.needsSource(id);
+    checkSource(node, group, id, "inspect", rights);
+  }
   return other;
 }
 

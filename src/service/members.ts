@@ -106,7 +106,11 @@ export async function changeMember(
   if (refusal !== undefined) throw isLost ? notThere(request) : refusal;
   // A leader that is to be removed transfers leadership first. The next leader then makes the
   // change, and no client waits for an election.
-  if (!wanted.voters.includes(log.nodeId)) await replica.transfer.request();
+  if (!wanted.voters.includes(log.nodeId))
+    await replica.transfer.request().catch((thrown: unknown) => {
+      // No other node is fit to take over, so this one steps down when it is removed.
+      if (LogError.from(thrown).code !== "ABORTED") throw thrown;
+    });
   await replica.members.change(wanted);
   // Until the node has left every log, another log may still need its vote.
   if (request.change === "remove") await replica.members.left(request.nodeId);

@@ -29,11 +29,12 @@ const DETAILED_JOBS = MAX_OPEN_JOBS / 2;
  * @throws LogError PERMISSION_DENIED unless the caller may read it, LOG_NOT_FOUND if it is deleted
  */
 export function readableSource(
-  { node }: ServiceContext,
+  { log, node }: ServiceContext,
   queue: string,
   sourceId: LogId,
   { rights = ALL_RIGHTS }: ServerCall,
 ): SourceReader {
+  log.replica().fitness.needsSource(sourceId);
   const source = sourceLog(node, sourceId);
   if (source === undefined) throw deletedSource(queue, "queue");
   if (!grants(rights, "inspect", source.name))

@@ -41,6 +41,7 @@ export function toAppendEntriesResponse(
     diskLow,
     wallMs,
     readersWait,
+    handicap: result.handicap,
   };
   return firstFaulty === undefined ? whole : { ...whole, firstFaulty };
 }
@@ -62,6 +63,7 @@ export function fromAppendEntriesResponse(response: AppendEntriesResponse): Peer
     readRound,
     diskLow,
     readersWait: response.readersWait || undefined,
+    handicap: response.handicap,
     ...(firstFaulty === undefined ? {} : { firstFaulty: firstFaulty as LogIndex }),
   };
   return { message, frames: [], prevChain: 0, clockMs: unlessZero(response.wallMs) };

@@ -25,7 +25,8 @@ const EVENTS: Decisions = {
     log.created log.deleted log.listRepaired segment.rolled segment.sealed segment.deleted
     segment.compressed segment.uploaded segment.rebuilt snapshot.taken period.started
     compaction.started compaction.finished entry.repaired entry.discarded scrub.passed
-    snapshot.sent snapshot.received snapshot.installed snapshot.mended queue.stalled`,
+    snapshot.sent snapshot.received snapshot.installed snapshot.mended
+    replica.unfit replica.fit leader.unfit`,
   "leader: balsa_raft_has_leader": "election.lost leader.steppedDown",
   "members: balsa_node_waiting": "cluster.waiting",
   "members: balsa_peer_reachable": "node.stopped node.halted node.unreached peer.refused",
@@ -41,6 +42,7 @@ const EVENTS: Decisions = {
   keyAwaited: "key.awaited",
   keyIndex: "keys.rebuilding",
   remoteDelayed: "remote.delayed",
+  sourceUnreadable: "queue.stalled",
   unknownDirectory: "log.unknown",
   unknownObjects: "remote.unknown",
   upkeepDelayed: "upkeep.delayed",

@@ -117,7 +117,13 @@ describe("A leader that has not recovered the source yet", () => {
     });
     await cluster.sleep(17_000);
     expect(await cluster.leader({ log: "bills" })).not.toBe(leader);
+    // It is the preferred leader, but leads again only once it can read the source.
+    for (let seconds = 0; seconds < 30; seconds += 2) {
+      await cluster.sleep(2000);
+      expect(await cluster.leader({ log: "bills" })).not.toBe(leader);
+    }
     spy.mockRestore();
+    await cluster.until(async () => (await cluster.leader({ log: "bills" })) === leader);
     await order(["1"]);
     expect(await written(1)).toEqual(["bill 1"]);
     expect(runs).toHaveLength(2);

@@ -150,6 +150,7 @@ export class FakeNode implements NodeApi, LogApi {
       maintenance: this.maintenance,
       members: this.members,
       transfer: { request: (to) => this.transferLeadership(to) },
+      fitness: { needsSource: () => undefined },
       fileServer: { read: (file, position) => this.readFile(file, position) },
       terms: () => this.terms(),
     };

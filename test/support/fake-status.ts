@@ -29,6 +29,8 @@ export function fakeStatus(node: FakeNode): NodeStatus {
       firstFaulty: undefined,
       repairing: false,
       transferTo: undefined,
+      handicap: 0,
+      fitter: undefined,
       resting: false,
       electionDeadlineMs: undefined,
       peers: [],

@@ -3,6 +3,7 @@ import { LogError } from "../../common/errors.ts";
 import { type Membership, membersOf } from "../../common/membership.ts";
 import type { Cancel } from "../../common/ports.ts";
 import type { LogDescriptor } from "../../statemachine/catalogue.ts";
+import { mayTakeOver } from "../../raft/handicap.ts";
 import type { LocalLog } from "../local-log.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { NamedLogs } from "./named-logs.ts";
@@ -139,9 +140,13 @@ export class LogMembers {
     await this.#defaultLog.replica().reader.gate.pass();
     const next = this.#next(replica);
     if (next === undefined) return;
-    const { members, transfer } = replica;
+    const { core, members, transfer } = replica;
     const down = members.unavailable();
-    const successor = members.present().voters.find((v) => next.voters.includes(v) && !down.has(v));
+    const { handicap, peers } = core.status();
+    const isAble = (voter: NodeId): boolean =>
+      !down.has(voter) &&
+      peers.some((one) => one.peer === voter && mayTakeOver(one.handicap, handicap));
+    const successor = members.present().voters.find((v) => next.voters.includes(v) && isAble(v));
     const leaves = !next.voters.includes(this.#defaultLog.nodeId);
     // A leader that must leave hands over first, so that clients do not wait for an election.
     if (leaves && successor !== undefined) await transfer.request(successor);
@@ -153,7 +158,8 @@ export class LogMembers {
    * behind, so each catches up before the decision.
    */
   async #drop(nodeId: NodeId): Promise<void> {
-    const { members, state } = this.#defaultLog.replica();
+    const { fitness, members, state } = this.#defaultLog.replica();
+    for (const { id } of state.catalogue.logs) fitness.needsSource(id);
     const replicas = state.catalogue.logs.map(({ id }) => this.#named.get(id).replica());
     await Promise.all(replicas.map(({ reader }) => reader.gate.pass()));
     if (this.awaitedBy(nodeId).length === 0) await members.drop(nodeId);

@@ -1,5 +1,8 @@
 import { type NodeId, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
+import { listed } from "../../common/event-text.ts";
+import { hasCause } from "../../raft/handicap.ts";
+import type { RaftStatus } from "../../raft/status.ts";
 import type { RejectReason, Role } from "../../raft/types.ts";
 import type { ClusterMembers } from "../cluster-members.ts";
 
@@ -75,11 +78,6 @@ export class Leadership {
         term: this.term,
         hint: "send again a little later, or send less at a time",
       });
-    if (reason === "storageFull")
-      return new LogError("STORAGE_FULL", "too little disk space is left on a majority", {
-        term: this.term,
-        hint: "free space on the nodes' disks; appends go on by themselves",
-      });
     if (reason === "membersChanging") {
       const { latestChange } = this.#members;
       const which = latestChange === "" ? "" : `: ${latestChange}`;
@@ -105,6 +103,21 @@ export class Leadership {
       term: this.term,
       leader,
     });
+  }
+
+  /** Returns the error for an append that the core has refused because disks are nearly full. */
+  storageFull({ fitter, handicap, nodeId, peers }: RaftStatus): LogError {
+    const { voters } = this.#members;
+    const isOwn = hasCause(handicap, "lowDisk");
+    const others = peers.filter(({ diskLow }) => diskLow);
+    const full = [...(isOwn ? [nodeId] : []), ...others.map(({ peer }) => peer)].sort();
+    const why = isOwn ? `${nodeId} leads this log` : "the other nodes that answer are no majority";
+    const message = `too little disk space is left on ${listed(full)}, and ${why}`;
+    const handsOver = isOwn && fitter !== undefined && 2 * full.length < voters.length;
+    const hint = handsOver
+      ? `try again: ${nodeId} is handing the leadership to a node that has room`
+      : "free space there, and start the nodes that are down; appends go on by themselves";
+    return this.stoppedBy ?? new LogError("STORAGE_FULL", message, { term: this.term, hint });
   }
 
   /**

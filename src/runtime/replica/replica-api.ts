@@ -1,4 +1,5 @@
 import type { LogIndex, Offset } from "../../common/brand.ts";
+import type { LogId } from "../../common/log-id.ts";
 import type { RaftStatus } from "../../raft/status.ts";
 import type { LogTerms } from "../../raft/types.ts";
 import type { FilePiece, FileWanted } from "../../transport/peer-transport.ts";
@@ -22,9 +23,16 @@ export interface ReplicaApi {
   readonly maintenance: MaintenanceApi;
   readonly members: MembersApi;
   readonly transfer: TransferApi;
+  readonly fitness: FitnessApi;
   readonly fileServer: FileServerApi;
   /** Returns the terms of all entries in the log. */
   terms(): LogTerms;
+}
+
+/** Decides whether this node should lead the log. */
+export interface FitnessApi {
+  /** Notes that a call needs another log. This node is unfit while it cannot read that log. */
+  needsSource(id: LogId): void;
 }
 
 /** Serves the files of a log for backups. */

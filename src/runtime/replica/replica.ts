@@ -21,6 +21,7 @@ import { CoreLoop } from "./core-loop.ts";
 import { Effects } from "./effects.ts";
 import { awaitedKey, needKeys } from "./encryption.ts";
 import { EntryRepair } from "./entry-repair.ts";
+import { Fitness } from "./fitness/fitness.ts";
 import { groupStatistics, type ReplicaStatistics, type SourceLogs } from "./gauges.ts";
 import { KeyIndex } from "./history/key-index.ts";
 import { Leadership } from "./leadership.ts";
@@ -63,6 +64,7 @@ export class Replica implements ReplicaApi {
   readonly cursors: Cursors;
   readonly queues: Queues;
   readonly transfer: LeadershipTransfer;
+  readonly fitness: Fitness;
   readonly reader: LogReader;
   readonly compactedKeys: CompactedKeys;
   readonly keyIndex: KeyIndex;
@@ -110,7 +112,7 @@ export class Replica implements ReplicaApi {
     this.proposals = new ProposalQueue(context, this.reader.gate, this);
     this.cursors = new Cursors(context, this.proposals, this.reader.gate);
     this.transfer = new LeadershipTransfer(context, this.proposals);
-    this.queues = new Queues(context, this.proposals, this.reader.gate, this.transfer);
+    this.queues = new Queues(context, this.proposals, this.reader.gate);
     this.messages = new PeerMessages(context);
     const pins = new TransferPins(
       () => MAX_HELD_BACK_SEGMENTS * this.proposals.settings.segmentBytes,
@@ -134,6 +136,7 @@ export class Replica implements ReplicaApi {
       this.fileRepair,
     ]);
     this.members = new MemberChanges(context, this.proposals, this.transfer, this.snapshotSender);
+    this.fitness = new Fitness(context, this, tier);
     this.#effects = new Effects(context, this, this.#applier);
     core.attach((effect, payload) => this.#effects.run(effect, payload));
     this.leader.onChange((led) => this.#leaderChanged(led));
@@ -230,6 +233,7 @@ export class Replica implements ReplicaApi {
     this.compactedKeys.applied();
     this.keyIndex.applied();
     this.maintenance.start(this.#restored);
+    this.fitness.start();
     for (const peer of members.peers) {
       const admitted = this.#context.validation.marks.isAdmitted(peer);
       core.post({ type: "peerAdmitted", peer, admitted });
@@ -269,14 +273,13 @@ export class Replica implements ReplicaApi {
     const leadsCluster = this.#context.policy.managesCluster && this.leader.role === "leader";
     const own = problemsOf({
       diskStalled: this.core.diskStall,
-      diskSlow: this.transfer.slowDisk,
       fileCorrupt: this.fileRepair.awaited,
       upkeepDelayed: this.#cleaner.delay,
       keyIndex: this.keyIndex.delay,
       clock: leadsCluster ? this.#context.time.wrongClocks : undefined,
       keyAwaited: leadsCluster ? awaitedKey(this.#context) : undefined,
     });
-    return [...own, ...this.#tier.problems];
+    return [...own, ...this.fitness.problems, ...this.#tier.problems];
   }
 
   /**
@@ -383,6 +386,7 @@ export class Replica implements ReplicaApi {
     this.fileServer.stop();
     this.#ended = this.maintenance.stop();
     this.members.stop(error);
+    this.fitness.stop();
     this.transfer.stop(error);
     this.queues.stop(error);
     this.proposals.close(error);
@@ -435,7 +439,7 @@ export class Replica implements ReplicaApi {
     this.#allowRest(state.clusterVersion);
     this.#followMembers(state.configuration);
     this.proposals.acknowledge(index, term);
-    this.transfer.applied(index);
+    this.fitness.applied(index);
     this.reader.applied(term === leader.term);
     this.compactedKeys.applied();
     this.keyIndex.applied();
@@ -545,7 +549,7 @@ class LogEvents implements LogListener {
     this.#context.tracer.detail("disk.synced", { index: last.index, ofTerm: last.term });
     this.replica?.proposals.traced.synced(last.index);
     this.replica?.core.post({ type: "entriesPersisted", last });
-    this.replica?.transfer.persisted(last.index);
+    this.replica?.fitness.persisted(last.index);
   }
 
   failed(error: FatalError): void {

@@ -126,7 +126,9 @@ function checkNeedless(record: RunRecord, found: Findings): void {
         ({ atMs: fromMs, untilMs = Infinity, mayHalt }) =>
           fromMs <= atMs && (untilMs >= atMs - settleMs || mayHalt !== undefined),
       );
-    if (shaken || atMs - sinceMs <= settleMs) continue;
+    // A leader may hand over some time after the fault that made it unfit has ended.
+    const wasUnfit = trace.some((one) => one.event === "leader.unfit" && one.term === leader.term);
+    if (wasUnfit || shaken || atMs - sinceMs <= settleMs) continue;
     found.add(
       `${node} stands for term ${term} at ${atMs} ms, though a majority has heard ${leader.node} ` +
         `since ${sinceMs} ms and links are all that is broken`,

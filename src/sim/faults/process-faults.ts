@@ -102,14 +102,12 @@ function resign(injection: FaultInjection): void {
   const host = injection.simulation.running.find(isLeader);
   if (host?.node === undefined) return injection.skip();
   const { process } = host;
-  injection.begin({})();
-  const end = (): void => {
+  // A node that has resigned never leads again, so it also ends if the faults end before it does.
+  const end = injection.begin({}, () => {
     if (!process.alive || host.process !== process) return;
     injection.endProcess(host, "kill");
     injection.restartSoon(host);
-  };
-  // If all faults have ended by then, the node is not killed, because nothing would restart it
-  // (seed 491).
+  });
   void host.node.resign().then(() => injection.after(0, end));
 }
 

@@ -112,11 +112,12 @@ const DISK_LOW = 0x28;
 const WALL_MS = 0x38;
 const READERS_WAIT = 0x40;
 
-/** Encodes a response that reports neither a conflict nor a corrupt entry. */
+/** Encodes a response that reports no conflict, corrupt entry or handicap. */
 export function encodePlainResult(message: AppendEntriesResponse): Buffer | undefined {
   const { term, matchIndex, readRound, conflict, diskLow, firstFaulty, wallMs, readersWait } =
     message;
-  if (conflict !== null || firstFaulty !== undefined) return undefined;
+  if (conflict !== null || firstFaulty !== undefined || message.handicap !== undefined)
+    return undefined;
   if (!isPlain(term) || !isPlain(matchIndex)) return undefined;
   if (!isPlain(readRound) || !isPlain(wallMs)) return undefined;
   const numbers = varintSize(term) + varintSize(matchIndex) + varintSize(readRound);

@@ -174,6 +174,8 @@ export interface AppendEntriesResponse {
   readonly wallMs: number;
   /** True if readers are waiting at the follower, so that the leader reports commits at once. */
   readonly readersWait?: boolean | undefined;
+  /** What else keeps the follower from serving as a leader, with one bit for each cause. */
+  readonly handicap?: number | undefined;
 }
 
 /** Tells the leader where to continue when prev_log_index did not match. */

@@ -139,6 +139,8 @@ export function describeEvent(event: RaftEvent): string {
       return event.waiting ? "has readers that wait" : "has no readers that wait";
     case "readRequested":
       return `is asked for read ${event.requestId}`;
+    case "handicapChanged":
+      return `has the handicap ${event.handicap}`;
     case "transferRequested":
       return `is to hand its leadership to ${event.to ?? "another node"}`;
     default:

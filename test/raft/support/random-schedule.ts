@@ -55,6 +55,8 @@ export class RandomSchedule {
     if (kind < 67) return this.#rot(id, choice);
     if (kind < 69) return cluster.fetches.ask(id);
     if (kind < 71) return void cluster.fetches.answer(kind < 70 ? 0 : choice);
+    if (kind < 72 && choice % 5 === 0)
+      return cluster.nodes.get(id)?.step({ type: "handicapChanged", handicap: choice % 4 });
     if (kind < 72)
       return cluster.nodes.get(id)?.step({ type: "diskSpaceChanged", low: choice % 3 === 0 });
     if (kind < 74) return this.#trim(id, choice);

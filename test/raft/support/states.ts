@@ -29,6 +29,8 @@ export const FOLLOWER: RaftStatus = {
   ready: false,
   repairing: false,
   transferTo: undefined,
+  handicap: 0,
+  fitter: undefined,
   resting: false,
   electionDeadlineMs: 500,
   peers: [],
@@ -44,6 +46,7 @@ export const PEER: PeerProgressStatus = {
   lastContactMs: 0,
   admitted: true,
   diskLow: false,
+  handicap: 0,
 };
 
 export const LEADER: RaftStatus = {

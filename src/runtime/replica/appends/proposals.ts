@@ -256,7 +256,9 @@ export class ProposalQueue {
   /** Called when the core refuses the entries of `group` from position `from` on. */
   rejected(group: readonly ProposedEntry[], from: number, reason: RejectReason): void {
     this.#context.tracer.detail("append.rejected", { count: group.length - from, reason });
-    const error = this.#context.leader.refusal(reason);
+    const { core, leader } = this.#context;
+    const error =
+      reason === "storageFull" ? leader.storageFull(core.status()) : leader.refusal(reason);
     this.#cut = error;
     this.#context.metrics.proposals.failed(group.length - from, error.code);
     for (const { producer, settle } of group.slice(from)) {

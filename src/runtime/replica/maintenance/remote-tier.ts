@@ -30,11 +30,15 @@ import { checkpointBefore } from "./checkpoints.ts";
 const RETRY_MS = 5000;
 /** How long an object that could not be replaced is skipped, so that the others are tried first. */
 const REPLACE_AGAIN_MS = 600_000;
+/** After so many failures in a row, another node may do better with the store. */
+const LASTING_FAILURES = 6;
+/** Only a leader writes to the store, so a node that has failed may lead again after this time. */
+const UNUSABLE_MS = 600_000;
 /** The maximum number of objects that one entry reports as deleted. */
 const MAX_ERASED = 100;
 
 const NO_STORE =
-  "this node leads and has no remote storage, so nothing is copied there; next: set " +
+  "this node has no remote storage, so nothing is copied there while it leads; next: set " +
   "remote.storage.location on every node";
 
 /** One kind of work with the store. A failure delays no other kind. */
@@ -44,6 +48,8 @@ interface Task {
   pausedUntilMs: number;
   /** The reason for the last delay. */
   delayedBy: string | undefined;
+  /** The number of failures in a row while this node led, and the time of the last one. */
+  failures?: { readonly count: number; readonly lastMs: number } | undefined;
 }
 
 /**
@@ -122,14 +128,30 @@ export class RemoteTier {
   }
 
   get problems(): readonly Problem[] {
-    const lacksStore = this.#context.remote.store === undefined && this.#copies;
     const failed = this.#tasks.find(({ delayedBy }) => delayedBy !== undefined);
     return problemsOf({
-      remoteDelayed: lacksStore
-        ? NO_STORE
-        : failed && `cannot move old segments: ${failed.delayedBy}`,
+      remoteDelayed: failed ? `cannot move old segments: ${failed.delayedBy}` : this.#whyUnusable(),
       unknownObjects: this.#leads ? this.#unknownObjects : undefined,
     });
+  }
+
+  #whyUnusable(): string | undefined {
+    if (!this.isUnusable) return undefined;
+    if (this.#context.remote.store === undefined) return NO_STORE;
+    return "it kept failing to move old segments within the last ten minutes";
+  }
+
+  /** Whether the log needs a store that this node lacks, or kept failing to use as leader. */
+  get isUnusable(): boolean {
+    const { clock, remote, state } = this.#context;
+    if (state.settings?.remoteStorageEnable !== true) return false;
+    if (remote.store === undefined) return true;
+    return this.#tasks.some(
+      ({ failures }) =>
+        failures !== undefined &&
+        failures.count >= LASTING_FAILURES &&
+        clock.nowMs() - failures.lastMs < UNUSABLE_MS,
+    );
   }
 
   /** Starts no further tasks. It does not wait for a running task, because the store may hang. */
@@ -153,10 +175,13 @@ export class RemoteTier {
     try {
       const isBusy = await task.run(store);
       task.delayedBy = undefined;
+      if (this.#leads) task.failures = undefined;
       return isBusy;
     } catch (thrown) {
       if (!(thrown instanceof LogError) && !(thrown instanceof FileCorruption)) throw thrown;
       task.pausedUntilMs = clock.nowMs() + RETRY_MS;
+      if (this.#leads)
+        task.failures = { count: (task.failures?.count ?? 0) + 1, lastMs: clock.nowMs() };
       const { message: reason } = thrown;
       const isKnown = this.#tasks.some(({ delayedBy }) => delayedBy === reason);
       if (!isKnown && !this.#stopped) tracer.trace("remote.delayed", { reason });

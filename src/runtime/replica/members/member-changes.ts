@@ -12,7 +12,9 @@ import {
 import type { Cancel } from "../../../common/ports.ts";
 import { type Deferred, deferred } from "../../../common/promises.ts";
 import { changeTo } from "../../../raft/membership.ts";
+import { mayTakeOver } from "../../../raft/handicap.ts";
 import type { PeerProgressStatus } from "../../../raft/progress.ts";
+import type { RaftStatus } from "../../../raft/status.ts";
 import type { SegmentStatus, Voter } from "../../../storage/types.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
@@ -275,7 +277,8 @@ export class MemberChanges implements MembersApi {
     const { core, nodeId, scheduler } = this.#context;
     this.#cancel?.();
     if (!this.#proposals.open) return;
-    const { commitIndex, configuration, peers, resting } = core.status();
+    const status = core.status();
+    const { commitIndex, configuration, peers, resting } = status;
     const { learners = [], outgoing, preferred = [], promotions = [] } = configuration.membership;
     // Before the first change the log names no members, so nothing can be due.
     if (configuration.index === 0 && preferred.length === 0) return;
@@ -290,7 +293,7 @@ export class MemberChanges implements MembersApi {
       peers.some((peer) => peer.peer === promotion.nodeId && this.#isClose(peer)),
     );
     if (due !== undefined) return this.#promote(due);
-    this.#preferLeader(preferred, peers, commitIndex);
+    this.#preferLeader(preferred, status);
   }
 
   #observe(learners: readonly NodeId[], peers: readonly PeerProgressStatus[]): void {
@@ -347,19 +350,17 @@ export class MemberChanges implements MembersApi {
     });
   }
 
-  #preferLeader(
-    preferred: readonly NodeId[],
-    peers: readonly PeerProgressStatus[],
-    commitIndex: LogIndex,
-  ): void {
+  #preferLeader(preferred: readonly NodeId[], { commitIndex, handicap, peers }: RaftStatus): void {
     const { clock, nodeId, options } = this.#context;
     const nowMs = clock.nowMs();
     const own = preferred.indexOf(nodeId);
     const better = preferred.slice(0, own < 0 ? preferred.length : own);
-    const connected = peers.filter((peer) =>
-      isConnected(peer, nowMs, options.electionTimeoutMsMin),
+    const able = peers.filter(
+      (peer) =>
+        isConnected(peer, nowMs, options.electionTimeoutMsMin) &&
+        mayTakeOver(peer.handicap, handicap),
     );
-    const next = this.#preference.choose(nowMs, better, connected, commitIndex);
+    const next = this.#preference.choose(nowMs, better, able, commitIndex);
     // If the voter fails to take over, it must be healthy for the full time again before the next
     // try.
     if (next === undefined) return;

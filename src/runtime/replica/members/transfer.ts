@@ -7,7 +7,10 @@ import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { NewLeader } from "./members-api.ts";
 
-const SLOW_SHOWN_MS = 600_000;
+/** The longest time that a stopping leader waits for a follower that has become silent. */
+const STOP_PATIENCE_MS = 3000;
+/** Once it has stepped down, it waits this long for the name of the winner, to tell its clients. */
+const SUCCESSOR_PATIENCE_MS = 500;
 
 interface Running {
   readonly done: Deferred<NewLeader>;
@@ -20,9 +23,7 @@ interface Running {
 export class LeadershipTransfer {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
-  readonly #disk = new SlowDiskWatch();
   #running: Running | undefined;
-  #slowAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: ReplicaContext, proposals: ProposalQueue) {
     this.#context = context;
@@ -58,33 +59,21 @@ export class LeadershipTransfer {
   }
 
   /**
-   * Called when the entries up to `index` are applied, which means that a majority has them on
-   * disk.
+   * Hands over if this node leads. The other nodes may be stopping too, so the wait is short, and
+   * does not grow with the election timeout. They elect a leader without this node if they can.
    */
-  applied(index: LogIndex): void {
-    if (this.#context.leader.role === "leader")
-      this.#disk.applied(index, this.#context.clock.nowMs());
-  }
-
-  /**
-   * Called when this node has the entries up to `index` on disk. A leader with a slow disk
-   * transfers the leadership.
-   */
-  persisted(index: LogIndex): void {
-    if (!this.#disk.persisted(index, this.#context.clock.nowMs())) return;
-    this.#context.tracer.trace("disk.slow");
-    this.#slowAtMs = this.#context.clock.nowMs();
-    // If no other node can take over, this one continues, and tries again later.
-    this.request(undefined).catch(() => undefined);
-  }
-
-  /**
-   * A warning if this node's disk was recently found to be slow. Only a leader can compare its disk
-   * with the others.
-   */
-  get slowDisk(): string | undefined {
-    if (this.#context.clock.nowMs() - this.#slowAtMs > SLOW_SHOWN_MS) return undefined;
-    return "its disk was much slower than those of the others within the last ten minutes";
+  async beforeStop(): Promise<void> {
+    const { leader, scheduler } = this.#context;
+    if (leader.role !== "leader") return;
+    const { promise, resolve } = deferred<void>();
+    const end = (): void => resolve();
+    const timers = [scheduler.after(STOP_PATIENCE_MS, end)];
+    leader.onChange((led) => {
+      if (led && leader.role !== "leader") timers.push(scheduler.after(SUCCESSOR_PATIENCE_MS, end));
+    });
+    (this.#running?.done.promise ?? this.request(undefined)).then(end, end);
+    await promise;
+    for (const cancel of timers) cancel();
   }
 
   /** Ends a transfer that failed. This node still leads, and accepts appends again. */
@@ -96,7 +85,6 @@ export class LeadershipTransfer {
   /** Called at every change of role, term or leader. */
   leaderChanged(): void {
     const { leaderId, role, term } = this.#context.leader;
-    this.#disk.reset();
     if (role !== "leader" && leaderId !== undefined) this.#end()?.resolve({ leaderId, term });
     // The other node lost the election, and this node won the next one, so appends must stop
     // waiting.
@@ -132,7 +120,7 @@ export class PreferredLeader {
   /**
    * Returns the voter that should take over now, if there is one.
    * @param better the voters that are preferred to this node, the most preferred one first
-   * @param peers the peers that answer
+   * @param peers the peers that answer and are fit enough to take over
    */
   choose(
     nowMs: number,
@@ -142,11 +130,11 @@ export class PreferredLeader {
   ): NodeId | undefined {
     const healthy = new Set(
       peers
-        .filter(({ admitted, diskLow, matchIndex, state }) => {
+        .filter(({ admitted, matchIndex, state }) => {
           // A peer that has all entries committed at the previous call is not slower than a
           // majority.
           const isUpToDate = state === "replicate" && matchIndex >= this.#commitIndex;
-          return admitted && !diskLow && isUpToDate;
+          return admitted && isUpToDate;
         })
         .map(({ peer }) => peer),
     );
@@ -161,55 +149,5 @@ export class PreferredLeader {
     );
     if (next !== undefined) this.#healthySinceMs.clear();
     return next;
-  }
-}
-
-/** An entry is late if it reaches this node's disk this long after it was on a majority. */
-const LATE_MS = 50;
-/** A leader transfers the leadership when all entries have been late for this long. */
-const SLOW_MS = 10_000;
-/** Fewer late entries than this do not prove that the disk is slow. */
-const LATE_ENTRIES_MIN = 10;
-
-/**
- * Compares a leader's disk with those of the others: an entry may be committed, and applied, before
- * the leader itself has it on disk (thesis 10.2.1).
- */
-export class SlowDiskWatch {
-  #persisted = 0;
-  /**
-   * An entry that a majority has on disk and this node does not, with the time since which that is
-   * so.
-   */
-  #awaited: { readonly index: LogIndex; readonly sinceMs: number } | undefined;
-  #slowSinceMs: number | undefined;
-  #lateEntries = 0;
-
-  applied(index: LogIndex, nowMs: number): void {
-    if (index <= this.#persisted) this.reset();
-    else this.#awaited ??= { index, sinceMs: nowMs };
-  }
-
-  /** Records a sync, and returns whether the disk has been slow for long enough to hand over. */
-  persisted(index: LogIndex, nowMs: number): boolean {
-    this.#persisted = index;
-    const awaited = this.#awaited;
-    if (awaited === undefined || index < awaited.index) return false;
-    this.#awaited = undefined;
-    if (nowMs - awaited.sinceMs < LATE_MS) this.reset();
-    else {
-      this.#slowSinceMs ??= awaited.sinceMs;
-      this.#lateEntries++;
-    }
-    const slowMs = nowMs - (this.#slowSinceMs ?? nowMs);
-    if (slowMs < SLOW_MS || this.#lateEntries < LATE_ENTRIES_MIN) return false;
-    this.reset();
-    return true;
-  }
-
-  reset(): void {
-    this.#awaited = undefined;
-    this.#slowSinceMs = undefined;
-    this.#lateEntries = 0;
   }
 }

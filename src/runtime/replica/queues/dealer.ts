@@ -22,8 +22,8 @@ const NO_OUTCOMES: ReadonlySet<Outcome> = new Set();
 /** The parts of the replica that a dealer uses. */
 export interface DealerPorts {
   readonly proposals: Pick<ProposalQueue, "appendForQueue">;
-  /** Asks another node to take over the leadership, because this one cannot read the source. */
-  handOver(reason: LogError): void;
+  /** Reports that this node cannot read the source. `retry` rejects for as long as that is so. */
+  stalled(reason: LogError, retry: () => Promise<void>): void;
 }
 
 /**
@@ -182,12 +182,15 @@ export class Dealer {
     if (this.#reader === undefined || this.pool.connected().length === 0)
       return this.#stopReading();
     const { jobRecordBytes } = this.#context.budgets.limits;
-    this.#records ??= new JobRecords(this.#queue, this.#reader, jobRecordBytes, {
-      clock: this.#context.clock,
-      scheduler: this.#context.scheduler,
-      ended: () => this.#wake(),
-      stalled: (error) => this.#ports.handOver(error),
-    });
+    const records: JobRecords =
+      this.#records ??
+      new JobRecords(this.#queue, this.#reader, jobRecordBytes, {
+        clock: this.#context.clock,
+        scheduler: this.#context.scheduler,
+        ended: () => this.#wake(),
+        stalled: (error) => this.#ports.stalled(error, () => records.retry()),
+      });
+    this.#records = records;
     try {
       this.#records.follow();
     } catch (thrown) {

@@ -56,6 +56,8 @@ export class JobRecords implements KnownRecords {
   readonly #compacted = new Set<number>();
   readonly #aheadLoop: ReadLoop;
   readonly #openLoop: ReadLoop;
+  /** The offset of the last read that failed. */
+  #failedAt: Offset | undefined;
 
   constructor(queue: Queue, reader: SourceReader, maxBytes: number, ports: ReadLoopPorts) {
     this.#ahead = new KeptRecords(maxBytes);
@@ -131,6 +133,15 @@ export class JobRecords implements KnownRecords {
     this.#openLoop.run(this.#readOpen(missing, new Set(wanted)));
   }
 
+  /** Repeats what has failed, even after `close`. Rejects if it fails again. */
+  async retry(): Promise<void> {
+    using scope = new Scope().limit(this.#scheduler, QUIET_MS);
+    const reader = this.#reader();
+    await within(scope.signal, reader.offsets("linearizable"));
+    if (this.#failedAt !== undefined)
+      await within(scope.signal, reader.read(this.#failedAt, OPEN_READ_BYTES, "local"));
+  }
+
   close(): void {
     this.#life.end(new LogError("CLOSED", "the queue has no worker here"));
   }
@@ -177,8 +188,10 @@ export class JobRecords implements KnownRecords {
    */
   async #framesFrom(from: number, maxBytes: number, passedIndex = 0): Promise<Page> {
     const { signal } = this.#life;
-    const { nextOffset = 0, run } = await this.#reader().read(Offset(from), maxBytes, "local", {
-      signal,
+    const reading = this.#reader().read(Offset(from), maxBytes, "local", { signal });
+    const { nextOffset = 0, run } = await reading.catch((thrown: unknown) => {
+      if (!signal.aborted) this.#failedAt = Offset(from);
+      throw thrown;
     });
     const frames = [...iterateFrames(Buffer.concat(run.chunks))];
     const { baseOffset = 0, recordCount = 0 } = frames.at(-1)?.header ?? {};

@@ -2,14 +2,14 @@ import { createHash } from "node:crypto";
 import { LogError } from "../../../common/errors.ts";
 import { unknownQueue } from "../../../common/log-errors.ts";
 import { DEFAULT_QUEUE_WINDOW } from "../../../common/limits.ts";
+import { sleep } from "../../../common/scope.ts";
 import { MAX_NAME_BYTES } from "../../../statemachine/cursors.ts";
 import { type Queue, stateOf, trimmedCount } from "../../../statemachine/queues.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
-import type { LeadershipTransfer } from "../members/transfer.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
 import { requireFeature } from "../features.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { Dealer } from "./dealer.ts";
+import { Dealer, type DealerPorts } from "./dealer.ts";
 import { deletedQueue, noRoom, otherOptions, replacedQueue } from "./queue-errors.ts";
 import { QueueTexts } from "./queue-texts.ts";
 import type {
@@ -21,25 +21,23 @@ import type {
   WorkerPlace,
 } from "./queues-api.ts";
 
+const RETRY_STALLED_MS = 1000;
+
 /** Creates the queues of a log, and runs a dealer for each while this node leads. */
 export class Queues implements QueuesApi {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
   readonly #gate: ReadGate;
-  readonly #transfer: LeadershipTransfer;
   readonly #dealers = new Map<number, Dealer>();
+  /** The errors of the queues whose jobs this node cannot read. */
+  readonly #stalls = new Map<number, LogError>();
+  readonly #stopping = new AbortController();
 
   /** @param gate confirms that this node still leads */
-  constructor(
-    context: ReplicaContext,
-    proposals: ProposalQueue,
-    gate: ReadGate,
-    transfer: LeadershipTransfer,
-  ) {
+  constructor(context: ReplicaContext, proposals: ProposalQueue, gate: ReadGate) {
     this.#context = context;
     this.#proposals = proposals;
     this.#gate = gate;
-    this.#transfer = transfer;
   }
 
   async join(wanted: WantedQueue, worker: JoiningWorker): Promise<WorkerPlace> {
@@ -73,14 +71,25 @@ export class Queues implements QueuesApi {
   /** Called at every change of role, term, leader or readiness. */
   leaderChanged(): void {
     if (!this.#leads) {
-      if (this.#dealers.size > 0) this.stop(this.#context.leader.refusal());
+      if (this.#dealers.size > 0) this.#endDealers(this.#context.leader.refusal());
       return;
     }
     // The leases of the workers that hold jobs begin now, even if no worker comes.
     for (const queue of this.#context.state.queues.all()) this.#dealerOf(queue);
   }
 
+  /** The reason why this node cannot read the jobs of a queue, if there is one. */
+  get stall(): string | undefined {
+    const [error] = this.#stalls.values();
+    return error && `it cannot read the jobs of a queue: ${error.message}`;
+  }
+
   stop(reason: LogError): void {
+    this.#stopping.abort(reason);
+    this.#endDealers(reason);
+  }
+
+  #endDealers(reason: LogError): void {
     for (const dealer of this.#dealers.values()) dealer.end(reason);
     this.#dealers.clear();
   }
@@ -124,17 +133,35 @@ export class Queues implements QueuesApi {
   #dealerOf(queue: Queue): Dealer {
     if (!this.#leads) throw this.#context.leader.refusal();
     for (const [id, { hasEnded }] of this.#dealers) if (hasEnded) this.#dealers.delete(id);
-    const ports = { proposals: this.#proposals, handOver: this.#handOver };
+    const ports: DealerPorts = {
+      proposals: this.#proposals,
+      stalled: (error, retry) => void this.#stalled(queue, error, retry),
+    };
     const dealer = this.#dealers.get(queue.id) ?? new Dealer(this.#context, ports, queue);
     this.#dealers.set(queue.id, dealer);
     return dealer;
   }
 
-  readonly #handOver = ({ message }: LogError): void => {
-    this.#context.tracer.trace("queue.stalled", { reason: message });
-    // If no other node can take over, this one continues, and tries again later.
-    this.#transfer.request(undefined).catch(() => undefined);
-  };
+  /** Repeats a read that keeps failing, also as a follower, to learn when this node is fit. */
+  async #stalled({ id }: Queue, error: LogError, retry: () => Promise<void>): Promise<void> {
+    const { scheduler, state, tracer } = this.#context;
+    if (this.#stalls.has(id)) return;
+    tracer.trace("queue.stalled", { reason: error.message });
+    this.#stalls.set(id, error);
+    const { signal } = this.#stopping;
+    while (!signal.aborted && state.queues.get(id) !== undefined) {
+      try {
+        await sleep(scheduler, RETRY_STALLED_MS, signal);
+        await retry();
+        break;
+      } catch (thrown) {
+        const { code } = LogError.from(thrown);
+        // No node can read these records any more.
+        if (code === "OFFSET_TRIMMED" || code === "LOG_NOT_FOUND") break;
+      }
+    }
+    this.#stalls.delete(id);
+  }
 
   #statusOf(queue: Queue): QueueStatus {
     const texts = new QueueTexts(this.#context, queue.definition.hash);

@@ -5,7 +5,7 @@ import { sleep } from "../../../common/scope.ts";
 /** The pause after a read has failed. */
 const READ_AGAIN_MS = 100;
 /** Reads that keep failing for this long are reported. */
-const STALLED_MS = 10_000;
+const STALLED_MS = 5000;
 
 export interface ReadLoopPorts {
   readonly clock: Clock;

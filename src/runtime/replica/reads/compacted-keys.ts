@@ -78,6 +78,10 @@ export class CompactedKeys implements CompactedKeysApi {
     this.#budgets = context.budgets.keys;
   }
 
+  get isOn(): boolean {
+    return this.#records !== undefined;
+  }
+
   get position(): Offset {
     return this.#position;
   }

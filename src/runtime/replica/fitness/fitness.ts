@@ -1,0 +1,178 @@
+import type { LogIndex, NodeId } from "../../../common/brand.ts";
+import type { LogId } from "../../../common/log-id.ts";
+import type { Cancel } from "../../../common/ports.ts";
+import { FIT, type HandicapCause, HANDICAPS, handicapText } from "../../../raft/handicap.ts";
+import { type Problem, problemsOf } from "../../problems.ts";
+import type { KeyIndexes } from "../appends/committed-keys.ts";
+import type { RemoteTier } from "../maintenance/remote-tier.ts";
+import type { LeadershipTransfer } from "../members/transfer.ts";
+import type { Queues } from "../queues/queues.ts";
+import type { FitnessApi } from "../replica-api.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import type { FileRepair } from "../snapshots/file-repair.ts";
+import { IndexWatch, SlowDiskWatch } from "./watches.ts";
+
+const CHECK_EVERY_MS = 1000;
+/** A cause counts once this many checks in a row have found it. Most repairs end sooner. */
+const LASTING_CHECKS = 3;
+/** A disk counts as slow for this long after it was last found to be. */
+const SLOW_DISK_MS = 600_000;
+/** Appends wait during a handover, so the pause between two attempts doubles, up to this time. */
+const MAX_PAUSE_MS = 30_000;
+
+/** The parts of a replica whose faults its clients would notice if it led. */
+interface Parts extends KeyIndexes {
+  readonly fileRepair: FileRepair;
+  readonly queues: Queues;
+  readonly transfer: LeadershipTransfer;
+}
+
+/**
+ * Decides whether this replica can do all that a leader is asked for, and hands the leadership to a
+ * fitter one if it cannot (docs/internals/raft.md#fitness).
+ */
+export class Fitness implements FitnessApi {
+  readonly #context: ReplicaContext;
+  readonly #parts: Parts;
+  readonly #tier: RemoteTier;
+  readonly #disk = new SlowDiskWatch();
+  readonly #index = new IndexWatch();
+  /** The other logs that calls have needed, for as long as this node cannot read them. */
+  readonly #missedSources = new Set<LogId>();
+  /** For each present cause, the number of checks in a row that have found it. */
+  #found = new Map<HandicapCause, number>();
+  #handicap = FIT;
+  #slowUntilMs = Number.NEGATIVE_INFINITY;
+  /** The follower that was fitter than this leader at the previous check. */
+  #fitter: NodeId | undefined;
+  #attempts = 0;
+  #nextAttemptMs = 0;
+  #isStopped = false;
+  #cancel: Cancel | undefined;
+
+  constructor(context: ReplicaContext, parts: Parts, tier: RemoteTier) {
+    this.#context = context;
+    this.#parts = parts;
+    this.#tier = tier;
+    context.leader.onChange(() => this.#disk.reset());
+  }
+
+  start(): void {
+    this.#cancel = this.#context.scheduler.after(CHECK_EVERY_MS, () => {
+      this.start();
+      this.#judge();
+      this.#considerHandOver();
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancel?.();
+  }
+
+  /** Makes this replica unfit for good, and resolves when it has handed over or given that up. */
+  resign(): Promise<void> {
+    this.stop();
+    this.#context.core.post({ type: "handicapChanged", handicap: HANDICAPS.stopping.bit });
+    return this.#parts.transfer.beforeStop();
+  }
+
+  needsSource(id: LogId): void {
+    if (this.#context.whyUnreadable(id) !== undefined) this.#missedSources.add(id);
+  }
+
+  /** Called when a majority has the entries up to `index` on disk. */
+  applied(index: LogIndex): void {
+    const { clock, leader } = this.#context;
+    // A follower may be late because of its link, so it can only confirm what it found as leader.
+    if (leader.role === "leader" || this.#isDiskSlow) this.#disk.applied(index, clock.nowMs());
+  }
+
+  /** Called when this node has the entries up to `index` on disk. */
+  persisted(index: LogIndex): void {
+    const { clock, tracer } = this.#context;
+    if (!this.#disk.persisted(index, clock.nowMs())) return;
+    if (!this.#isDiskSlow) tracer.trace("disk.slow");
+    this.#slowUntilMs = clock.nowMs() + SLOW_DISK_MS;
+  }
+
+  /** The causes that no other part of the replica reports. */
+  get problems(): readonly Problem[] {
+    const slow = "its disk was much slower than those of the others within the last ten minutes";
+    return problemsOf({
+      diskSlow: this.#isDiskSlow ? slow : undefined,
+      sourceUnreadable: this.#lasts("source") ? this.#sourceFault() : undefined,
+    });
+  }
+
+  get #isDiskSlow(): boolean {
+    return this.#context.clock.nowMs() < this.#slowUntilMs;
+  }
+
+  /** Returns what this replica cannot do now. The core knows of a low disk by itself. */
+  #causes(): readonly HandicapCause[] {
+    const { state, unrepaired } = this.#context;
+    const { compactedKeys, fileRepair, keyIndex } = this.#parts;
+    const index = [keyIndex, compactedKeys].find(({ isOn }) => isOn);
+    const causes: HandicapCause[] = [];
+    if (this.#isDiskSlow) causes.push("slowDisk");
+    if (this.#tier.isUnusable) causes.push("remoteStore");
+    if ((unrepaired.status() ?? fileRepair.awaited) !== undefined) causes.push("corruption");
+    if (!this.#index.keepsUp(index?.position, state.highWatermark)) causes.push("keyIndex");
+    if (this.#sourceFault() !== undefined) causes.push("source");
+    return causes;
+  }
+
+  #sourceFault(): string | undefined {
+    const { state, whyUnreadable } = this.#context;
+    for (const { definition } of state.queues.all())
+      if (definition.source !== undefined) this.needsSource(definition.source);
+    for (const id of this.#missedSources) {
+      const reason = whyUnreadable(id);
+      if (reason !== undefined) return reason;
+      this.#missedSources.delete(id);
+    }
+    return this.#parts.queues.stall;
+  }
+
+  #lasts(cause: HandicapCause): boolean {
+    return (this.#found.get(cause) ?? 0) >= LASTING_CHECKS;
+  }
+
+  #judge(): void {
+    const { core, tracer } = this.#context;
+    const causes = this.#causes();
+    this.#found = new Map(causes.map((cause) => [cause, (this.#found.get(cause) ?? 0) + 1]));
+    const lasting = causes.filter((cause) => this.#lasts(cause));
+    const handicap = lasting.reduce((bits, cause) => bits | HANDICAPS[cause].bit, FIT);
+    if (handicap === this.#handicap) return;
+    this.#handicap = handicap;
+    if (handicap === FIT) tracer.trace("replica.fit");
+    else tracer.trace("replica.unfit", { reason: handicapText(handicap) });
+    core.post({ type: "handicapChanged", handicap });
+  }
+
+  #considerHandOver(): void {
+    const { clock, core, policy } = this.#context;
+    const { fitter, handicap } = core.status();
+    if (handicap === FIT) this.#attempts = 0;
+    // A cause that all nodes share does not begin or end at the same moment on each of them.
+    const isConfirmed = fitter !== undefined && this.#fitter !== undefined;
+    this.#fitter = fitter;
+    if (!isConfirmed || clock.nowMs() < this.#nextAttemptMs) return;
+    this.#nextAttemptMs = Number.POSITIVE_INFINITY;
+    policy.handOver(() => this.#handOver(), { isNeeded: true });
+  }
+
+  async #handOver(): Promise<void> {
+    const { clock, core, tracer } = this.#context;
+    // The log may have waited for its turn.
+    const { fitter, handicap } = core.status();
+    if (fitter !== undefined && !this.#isStopped) {
+      tracer.trace("leader.unfit", { reason: handicapText(handicap), to: fitter });
+      await this.#parts.transfer.request(fitter).catch(() => undefined);
+    }
+    const pauseMs = Math.min(MAX_PAUSE_MS, CHECK_EVERY_MS * 2 ** this.#attempts++);
+    this.#nextAttemptMs = clock.nowMs() + pauseMs;
+  }
+}

@@ -1,0 +1,75 @@
+import type { LogIndex } from "../../../common/brand.ts";
+
+/** An entry is late if it reaches this node's disk this long after it was on a majority. */
+const LATE_MS = 50;
+/** A disk is slow when all entries have been late for this long. */
+const SLOW_MS = 10_000;
+/** Fewer late entries than this do not prove that the disk is slow. */
+const LATE_ENTRIES_MIN = 10;
+
+/**
+ * Compares a leader's disk with those of the others: an entry may be committed, and applied, before
+ * the leader itself has it on disk (thesis 10.2.1).
+ */
+export class SlowDiskWatch {
+  #persisted = 0;
+  /**
+   * An entry that a majority has on disk and this node does not, with the time since which that is
+   * so.
+   */
+  #awaited: { readonly index: LogIndex; readonly sinceMs: number } | undefined;
+  #slowSinceMs: number | undefined;
+  #lateEntries = 0;
+
+  applied(index: LogIndex, nowMs: number): void {
+    if (index <= this.#persisted) this.reset();
+    else this.#awaited ??= { index, sinceMs: nowMs };
+  }
+
+  /** Records a sync, and returns whether the disk has been slow for a long time. */
+  persisted(index: LogIndex, nowMs: number): boolean {
+    this.#persisted = index;
+    const awaited = this.#awaited;
+    if (awaited === undefined || index < awaited.index) return false;
+    this.#awaited = undefined;
+    if (nowMs - awaited.sinceMs < LATE_MS) this.reset();
+    else {
+      this.#slowSinceMs ??= awaited.sinceMs;
+      this.#lateEntries++;
+    }
+    const slowMs = nowMs - (this.#slowSinceMs ?? nowMs);
+    if (slowMs < SLOW_MS || this.#lateEntries < LATE_ENTRIES_MIN) return false;
+    this.reset();
+    return true;
+  }
+
+  reset(): void {
+    this.#awaited = undefined;
+    this.#slowSinceMs = undefined;
+    this.#lateEntries = 0;
+  }
+}
+
+/**
+ * Tells an index of keys that is stuck or being built from one that only trails a busy log. The
+ * latter would trail on the next leader, too.
+ */
+export class IndexWatch {
+  #position = 0;
+  #highWatermark: number | undefined;
+  #keepsUp = true;
+
+  /**
+   * Compares the index with the log as it was at the previous call.
+   * @param position the offset that the index has reached, or undefined if the log has no index
+   */
+  keepsUp(position: number | undefined, highWatermark: number): boolean {
+    const isNew = this.#position === 0;
+    if (position === undefined || position >= (this.#highWatermark ?? highWatermark))
+      this.#keepsUp = true;
+    else if (isNew || position <= this.#position) this.#keepsUp = false;
+    this.#position = position ?? 0;
+    this.#highWatermark = highWatermark;
+    return this.#keepsUp;
+  }
+}

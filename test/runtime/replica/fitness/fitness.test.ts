@@ -1,0 +1,144 @@
+import { describe, expect, it, vi } from "vitest";
+import { Offset } from "../../../../src/common/brand.ts";
+import { LogError } from "../../../../src/common/errors.ts";
+import type { LocalLog } from "../../../../src/runtime/local-log.ts";
+import type { LogApi } from "../../../../src/runtime/node-api.ts";
+import { IndexWatch } from "../../../../src/runtime/replica/fitness/watches.ts";
+import { lowBytes } from "../../../../src/sim/options.ts";
+import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
+import { LogsCluster } from "../../logs/logs-cluster.ts";
+
+/** Starts three nodes whose named logs rest at their preferred leaders. */
+async function started(logs = 0) {
+  const cluster = await LogsCluster.withLogs(1);
+  const { simulation } = cluster;
+  const ids: string[] = [];
+  for (let at = 0; at < logs; at++) ids.push(await cluster.create(`log-${at}`));
+  await simulation.runFor(15_000);
+  const fill = (nodeId: string): void => {
+    const { disk } = cluster.host(nodeId);
+    disk.capacityBytes = Number.MAX_SAFE_INTEGER;
+    disk.capacityBytes -= disk.freeBytes - lowBytes(simulation.options) / 2;
+  };
+  const free = (nodeId: string): void => {
+    cluster.host(nodeId).disk.capacityBytes = Number.POSITIVE_INFINITY;
+  };
+  const logsOn = (nodeId: string): readonly LogApi[] => cluster.host(nodeId).node?.logs() ?? [];
+  const ledBy = (nodeId: string): number =>
+    logsOn(nodeId).filter((log) => log.status().raft?.role === "leader").length;
+  const terms = () => logsOn("n1").map((log) => log.status().raft?.currentTerm);
+  const append = (log: LogApi): Promise<unknown> => {
+    const payload = encodeRecordBatch([{ key: undefined, value: Buffer.from("v"), headers: [] }]);
+    const batch = { payload, recordCount: 1, producer: undefined };
+    return cluster.result(new Promise((settle) => log.replica().proposals.append(batch, settle)));
+  };
+  const leader = (await cluster.leader()).nodeId;
+  const [one = "", other = ""] = ["n1", "n2", "n3"].filter((nodeId) => nodeId !== leader);
+  return { append, cluster, fill, free, ids, leader, ledBy, one, other, simulation, terms };
+}
+
+describe("A node whose disk is nearly full", () => {
+  it("hands over all its logs, and gets them back only when it has room", async () => {
+    const { append, cluster, fill, free, ids, leader, ledBy, simulation, terms } = await started(6);
+    expect(ledBy(leader)).toBe(3);
+    fill(leader);
+    await cluster.until("it leads nothing", () => ledBy(leader) === 0, 4000);
+    for (const id of ids)
+      expect(await append(await cluster.leaderOf(id))).toHaveProperty("offset", 0);
+    const { transfer } = (await cluster.leadingLog()).replica();
+    const before = terms();
+    await simulation.runFor(25_000);
+    await expect(cluster.result(transfer.request(leader))).rejects.toThrow("nearly full disk");
+    expect(terms()).toEqual(before);
+    free(leader);
+    await cluster.until("it leads its named logs again", () => ledBy(leader) === 2);
+  });
+
+  it("keeps its logs while all disks are full, and names those disks", async () => {
+    const { append, cluster, fill, leader, simulation, terms } = await started(3);
+    const before = terms();
+    for (const nodeId of ["n1", "n2", "n3"]) fill(nodeId);
+    await simulation.runFor(15_000);
+    expect(terms()).toEqual(before);
+    expect(await append(await cluster.leadingLog())).toMatchObject({
+      code: "STORAGE_FULL",
+      message: `too little disk space is left on n1, n2 and n3, and ${leader} leads this log`,
+    });
+    simulation.kill(cluster.host(leader));
+    expect((await cluster.leader()).nodeId).not.toBe(leader);
+  });
+
+  it.each(["one", "other"] as const)("lets a fit node win an election (%s)", async (which) => {
+    const rig = await started();
+    const { append, cluster, fill, leader, simulation } = rig;
+    fill(rig[which]);
+    await simulation.runFor(1500);
+    simulation.kill(cluster.host(leader));
+    const next = await cluster.leadingLog();
+    expect(next.nodeId).not.toBe(rig[which]);
+    await simulation.runFor(1500);
+    expect(await append(next)).toHaveProperty(
+      "message",
+      `too little disk space is left on ${rig[which]}, ` +
+        "and the other nodes that answer are no majority",
+    );
+  });
+
+  it("wins if it alone has the whole log, and then hands over", async () => {
+    const { cluster, fill, leader, ledBy, one, other, simulation } = await started();
+    simulation.kill(cluster.host(other));
+    await cluster.fill(3);
+    fill(one);
+    await simulation.runFor(1500);
+    simulation.kill(cluster.host(leader));
+    await cluster.restarted(cluster.host(other));
+    expect((await cluster.leader()).nodeId).toBe(one);
+    await cluster.until("the fit node leads", () => ledBy(other) === 1, 5000);
+  });
+});
+
+describe("A leader that cannot serve some calls", () => {
+  it("hands over while its key index is stuck, also after the log has come to rest", async () => {
+    const { cluster, simulation } = await started();
+    const id = await cluster.create("events", { keyIndex: true });
+    await simulation.runFor(15_000);
+    const stuck = await cluster.leaderOf(id);
+    const read = vi.spyOn(stuck.replica().reader, "read");
+    read.mockRejectedValue(new LogError("UNAVAILABLE", "the segment cannot be read"));
+    await cluster.appendTo(id, "first");
+    await cluster.until("it hands over", () => stuck.status().raft?.role !== "leader", 8000);
+    await simulation.runFor(25_000);
+    expect(stuck.status().raft).toMatchObject({ role: "follower", currentTerm: 2, resting: true });
+    read.mockRestore();
+    await cluster.until("it leads again", () => stuck.status().raft?.role === "leader");
+  });
+
+  it("hands over if a call needs a log that is not open on its node", async () => {
+    const { cluster, ids, leader, simulation } = await started(1);
+    const [id = ""] = ids;
+    const node = await cluster.leader();
+    vi.spyOn(node.find(id) as LocalLog, "recoveredReplica", "get").mockReturnValue(undefined);
+    node.defaultLog.replica().fitness.needsSource(id);
+    await simulation.runFor(6000);
+    expect((await cluster.leader()).nodeId).not.toBe(leader);
+    expect(node.defaultLog.problems()).toMatchObject([
+      { kind: "sourceUnreadable", what: "it needs the log log-0, but it is not open here" },
+    ]);
+  });
+});
+
+describe("The watch of a key index", () => {
+  /** Returns the verdicts for these positions, in a log that grows by 100 records each time. */
+  function verdicts(...positions: readonly number[]): readonly boolean[] {
+    const watch = new IndexWatch();
+    return positions.map((position, at) => watch.keepsUp(position, Offset(100 * (at + 1))));
+  }
+
+  it("accepts an index that falls behind a busy log, until it stands still", () => {
+    expect(verdicts(100, 110, 120, 130, 130)).toEqual([true, true, true, true, false]);
+  });
+
+  it("waits until an index that is being built has caught up", () => {
+    expect(verdicts(10, 50, 150, 390)).toEqual([false, false, false, true]);
+  });
+});

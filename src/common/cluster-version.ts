@@ -18,6 +18,7 @@
  * - 8: the setting `key.index`.
  * - 8: idle named logs rest, and send no heartbeats.
  * - 8: `control: open` for the producers and groups of the Kafka port.
+ * - 9: the files `saved-journal` of a log that is closed.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
@@ -41,4 +42,5 @@ export const SINCE_VERSION = {
   keyIndex: 8,
   rest: 8,
   kafka: 8,
+  savedGroups: 9,
 } as const;

@@ -120,6 +120,8 @@ export const EVENT_TEXTS: EventTexts = {
     `records from offset ${text(from)} on are encrypted with the key ${text(keyId)}`,
   "log.created": () => "has a new copy of this log",
   "log.deleted": () => "deleted its copy of this log",
+  "log.closed": ({ reason }) =>
+    `CORRUPT: closed its copy of this log: ${text(reason)}; \`balsa check\` says what to do`,
   "log.unknown": ({ path }) =>
     `keeps ${text(path)}, which is in no list of its logs; move it away if nobody needs it`,
   "log.listRepaired": ({ note }) => text(note),

@@ -1,7 +1,7 @@
 import type { NodeId } from "../common/brand.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { grants, type RightKind } from "../runtime/config/rights.ts";
-import type { LogApi } from "../runtime/node-api.ts";
+import { leaderIn, type LogApi } from "../runtime/node-api.ts";
 import { confirmedLogs } from "../service/confirmation.ts";
 import { namedLogs } from "../service/logs.ts";
 import { type Broker, brokerIdOf, NO_BROKER } from "./brokers.ts";
@@ -59,7 +59,7 @@ async function visibleTopics(
 
 /** Returns the broker number of the leader of a log, if clients can reach it. */
 function leaderOf(log: LogApi, brokers: BrokerList): number {
-  const leaderId = log.status().raft?.leaderId;
+  const leaderId = leaderIn(log.status());
   return (leaderId === undefined ? undefined : brokers.get(leaderId)?.id) ?? NO_BROKER;
 }
 
@@ -77,8 +77,11 @@ async function describeTopic(
     const isTemporary = code === "NOT_LEADER_OR_FOLLOWER" || code === "REQUEST_TIMED_OUT";
     return { error: isTemporary ? "LEADER_NOT_AVAILABLE" : code, partitions: [] };
   }
-  const voters = log.status().raft?.configuration.membership.voters ?? [];
-  const isUp = (nodeId: NodeId): boolean => brokers.get(nodeId)?.isUp === true;
+  const isClosed = log.status().closed !== undefined;
+  const { raft } = (isClosed ? context.node.defaultLog : log).status();
+  const voters = raft?.configuration.membership.voters ?? [];
+  const isUp = (nodeId: NodeId): boolean =>
+    !(isClosed && nodeId === log.nodeId) && brokers.get(nodeId)?.isUp === true;
   const leader = leaderOf(log, brokers);
   const partition = {
     error: leader === NO_BROKER ? "LEADER_NOT_AVAILABLE" : "NONE",

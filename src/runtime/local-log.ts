@@ -8,12 +8,12 @@ import type { FetchAnswer, FetchRequest, LogPeerHandler } from "../transport/pee
 import type { ReadRange } from "../wire/answers/group-position.ts";
 import type { NodeBudgets } from "./budgets.ts";
 import type { NodeContext, NodeOptions, NodePorts } from "./context.ts";
-import { asFatal, logContext } from "./log-context.ts";
+import { logContext } from "./log-context.ts";
 import type { MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
 import type { LogApi, NodeStatus } from "./node-api.ts";
 import { PeerValidation, type ValidationEvents } from "./peers/peer-validation.ts";
 import { addProblemGauge, type Problem } from "./problems.ts";
-import { addReplicaGauges, addStatusGauges } from "./replica/gauges.ts";
+import { addClosedGauge, addReplicaGauges, addStatusGauges } from "./replica/gauges.ts";
 import { addQueueGauges } from "./replica/queue-gauges.ts";
 import type { LogStatus } from "./replica/replica-api.ts";
 import { addLogGauges } from "./replica/maintenance/log-statistics.ts";
@@ -49,6 +49,8 @@ export interface LocalLogParts
   readonly defaultLog?: NodeContext["defaultLog"];
   /** Returns the problems of the node, which the default log reports with its own. */
   readonly problems?: () => readonly Problem[];
+  /** Handles the errors that the log cannot survive. If omitted, they halt the node. */
+  readonly fail?: (thrown: unknown) => void;
   /** Connects the log with its replicas on the other nodes. */
   readonly connect: (handler: LogPeerHandler) => NodeContext["transport"];
 }
@@ -96,13 +98,12 @@ export class LocalLog implements LogApi {
       whyUnreadable: host.whyUnreadable,
       closed: this.#closing.signal,
       transport: parts.connect(this.peerHandler),
-      // Errors of a deleted log are ignored, because work in progress finds its files closed or
-      // gone.
-      fail: (thrown) => (this.deleted.aborted ? undefined : host.fail(asFatal(thrown, this.name))),
+      fail: parts.fail ?? ((thrown) => host.fail(thrown)),
     });
     this.problems = () => [...(parts.problems?.() ?? []), ...(this.#replica?.problems() ?? [])];
     addProblemGauge(registry, this.problems);
     addStatusGauges(registry, () => this.status());
+    addClosedGauge(registry, false);
     addLogGauges(registry, () => this.#replica?.maintenance.statistics());
     addReplicaGauges(registry, () => this.#replica?.statistics(host));
     addQueueGauges(registry, () => this.#replica?.queueStatistics(host));
@@ -226,7 +227,7 @@ export class LocalLog implements LogApi {
     this.#replica?.stop(error);
   }
 
-  /** Stops a log that was deleted. Later calls also fail with `error`. */
+  /** Stops a log that was deleted or is corrupt. Later calls also fail with `error`. */
   delete(error: LogError): void {
     this.stop(error);
     this.#deletion.abort(error);
@@ -313,7 +314,7 @@ export class LocalLog implements LogApi {
   }
 }
 
-const NOT_RECOVERED: LogStatus = {
+export const NOT_RECOVERED: LogStatus = {
   raft: undefined,
   voter: false,
   logStartOffset: Offset(0),

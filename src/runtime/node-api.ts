@@ -13,6 +13,8 @@ export interface NodeStatus extends LogStatus {
   readonly clusterId: string | undefined;
   /** One line that says why the node does not take part yet. */
   readonly waiting: string | undefined;
+  /** Set if this node has closed its corrupt copy of the log. The other nodes may have a leader. */
+  readonly closed?: { readonly leaderId: NodeId | undefined };
   /** The version that limits the formats in the log and files (src/common/cluster-version.ts). */
   readonly clusterVersion: number;
   /**
@@ -26,12 +28,17 @@ export interface NodeStatus extends LogStatus {
   readonly peerAddresses: ReadonlyMap<NodeId, string | undefined>;
 }
 
+/** Returns the node to which clients should turn, even if this node has closed the log. */
+export function leaderIn({ closed, raft }: NodeStatus): NodeId | undefined {
+  return (raft ?? closed)?.leaderId;
+}
+
 /** One log of a node, as the service sees it. */
 export interface LogApi extends LogRef {
   readonly nodeId: NodeId;
   /** The metrics of this log. */
   readonly registry: NodeMetrics;
-  /** Aborts with `LOG_NOT_FOUND` when the log is deleted. */
+  /** Aborts with `LOG_NOT_FOUND` when the log is deleted, or `UNAVAILABLE` when it is closed. */
   readonly deleted: AbortSignal;
   /** @throws LogError UNAVAILABLE before the log is recovered, LOG_NOT_FOUND once it is deleted */
   replica(): ReplicaApi;
@@ -56,14 +63,14 @@ export interface NodeApi {
   readonly nodeId: NodeId;
   /** The log that every cluster has. It also stores the cluster's members and its list of logs. */
   readonly defaultLog: LogApi;
-  /** Returns the log with this id, or undefined if it is not open on this node. */
+  /** Returns the log with this id, or undefined if this node has not tried to open it yet. */
   find(id: LogId): LogApi | undefined;
   /**
    * Returns the log with this id.
    * @throws LogError LOG_NOT_FOUND if it is deleted, UNAVAILABLE while it is not open on this node
    */
   of(id: LogId): LogApi;
-  /** Returns the logs that are open on this node, the default log first. */
+  /** Returns the logs of this node, the default log first. Some may be closed. */
   logs(): readonly LogApi[];
   readonly catalogue: CatalogueApi;
   readonly limits: NodeLimits;

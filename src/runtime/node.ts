@@ -16,6 +16,7 @@ import { DiskSpaceMonitor } from "./disk-space-monitor.ts";
 import { LocalLog, type LogHost } from "./local-log.ts";
 import { asFatal } from "./log-context.ts";
 import { CatalogueChanges } from "./logs/catalogue-changes.ts";
+import { type ClosedLog, maySpareVote } from "./logs/closed-log.ts";
 import { LogMembers } from "./logs/log-members.ts";
 import { NamedLogs } from "./logs/named-logs.ts";
 import { RemoteEraser } from "./logs/remote-eraser.ts";
@@ -109,6 +110,7 @@ export class LogNode implements NodeApi {
     const directories = new NamedDirectories(budgets.sharedDisk, options.dataDirectory, directory, {
       ...logOptions(options, budgets),
       diskForgot: (reason) => this.#diskForgot(reason),
+      maySpareVote: () => maySpareVote(this.#default),
     });
     this.#named = new NamedLogs(host, this.#default, directories);
     this.#members = new LogMembers(this.#default, this.#named);
@@ -176,7 +178,7 @@ export class LogNode implements NodeApi {
     return this.#default;
   }
 
-  find(id: LogId): LocalLog | undefined {
+  find(id: LogId): LocalLog | ClosedLog | undefined {
     return id === DEFAULT_LOG.id ? this.#default : this.#named.find(id);
   }
 
@@ -185,7 +187,7 @@ export class LogNode implements NodeApi {
   }
 
   logs(): readonly LogApi[] {
-    return this.#all();
+    return [this.#default, ...this.#named.withClosed()];
   }
 
   /** Whether a leader has told this node that it has not been added to the cluster yet. */
@@ -211,7 +213,9 @@ export class LogNode implements NodeApi {
   }
 
   metrics(prefixes?: readonly string[]): readonly MetricFamily[] {
-    const ofLogs = new Map(this.#named.all().map((log) => [log.name, log.metrics(prefixes)]));
+    const ofLogs = new Map(
+      this.#named.withClosed().map((log) => [log.name, log.metrics(prefixes)]),
+    );
     return withNamedLogs(this.#default.metrics(prefixes), ofLogs);
   }
 

@@ -46,10 +46,10 @@ const NO_LEADER = "no leader is known";
 
 function whyNotIn(log: ReadinessOfLog | undefined, mustVote: boolean): string | undefined {
   const { corruption, raft, voter, waiting } = log?.status() ?? {};
-  if (log === undefined || raft === undefined) return "it is not open here yet";
-  // No reachable node has an intact copy of the entry. If that made a node unready, one log would
-  // take every node out of service, and no rolling update could finish.
+  // The log is closed here, or no reachable node has an intact copy of an entry. If that made a
+  // node unready, one log could take every node out of service, and no rolling update could finish.
   if (corruption?.stopsLog === true) return undefined;
+  if (log === undefined || raft === undefined) return "it is not open here yet";
   if (mustVote && !raft.configuration.membership.voters.includes(raft.nodeId))
     return "this node does not vote yet";
   if (mustVote && voter !== true) return waiting ?? "this node does not vote";

@@ -121,8 +121,8 @@ async function factsOf(
   rights: readonly string[],
 ): Promise<Pick<WireGroupSource, "highWatermark" | "logStartOffset" | "name" | "unconfirmed">> {
   if (!isShown(log, rights)) return { name: "", highWatermark: 0 };
-  const asked = log.replica().reader.offsets("linearizable");
-  const confirmed = await asked.catch(() => undefined);
+  const asked = log.recoveredReplica?.reader.offsets("linearizable");
+  const confirmed = await asked?.catch(() => undefined);
   const { highWatermark, logStartOffset } = confirmed ?? log.status();
   const facts = { name: log.name, highWatermark, logStartOffset };
   return confirmed === undefined ? { ...facts, unconfirmed: true } : facts;

@@ -12,6 +12,7 @@ import {
   isLogName,
 } from "../common/log-id.ts";
 import type { Scheduler } from "../common/ports.ts";
+import { leaderIn } from "../runtime/node-api.ts";
 import type { Consistency } from "../runtime/replica/reads/read-api.ts";
 import { clusterMismatch, type ServerCall, visibleError } from "../wire/call-network.ts";
 import { CLUSTER_ID_KEY } from "../wire/grpc/grpc-channel.ts";
@@ -287,7 +288,7 @@ export class HttpRecords {
 
   async #append(exchange: Exchange, context: ServiceContext, upload: Upload): Promise<void> {
     const { request, response } = exchange;
-    const { leaderId } = context.log.status().raft ?? {};
+    const leaderId = leaderIn(context.log.status());
     if (leaderId !== undefined && leaderId !== context.log.nodeId) {
       const mayRelay = exchange.isRelayable === true && !(RELAYED in request.headers);
       const leader = mayRelay ? await this.#leaderUrl(exchange) : undefined;
@@ -390,7 +391,8 @@ export class HttpRecords {
   }
 
   /**
-   * Answers with an error. An append that only the leader can serve is redirected to the leader.
+   * Answers with an error. An append that only the leader can serve is redirected to the leader,
+   * and so is a read of a log that this node has closed.
    */
   async #refuse(exchange: Exchange, error: LogError): Promise<void> {
     const { log, request, response, upload } = exchange;
@@ -410,7 +412,11 @@ export class HttpRecords {
       const status = upload.isOfShipper && isTemporary ? INTERRUPTED : CONFLICT;
       return this.#answer(request, response, status, { ...answer, hint: done });
     }
-    const redirects = code === "NOT_LEADER" && exchange.isRelayable !== true;
+    const isClosed =
+      code === "UNAVAILABLE" &&
+      exchange.request.method !== "POST" &&
+      exchange.context?.log.status().closed !== undefined;
+    const redirects = (code === "NOT_LEADER" || isClosed) && exchange.isRelayable !== true;
     const leader = redirects ? await this.#leaderUrl(exchange) : undefined;
     if (leader !== undefined) {
       response.setHeader("location", leader);
@@ -432,8 +438,9 @@ export class HttpRecords {
   async #leaderUrl({ context, request }: Exchange): Promise<string | undefined> {
     if (context === undefined) return undefined;
     const { scheme } = this.#options;
-    const { raft, clientAddresses, clusterId } = context.log.status();
-    const { leaderId } = raft ?? {};
+    const status = context.log.status();
+    const { clientAddresses, clusterId } = status;
+    const leaderId = leaderIn(status);
     if (leaderId === undefined || leaderId === context.log.nodeId) return undefined;
     const address = clientAddresses.get(leaderId);
     const { httpAddress } = await context.members.ask(leaderId, address, clusterId);

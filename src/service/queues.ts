@@ -40,8 +40,9 @@ export function readableSource(
   if (!grants(rights, "inspect", source.name))
     throw denied("read", isShown(source, rights) ? source.name : undefined, "the queue's source");
   return () => {
-    if (source.deleted.aborted) throw deletedSource(queue, "queue");
-    return source.replica().reader;
+    const current = sourceLog(node, sourceId);
+    if (current === undefined) throw deletedSource(queue, "queue");
+    return current.replica().reader;
   };
 }
 

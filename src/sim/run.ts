@@ -5,6 +5,7 @@ import { createSimulation } from "./cluster/create-simulation.ts";
 import { CORRUPTION_FAULTS, SNAPSHOT_CORRUPTION } from "./faults/corruption-faults.ts";
 import { parseMix } from "./faults/mixes.ts";
 import { type FaultKind, Nemesis } from "./faults/nemesis.ts";
+import { attendClosedLogs } from "./faults/closed-logs.ts";
 import { CLOCK_FAULTS } from "./faults/process-faults.ts";
 import type { Recovery, Refusal, RunRecord } from "./observations/history.ts";
 import type { SimHost } from "./cluster/host.ts";
@@ -105,6 +106,7 @@ export async function runSimulation(
   const hasFormed = () => simulation.members.every(({ node }) => node?.defaultLog.healthy === true);
   if (seed % 8 !== 0) await simulation.runUntil(hasFormed, FORMING_MS);
   const nemesis = new Nemesis(simulation, { seed, kinds, skip: new Set(options.skip) });
+  attendClosedLogs(nemesis);
   rareStates.watchFaults(nemesis.faults);
   await simulation.runFor(faultsMs);
   nemesis.stop();

@@ -26,6 +26,7 @@ import {
 import type { DirectorySpace } from "./disk/reserve.ts";
 import { LogJournal } from "./journal/log-journal.ts";
 import { NodeJournal } from "./journal/node-journal.ts";
+import { removeSavedGroups } from "./journal/saved-groups.ts";
 import type { JournaledLog, StoredJournal } from "./journal/stored-journal.ts";
 import type { WriteAheadLog } from "./log/write-ahead-log.ts";
 import { manifestOfFiles } from "./recovery/records-scan.ts";
@@ -184,6 +185,7 @@ async function recordRecovered(
   if (oldJournal || (isNamed && journalId !== undefined))
     await hardState.update({ oldJournal: false, journalId: undefined });
   if (oldJournal || isNamed) await removeIfPresent(fileSystem, join(path, JOURNAL_FILE));
+  if (isNamed) await removeSavedGroups(fileSystem, path);
 }
 
 function progressOf(pair: RecordPair<StoredHardState>): DiskProgress {

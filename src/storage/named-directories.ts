@@ -1,8 +1,10 @@
 import { assert } from "../common/assert.ts";
+import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { FatalError } from "../common/errors.ts";
 import { isLogId, type LogId, sequenceOf } from "../common/log-id.ts";
 import type { DataDirectory } from "./data-directory.ts";
-import type { FileSystem } from "./disk/file-system.ts";
+import { absent, CorruptionError, corruptionIn } from "./disk/corruption.ts";
+import { type FileSystem, isNoRoom } from "./disk/file-system.ts";
 import { HARD_STATE_FORMAT } from "./disk/hard-state.ts";
 import { IDENTITY_FORMAT, misplacedLog, openIdentity } from "./disk/identity.ts";
 import { directoryOf, join, LOG_DIRECTORY, LOGS_DIRECTORY, namedLogPath } from "./disk/layout.ts";
@@ -14,7 +16,10 @@ import {
 } from "./disk/log-list.ts";
 import { PairedRecord, readRecordPair, repairNotes, winnerOf } from "./disk/paired-record.ts";
 import type { JournalOptions } from "./journal/node-journal.ts";
+import { readSavedGroups, writeSavedGroups } from "./journal/saved-groups.ts";
+import { StoredJournal } from "./journal/stored-journal.ts";
 import { isUsed, type LogDirectory, type LogOptions, openLogDirectory } from "./log-directory.ts";
+import { storedIdentity } from "./recovery/stored-logs.ts";
 import type { ClusterIdentity, DiskIdentity, NamedIdentity } from "./types.ts";
 
 /**
@@ -38,6 +43,11 @@ export interface NamedDirectory extends LogDirectory {
 export interface NamedDirectoriesOptions extends LogOptions {
   /** Gives the disk a new id after it has lost state, and resolves when the id is durable. */
   readonly diskForgot: (reason: string) => Promise<void>;
+  /**
+   * Whether the cluster can do without this node's vote. If it cannot, a new disk id would stop all
+   * logs, so a log that has lost its files is not opened instead.
+   */
+  readonly maySpareVote: () => boolean;
 }
 
 /**
@@ -51,7 +61,7 @@ export class NamedDirectories {
   readonly #path: string;
   readonly #root: DataDirectory;
   readonly #options: NamedDirectoriesOptions;
-  /** The logs that have taken their entries from the journal since the start. */
+  /** The logs that have taken or saved their entries from the journal of the previous process. */
   readonly #recovered = new Set<LogId>();
   #list: PairedRecord<LogList> | undefined;
 
@@ -82,8 +92,10 @@ export class NamedDirectories {
     const names = (await this.#fileSystem.list(logs)) ?? [];
     await this.#openList(names);
     const lost: LogId[] = [];
-    for (const id of this.idsOf("ready")) if (!(await this.#wasUsed(id))) lost.push(id);
-    if (lost.length > 0) {
+    // A directory that cannot be listed is not lost. The attempt to open it reports the error.
+    for (const id of this.idsOf("ready"))
+      if (!(await this.#wasUsed(id).catch(() => true))) lost.push(id);
+    if (lost.length > 0 && this.#options.maySpareVote()) {
       await this.#options.diskForgot(missingText(lost));
       await this.#mark(lost, "creating");
     }
@@ -94,6 +106,12 @@ export class NamedDirectories {
 
   idsOf(wanted: ListedState): readonly LogId[] {
     return [...this.list.logs].flatMap(([id, state]) => (state === wanted ? [id] : []));
+  }
+
+  /** Returns the name that a log's directory has stored, or undefined if it cannot be read. */
+  async nameOf(id: LogId): Promise<string | undefined> {
+    const path = namedLogPath(this.#path, id);
+    return (await storedIdentity(this.#fileSystem, path).catch(() => undefined))?.log?.name;
   }
 
   /** Whether the disk has room for `count` new logs, and for the list if it does not exist yet. */
@@ -118,12 +136,14 @@ export class NamedDirectories {
   /**
    * Opens the directory of a listed log, and marks the log as `ready`.
    * @param founding The identity for a log that is in the state `creating`.
-   * @throws FatalError in the same cases as `openDataDirectory`.
+   * @throws FatalError in the same cases as `openDataDirectory`, and if the hard state is lost.
    */
   async open(id: LogId, founding?: LogFounding): Promise<NamedDirectory> {
     const fileSystem = this.#fileSystem;
     const path = namedLogPath(this.#path, id);
     const notes: string[] = [];
+    if (founding === undefined && !(await this.#wasUsed(id)))
+      throw absent(path, "the list of logs names it");
     await fileSystem.makeDirectory(path);
     // A process that was killed may have made the directory without syncing its name.
     if (founding !== undefined) await fileSystem.syncDirectory(directoryOf(path));
@@ -134,13 +154,16 @@ export class NamedDirectories {
     const { space, journal, storedJournal } = this.#root;
     const stored = winnerOf(hardStatePair)?.value.record;
     if (!unused && stored === undefined)
-      await this.#options.diskForgot(
-        `the hard state of the log ${log.name} was lost, and with it term and vote`,
+      throw new CorruptionError(
+        `neither ${hardStatePair.paths.join(" nor ")} is intact, so the term and the vote are lost`,
       );
-    if (stored !== undefined && (await storedJournal.isDetached(id, stored)))
+    if (stored !== undefined && (await storedJournal.isDetached({ logId: id, path }, stored))) {
+      if (!this.#options.maySpareVote())
+        throw new CorruptionError(`${path} is a copy without its journal`);
       await this.#options.diskForgot(
         `the directory of the log ${log.name} is a copy without its journal`,
       );
+    }
     const records = { identity: withDiskOf(this.#root, identity), hardStatePair, unused };
     const opened = await openLogDirectory(
       fileSystem,
@@ -155,6 +178,26 @@ export class NamedDirectories {
       return recovered;
     };
     return { ...opened, openLog, path, log };
+  }
+
+  /**
+   * Saves what the journal has of a log that stays closed, and frees the journal of it. The log
+   * must have stopped writing.
+   * @returns false if that is not possible now. The journal then keeps the entries, and the other
+   *   logs write directly to their segments when they cannot use it.
+   */
+  async detachJournal(id: LogId): Promise<boolean> {
+    const { hardState, journal } = this.#root;
+    const isInPrevious = journal.writer === undefined && !this.#recovered.has(id);
+    const isNeeded = isInPrevious
+      ? hardState.current.journalId !== undefined
+      : journal.isNeededBy(id);
+    const isFree = !isNeeded || (await this.#saveGroups(id).catch(unlessOutOfReach));
+    if (isFree) {
+      this.#recovered.add(id);
+      journal.leave(id);
+    } else journal.writer?.stop();
+    return isFree;
   }
 
   /**
@@ -196,6 +239,24 @@ export class NamedDirectories {
     await this.#list?.close();
   }
 
+  async #saveGroups(id: LogId): Promise<boolean> {
+    const fileSystem = this.#fileSystem;
+    const path = namedLogPath(this.#path, id);
+    const { disks, journal, storedJournal } = this.#root;
+    if (disks.current.clusterVersion < SINCE_VERSION.savedGroups) return false;
+    if (!(await this.#wasUsed(id))) return false;
+    // A log with saved groups has not been open since, so a later journal has nothing of it.
+    const before = await readSavedGroups(fileSystem, path);
+    if (before !== undefined && before.saved === undefined) return true;
+    const source = journal.writer ? new StoredJournal(fileSystem, this.#path) : storedJournal;
+    // Saved groups are written again, because the process may have ended between the two copies.
+    const saved = before?.saved ?? (await source.extract(id));
+    if (saved === undefined) return false;
+    await this.#list?.update((list) => (list.savesGroups ? list : { ...list, savesGroups: true }));
+    await writeSavedGroups(fileSystem, path, saved);
+    return true;
+  }
+
   /** Opens the list. If the list was lost, rebuilds it from the directories in `names`. */
   async #openList(names: readonly string[]): Promise<void> {
     const pair = await readRecordPair(this.#fileSystem, this.#path, LOG_LIST_FORMAT);
@@ -216,6 +277,7 @@ export class NamedDirectories {
     if (ids.every((id) => this.list.logs.get(id) === state)) return;
     assert(this.#list !== undefined, "logs are listed before their state changes");
     await this.#list.update((list) => ({
+      ...list,
       created: Math.max(list.created, created),
       logs: new Map([...list.logs, ...ids.map((id) => [id, state] as const)]),
     }));
@@ -254,6 +316,12 @@ export class NamedDirectories {
     assert(identity.log !== undefined, "the directory of a named log says which it is");
     return { identity, log: identity.log };
   }
+}
+
+/** Returns false if a file could not be read or had no room, and throws any other error. */
+function unlessOutOfReach(thrown: unknown): false {
+  if (isNoRoom(thrown) || corruptionIn(thrown) !== undefined) return false;
+  throw thrown;
 }
 
 /**

@@ -140,6 +140,11 @@ export interface LogPeerHandler {
   /** The name of the log in tracing spans. Undefined for the default log. */
   readonly logName?: string | undefined;
   /**
+   * True if the named log only listens. Its peers are told that it is not open on this node, and
+   * of their streams only `received` is called.
+   */
+  readonly isClosed?: boolean;
+  /**
    * Handles a message. The messages of one stream arrive in order. If the message is invalid, this
    * returns the reason, and the transport ends the connection.
    */

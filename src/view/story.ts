@@ -106,6 +106,7 @@ const REPORTS: ReadonlySet<string> = new Set([
   "entry.damaged",
   "entry.repaired",
   "entry.unrepaired",
+  "log.closed",
   "key.changed",
   "log.listRepaired",
   "log.opened",

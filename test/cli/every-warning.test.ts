@@ -35,6 +35,7 @@ const EVENTS: Decisions = {
   "lag: balsa_peer_lag_entries": "snapshot.sending snapshot.refused",
   "disk: balsa_disk_low": "disk.low",
   "corruption: balsa_raft_damaged": "entry.damaged entry.unrepaired leader.repairing",
+  "corruption: balsa_log_closed": "log.closed",
   "groups: balsa_group_lost_records": "log.trimmed",
   diskSlow: "disk.slow",
   diskStalled: "disk.stalled",

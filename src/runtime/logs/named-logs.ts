@@ -1,5 +1,5 @@
 import { assert } from "../../common/assert.ts";
-import { FatalError, LogError } from "../../common/errors.ts";
+import { type FatalError, LogError } from "../../common/errors.ts";
 import {
   type CatalogueIds,
   isLogId,
@@ -15,12 +15,16 @@ import {
   type LogDescriptor,
 } from "../../statemachine/catalogue.ts";
 import { settingsOf } from "../../statemachine/settings.ts";
+import { CorruptionError, corruptionIn } from "../../storage/disk/corruption.ts";
+import { IoError } from "../../storage/disk/file-system.ts";
 import type { LogFounding, NamedDirectories } from "../../storage/named-directories.ts";
 import type { LogChannel } from "../../transport/peer-transport.ts";
 import { LocalLog, type LogHost } from "../local-log.ts";
 import { asFatal } from "../log-context.ts";
 import { NodeMetrics } from "../metrics/metrics.ts";
 import { deletedLog } from "../../common/log-errors.ts";
+import { Tracer } from "../tracer.ts";
+import { ClosedLog } from "./closed-log.ts";
 import { foundingOf } from "./log-founding.ts";
 
 /**
@@ -41,10 +45,18 @@ interface OpenLog {
   readonly channel: LogChannel;
 }
 
+interface CorruptLog {
+  readonly log: ClosedLog;
+  readonly channel: LogChannel;
+  /** Resolves when the replica, if there was one, has closed its files. */
+  readonly filesClosed: Promise<void>;
+}
+
 /**
  * Manages the named logs of this node. At startup it opens the logs on the disk. Then a single loop
  * creates and deletes logs until they match the catalogue. The loop compares states instead of
- * following events, so it can start from any state.
+ * following events, so it can start from any state. A log whose files are corrupt is closed, and
+ * stays so until the next start.
  */
 export class NamedLogs {
   /** The paths that were found in `logs/` at startup and that the list of logs does not name. */
@@ -53,11 +65,14 @@ export class NamedLogs {
   readonly #defaultLog: LocalLog;
   readonly #directories: NamedDirectories;
   readonly #open = new Map<LogId, OpenLog>();
+  readonly #closed = new Map<LogId, CorruptLog>();
+  /** The closed logs that write no more, and whose entries the journal may still have. */
+  readonly #inJournal = new Set<LogId>();
   /** The catalogue with which the loop began its latest pass. */
   #followed: Catalogue | undefined;
   /** The catalogue with the most deletions among those that other members have reported. */
   #heard: CatalogueIds = EMPTY_CATALOGUE;
-  /** The listed logs that could not be opened. Each is either deleted or halts the node. */
+  /** The listed logs that could not be opened. Each is closed, deleted, or halts the node. */
   readonly #unopened = new Set<LogId>();
   /** The running pass of the loop, or undefined while the loop is idle. */
   #working: Promise<void> | undefined;
@@ -75,16 +90,22 @@ export class NamedLogs {
 
   /** Returns the open logs in the order of their creation. */
   all(): readonly LocalLog[] {
-    const ids = [...this.#open.keys()].sort((a, b) => sequenceOf(a) - sequenceOf(b));
-    return ids.flatMap((id) => this.find(id) ?? []);
+    return [...this.#open.values()].map(({ log }) => log).sort(byCreation);
   }
 
-  find(id: LogId): LocalLog | undefined {
-    return this.#open.get(id)?.log;
+  /** Returns the open and the closed logs in the order of their creation. */
+  withClosed(): readonly (LocalLog | ClosedLog)[] {
+    return [...this.#open.values(), ...this.#closed.values()]
+      .map(({ log }) => log)
+      .sort(byCreation);
+  }
+
+  find(id: LogId): LocalLog | ClosedLog | undefined {
+    return (this.#open.get(id) ?? this.#closed.get(id))?.log;
   }
 
   /** @throws LogError LOG_NOT_FOUND | UNAVAILABLE | INVALID_ARGUMENT */
-  get(id: LogId): LocalLog {
+  get(id: LogId): LocalLog | ClosedLog {
     if (!isLogId(id)) throw new LogError("INVALID_ARGUMENT", "this is not the id of a log");
     const log = this.find(id);
     if (log !== undefined) return log;
@@ -113,9 +134,7 @@ export class NamedLogs {
   /** Handles the catalogue that another member reported in a handshake. */
   catalogueHeard(catalogue: CatalogueIds): void {
     if (deletionsIn(catalogue) > deletionsIn(this.#heard)) this.#heard = catalogue;
-    if (!this.#listed().some((id) => this.#isDeleted(id))) return;
-    this.#followed = undefined;
-    this.catalogueChanged();
+    if (this.#listed().some((id) => this.#isDeleted(id))) this.#followAgain();
   }
 
   diskSpaceChanged(low: boolean): void {
@@ -137,6 +156,7 @@ export class NamedLogs {
   async close(): Promise<void> {
     await this.#working;
     await Promise.all(this.all().map((log) => log.close()));
+    for (const { filesClosed } of this.#closed.values()) await filesClosed;
     await this.#directories.close();
   }
 
@@ -146,8 +166,8 @@ export class NamedLogs {
 
   /**
    * Returns whether the log was deleted. The node trusts another member's catalogue only if it
-   * cannot wait for the deletion entry: either its disk is too full to receive entries, or it is
-   * about to halt because of this log.
+   * cannot wait for the deletion entry: either its disk is too full to receive entries, or it
+   * cannot open this log.
    */
   #isDeleted(id: LogId): boolean {
     const cannotWait = this.#isDiskLow || this.#unopened.has(id);
@@ -184,15 +204,15 @@ export class NamedLogs {
   }
 
   /**
-   * Handles a log that could not be opened. A missing key or a corrupt file does not matter if the
+   * Handles a log that could not be opened. A missing key or an unknown file does not matter if the
    * log was deleted while this node was down. The node halts as soon as a majority confirms that
    * the log exists, or if no answer arrives in time.
    */
   #haltUnlessDeleted(id: LogId, error: FatalError): void {
-    if (error.kind !== "config" && error.kind !== "corruption") throw error;
+    if (error.kind !== "config") throw error;
     const { scheduler } = this.#host.ports;
     this.#unopened.add(id);
-    this.find(id)?.wait(error.message);
+    this.#open.get(id)?.log.wait(error.message);
     const isUndecided = () => !this.#stopped && !this.#isDeleted(id);
     const halt = (): void => {
       if (isUndecided()) this.#host.fail(error);
@@ -211,6 +231,7 @@ export class NamedLogs {
     const directories = this.#directories;
     this.#followed = catalogue;
     await this.#delete(this.#listed().filter((id) => this.#isDeleted(id)));
+    await this.#detachJournal();
     if (!this.#stopped) await this.#startJournal();
     if (this.#isDiskLow || this.#stopped) return;
     // A stale catalogue may name a log that this disk has deleted. That log must not be recreated.
@@ -222,8 +243,16 @@ export class NamedLogs {
     // has not reported it yet.
     if (count > 0 && !(await directories.hasRoomFor(count))) return this.#followLater();
     await directories.add(added);
-    const missing = catalogue.logs.filter(({ id }) => directories.list.logs.get(id) === "creating");
+    const missing = catalogue.logs.filter(
+      ({ id }) => directories.list.logs.get(id) === "creating" && !this.#closed.has(id),
+    );
     await this.#inTurns(missing, (log) => this.#openLog(log.id, this.#foundingOf(log)));
+  }
+
+  async #detachJournal(): Promise<void> {
+    for (const id of this.#inJournal)
+      if (!this.#stopped && (await this.#directories.detachJournal(id))) this.#inJournal.delete(id);
+    if (this.#inJournal.size > 0 && !this.#isDiskLow && !this.#stopped) this.#followLater();
   }
 
   /** Every pass tries this, because a deletion or free space may have made it possible. */
@@ -238,24 +267,77 @@ export class NamedLogs {
 
   #followLater(): void {
     this.#cancelRetry?.();
-    this.#cancelRetry = this.#host.ports.scheduler.after(NO_ROOM_RETRY_MS, () => {
-      this.#followed = undefined;
-      this.catalogueChanged();
-    });
+    this.#cancelRetry = this.#host.ports.scheduler.after(NO_ROOM_RETRY_MS, () =>
+      this.#followAgain(),
+    );
+  }
+
+  #followAgain(): void {
+    this.#followed = undefined;
+    this.catalogueChanged();
+  }
+
+  /** Handles an error that an open log cannot survive. */
+  #failed(log: LocalLog, thrown: unknown): void {
+    const isOpen = this.#open.has(log.id);
+    if (isOpen && this.#closeIfCorrupt(log, thrown)) return;
+    // Work in progress finds the files of a closed or deleted log closed or gone.
+    const isOfDisk = thrown instanceof IoError && corruptionIn(thrown) === undefined;
+    if (isOpen || (isOfDisk && this.#closed.has(log.id)))
+      this.#host.fail(asFatal(thrown, log.name));
+  }
+
+  /**
+   * Takes a log out of service on this node, if the error concerns only its files. To the other
+   * nodes, that looks like a crash of this replica.
+   * @returns whether the log is closed now
+   */
+  #closeIfCorrupt({ id, name }: NamedLog, thrown: unknown): boolean {
+    const reason = corruptionIn(thrown);
+    if (reason === undefined) return false;
+    if (this.#stopped || this.#closed.has(id)) return true;
+    const { clock, trace, transport } = this.#host.ports;
+    const open = this.#open.get(id);
+    const logRef = { id, name };
+    const tracer =
+      open?.log.context.tracer ?? new Tracer(this.#defaultLog.nodeId, clock, trace, false, logRef);
+    const log = new ClosedLog(this.#namedOf(id, name), this.#defaultLog, tracer, reason);
+    this.#open.delete(id);
+    this.#unopened.add(id);
+    open?.log.delete(log.unavailable());
+    open?.channel.close();
+    const channel = transport.openLog(id, log.peerHandler);
+    this.#closed.set(id, { log, channel, filesClosed: this.#closeFiles(id, open?.log) });
+    tracer.trace("log.closed", { kind: asFatal(thrown).kind, reason });
+    return true;
+  }
+
+  async #closeFiles(id: LogId, log: LocalLog | undefined): Promise<void> {
+    await log?.close().catch(log.context.fail);
+    if (!this.#closed.has(id)) return;
+    this.#inJournal.add(id);
+    this.#followAgain();
   }
 
   async #delete(ids: readonly LogId[]): Promise<void> {
     await this.#directories.markDeleted(ids);
     if (this.#stopped) return;
     const closing = ids.flatMap((id) => this.#open.get(id) ?? []);
-    for (const id of ids) this.#open.delete(id);
-    for (const { channel, log } of closing) {
+    const closed = ids.flatMap((id) => this.#closed.get(id) ?? []);
+    for (const id of ids) {
+      this.#open.delete(id);
+      this.#closed.delete(id);
+      this.#inJournal.delete(id);
+    }
+    for (const { channel, log } of [...closing, ...closed]) {
       log.delete(deletedLog(log.name));
       channel.close();
     }
     await Promise.all(closing.map(({ log }) => log.close()));
+    for (const { filesClosed } of closed) await filesClosed;
     await this.#directories.removeDeleted();
     for (const { log } of closing) log.context.tracer.trace("log.deleted");
+    for (const { log } of closed) log.tracer.trace("log.deleted");
   }
 
   async #inTurns<T>(all: readonly T[], open: (one: T) => Promise<void>): Promise<void> {
@@ -277,7 +359,8 @@ export class NamedLogs {
       await this.#openAndStart(id, founding);
     } catch (thrown) {
       const named = this.find(id) ?? this.#catalogue.logs.find((log) => log.id === id);
-      throw asFatal(thrown, named?.name ?? id);
+      const name = named?.name ?? (await this.#directories.nameOf(id)) ?? id;
+      if (!this.#closeIfCorrupt({ id, name }, thrown)) throw asFatal(thrown, name);
     }
   }
 
@@ -289,11 +372,11 @@ export class NamedLogs {
     const { cluster } = directory.identity.current;
     const settings = settingsOf(directory.log.settings);
     if (cluster === undefined || typeof settings === "string")
-      throw new FatalError("corruption", `${directory.path} does not say how its log began`);
+      throw new CorruptionError(`${directory.path} does not say how its log began`);
     const { members, options } = this.#defaultLog.context;
     const { bootId } = this.#defaultLog.validation.ours();
     let channel: LogChannel | undefined;
-    const log = new LocalLog(this.#host, {
+    const log: LocalLog = new LocalLog(this.#host, {
       logRef: this.#namedOf(id, name),
       directory,
       registry: new NodeMetrics(),
@@ -304,6 +387,7 @@ export class NamedLogs {
         keyIds: () => this.#keyIds(),
         clusterVersion: () => this.#defaultLog.recoveredReplica?.state.clusterVersion,
       },
+      fail: (thrown) => this.#failed(log, thrown),
       connect(handler) {
         channel = transport.openLog(id, handler);
         return channel;
@@ -334,7 +418,7 @@ export class NamedLogs {
     return {
       id,
       get name() {
-        return first.endsWith(id) ? first : now();
+        return first.endsWith(`.${id}`) ? first : now();
       },
     };
   }
@@ -342,6 +426,10 @@ export class NamedLogs {
   #keyIds(): readonly string[] {
     return this.#defaultLog.recoveredReplica?.state.encryptionKeys.map(({ keyId }) => keyId) ?? [];
   }
+}
+
+function byCreation(one: NamedLog, other: NamedLog): number {
+  return sequenceOf(one.id) - sequenceOf(other.id);
 }
 
 /**

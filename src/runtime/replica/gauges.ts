@@ -49,6 +49,11 @@ export function addStatusGauges(metrics: NodeMetrics, status: () => LogStatus): 
   });
 }
 
+export function addClosedGauge(metrics: NodeMetrics, isClosed: boolean): void {
+  const help = "1 if this node has closed its copy of the log, because its files are corrupt.";
+  metrics.gauge("balsa_log_closed", help, () => (isClosed ? 1 : 0));
+}
+
 type Peer = RaftStatus["peers"][number];
 
 interface Group extends Pick<Cursor, "id" | "name" | "encrypted"> {

@@ -10,6 +10,7 @@ import {
   KNOWN_DISKS_FILE,
   LOG_DIRECTORY,
   pairOf,
+  SAVED_GROUPS_FILE,
   SNAPSHOT_DIRECTORY,
 } from "../../storage/disk/layout.ts";
 import { writeRecord } from "../../storage/disk/paired-record.ts";
@@ -19,7 +20,12 @@ import type { Voter } from "../../storage/types.ts";
 import type { LogRescue } from "./log-rescue.ts";
 import { type LogPlace, makeWhole, type RescuePorts } from "./opened-log.ts";
 
-const RECORD_FILES = [...pairOf(HARD_STATE_FILE), ...pairOf(KNOWN_DISKS_FILE), JOURNAL_FILE];
+const RECORD_FILES = [
+  ...pairOf(HARD_STATE_FILE),
+  ...pairOf(KNOWN_DISKS_FILE),
+  ...pairOf(SAVED_GROUPS_FILE),
+  JOURNAL_FILE,
+];
 
 /**
  * Copies the best copy of a named log to `path`, on the disk of `node`. An existing directory there

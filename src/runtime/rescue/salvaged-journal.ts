@@ -18,7 +18,7 @@ export class SalvagedJournal extends StoredJournal {
   }
 
   override async groupsOf(log: JournaledLog, use: JournalUse): Promise<LeftGroups | undefined> {
-    if (await this.isDetached(log.logId, use))
+    if (await this.isDetached(log, use))
       this.#gaps.set(log.path, `${this.path}: a log was copied here without its own journal`);
     const left = await super.groupsOf(log, use);
     if (left === undefined) return undefined;

@@ -101,6 +101,7 @@ export const LEADERSHIP_ENDS: ReadonlySet<TraceEventName> = new Set<TraceEventNa
   "node.started",
   "node.stopped",
   "node.halted",
+  "log.closed",
 ]);
 
 /** The period in which a node led a term, according to the trace. */

@@ -203,12 +203,7 @@ export class Simulation {
     this.record("process started", host);
     for (const watcher of this.watchers) watcher.started?.(host);
     const halt = (error: FatalError) => {
-      if (!process.alive) return;
-      host.halted = error;
-      host.retired = error.kind === "removed";
-      this.#end(host, "halt");
-      host.disk.kill();
-      this.record("process halted", host, { kind: error.kind, reason: error.message });
+      if (process.alive) this.halt(host, error);
     };
     const names = this.hosts.map(({ nodeId }) => nodeId);
     const founders = names.slice(0, this.options.founders);
@@ -236,6 +231,15 @@ export class Simulation {
   isCut(one: NodeId, other: NodeId): boolean {
     const { links } = this.network;
     return one !== other && links.of(one, other).cuts + links.of(other, one).cuts > 0;
+  }
+
+  /** Ends the process because of a fatal error. */
+  halt(host: SimHost, error: FatalError): void {
+    host.halted = error;
+    host.retired = error.kind === "removed";
+    this.#end(host, "halt");
+    host.disk.kill();
+    this.record("process halted", host, { kind: error.kind, reason: error.message });
   }
 
   /** Ends the process as SIGKILL does. The page cache survives. */

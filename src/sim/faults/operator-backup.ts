@@ -28,6 +28,10 @@ export function hasBackup(host: SimHost): boolean {
   return COPIES.has(host);
 }
 
+export function hasBackupIn(host: SimHost, directory: string): boolean {
+  return (COPIES.get(host) ?? []).some(({ path }) => path.startsWith(`${directory}/`));
+}
+
 /**
  * Undoes the corruption that is still on the disk of a host whose process is down.
  * @param isMissed whether the node still needs a file that was deleted

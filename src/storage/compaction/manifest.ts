@@ -4,6 +4,7 @@ import type { LogIndex, Offset } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
 import { isKeyId, viewOf } from "../../common/frame.ts";
 import { isCount, isPlainObject, type JsonFields } from "../../common/json-fields.ts";
+import { CorruptionError } from "../disk/corruption.ts";
 import { deflatedFrom } from "../compression/compressed-file.ts";
 import type { FileSystem } from "../disk/file-system.ts";
 import { join } from "../disk/layout.ts";
@@ -221,14 +222,9 @@ export async function readManifest(
         "next: start the version that wrote it; nothing was changed",
     );
   if (manifest === "corrupt" || manifest.index !== index)
-    throw new FatalError("corruption", `${path}: byte 0: the manifest is corrupt; ${NEXT}`);
+    throw new CorruptionError(`${path}: byte 0: the manifest is corrupt`);
   return manifest;
 }
-
-/** The advice that errors give when the compacted log cannot be opened. */
-export const NEXT =
-  "next: keep this data directory, start the node with an empty one, " +
-  "and the others bring it up to date";
 
 const COMPACTED = /^\d{20}-[1-9]\d{0,15}(?:-[1-9]\d{0,3})?\.compacted$/;
 const MANIFEST = /^(\d{20})\.manifest$/;

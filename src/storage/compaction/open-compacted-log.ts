@@ -1,5 +1,6 @@
 import type { LogIndex } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
+import { CorruptionError } from "../disk/corruption.ts";
 import { headFaultOf, storedBytesOf } from "../compression/inflating-file-system.ts";
 import { type FileSystem, withFile } from "../disk/file-system.ts";
 import { join } from "../disk/layout.ts";
@@ -11,7 +12,6 @@ import {
   type Manifest,
   manifestIndex,
   manifestName,
-  NEXT,
   readManifest,
 } from "./manifest.ts";
 import type { CompactedCorruption } from "./types.ts";
@@ -190,5 +190,5 @@ function absent(file: string, why: string): CompactedCorruption {
 function corruptionAtStart(directory: string, corruption: CompactedCorruption): FatalError {
   const { file, isAbsent, position, what } = corruption;
   const place = isAbsent ? "" : `byte ${position}: `;
-  return new FatalError("corruption", `${join(directory, file)}: ${place}${what}; ${NEXT}`);
+  return new CorruptionError(`${join(directory, file)}: ${place}${what}`);
 }

@@ -1,5 +1,6 @@
-import { FatalError } from "../../common/errors.ts";
+import { FatalError, LogError } from "../../common/errors.ts";
 import type { FrameFault } from "../../common/frame.ts";
+import { codeOf, IoError } from "./file-system.ts";
 
 /** The location of a corruption, as exactly as it is known. */
 interface Place {
@@ -20,14 +21,42 @@ export const FAULT_WORDS: Readonly<Record<FrameFault, string>> = {
 const START_EMPTY =
   "keep this data directory, start the node with an empty one, and the others bring it up to date";
 
+/** Corruption that a log cannot repair. The advice is for a node that halts because of it. */
+export class CorruptionError extends FatalError {
+  /** The place and the cause, without the advice. */
+  readonly fact: string;
+
+  constructor(fact: string, advice = `next: ${START_EMPTY}`) {
+    super("corruption", `${fact}; ${advice}`);
+    this.fact = fact;
+  }
+}
+
+const READING_ACTIONS: readonly string[] = ["open", "read", "list", "look at"];
+/** These codes concern one file. Others, such as a lack of descriptors, concern the process. */
+const CODES_OF_FILE: readonly unknown[] = ["EIO", "ENOENT", "EISDIR", "ENOTDIR"];
+
+/**
+ * Returns the place and the cause if the error means that a file is corrupt, missing or unreadable.
+ * Returns undefined for any other error, such as a failed write.
+ */
+export function corruptionIn(thrown: unknown): string | undefined {
+  if (thrown instanceof CorruptionError) return thrown.fact;
+  if (thrown instanceof IoError) {
+    const isOfFile = CODES_OF_FILE.includes(codeOf(thrown.cause));
+    return isOfFile && READING_ACTIONS.includes(thrown.action) ? thrown.fact : undefined;
+  }
+  return thrown instanceof LogError && thrown.code === "CORRUPT" ? thrown.message : undefined;
+}
+
 /** Creates the error for a corruption. The message names the place and the next step. */
 export function corruptionAt(place: Place, what: string, next: string = START_EMPTY): FatalError {
-  return new FatalError("corruption", `${placeText(place)}: ${what}; next: ${next}`);
+  return new CorruptionError(`${placeText(place)}: ${what}`, `next: ${next}`);
 }
 
 /** Creates the error for a required file that is missing. */
 export function absent(file: string, why: string): FatalError {
-  return new FatalError("corruption", `${file}: absent, although ${why}; next: ${START_EMPTY}`);
+  return new CorruptionError(`${file}: absent, although ${why}`);
 }
 
 /** Creates the error for data in an unknown format version. */

@@ -102,9 +102,12 @@ const REASONS: Readonly<Record<string, readonly [reason: string, fix: string]>> 
 export class IoError extends FatalError {
   /** The operation, such as `write` or `sync the directory`. */
   readonly action: string;
+  /** The message without its advice. */
+  readonly fact: string;
 
-  constructor(action: string, message: string, cause: unknown) {
-    super("io", message, cause);
+  constructor(action: string, fact: string, advice: string, cause: unknown) {
+    super("io", `${fact}; ${advice}`, cause);
+    this.fact = fact;
     this.action = action;
   }
 }
@@ -121,7 +124,7 @@ export function ioError(
   const [reason, fix] = known ?? [why, "check the disk, then start the node again"];
   const suffix = known === undefined ? "" : ` (${code})`;
   const from = cause ?? (code === undefined ? undefined : Object.assign(new Error(code), { code }));
-  return new IoError(action, `cannot ${action} ${path}: ${reason}${suffix}; ${fix}`, from);
+  return new IoError(action, `cannot ${action} ${path}: ${reason}${suffix}`, fix, from);
 }
 
 /** Returns the system's code for an error, such as `ENOSPC`. */

@@ -1,7 +1,8 @@
 import { crc32 } from "node:zlib";
-import { FatalError } from "../../common/errors.ts";
+import type { FatalError } from "../../common/errors.ts";
 import { isLogId, isLogName } from "../../common/log-id.ts";
 import { isCount, isPlainObject, isText, type JsonFields } from "../../common/json-fields.ts";
+import { CorruptionError } from "./corruption.ts";
 import type { ClusterIdentity, DiskIdentity, NamedIdentity, Voter } from "../types.ts";
 import type { FileSystem } from "./file-system.ts";
 import { IDENTITY_FILE } from "./layout.ts";
@@ -89,11 +90,10 @@ function lost({ directory, paths, files }: RecordPair<DiskIdentity>): FatalError
   const [first, second] = files.map((file) =>
     file.kind === "corrupt" ? `corrupt at byte ${file.byte} (${file.reason})` : file.kind,
   );
-  return new FatalError(
-    "corruption",
+  return new CorruptionError(
     `it is unknown which node ${directory} belongs to: ` +
-      `${paths[0]} is ${first}, ${paths[1]} is ${second}; ` +
-      `put one of them back from a copy, or move the directory away and let the node join again`,
+      `${paths[0]} is ${first}, ${paths[1]} is ${second}`,
+    `put one of them back from a copy, or move the directory away and let the node join again`,
   );
 }
 

@@ -12,6 +12,8 @@ export const LOGS_DIRECTORY = "logs";
 export const LOG_LIST_FILE = "log-list";
 /** The journal holds small groups of entries of all logs that are not yet in a segment. */
 export const JOURNAL_FILE = "journal";
+/** This pair of files holds what the journal had of a named log when that log was closed. */
+export const SAVED_GROUPS_FILE = "saved-journal";
 /** This directory caches the data that readers have fetched from the remote store. */
 export const REMOTE_CACHE_DIRECTORY = "remote-cache";
 /** This directory has the files of `key.index`. They are derived from the log. */

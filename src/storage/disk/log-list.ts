@@ -24,22 +24,27 @@ export interface LogList {
    */
   readonly created: number;
   readonly logs: ReadonlyMap<LogId, ListedState>;
+  /** True once a log of this disk has had entries of the journal saved in its directory. */
+  readonly savesGroups?: true;
 }
 
 export const EMPTY_LOG_LIST: LogList = { created: 0, logs: new Map() };
 
-/** The format of the list. The body is `{created, logs: [{id, state}]}`. */
+/** The format of the list. The body is `{created, logs: [{id, state}], savesGroups?}`. */
 export const LOG_LIST_FORMAT: RecordFormat<LogList> = {
   name: LOG_LIST_FILE,
   magic: "BALSA-LL",
-  version: 1,
+  version: 2,
+  // An older program would open a log without its saved entries.
+  versionOf: ({ savesGroups }) => (savesGroups === true ? 2 : 1),
   // This size leaves room for twice as many logs as a cluster may have.
   fileBytes: 16_384,
-  encode: ({ created, logs }) => ({
+  encode: ({ created, logs, savesGroups }) => ({
     created,
+    savesGroups,
     logs: [...logs].map(([id, state]) => ({ id, state })),
   }),
-  decode({ created, logs }) {
+  decode({ created, logs, savesGroups }) {
     if (!isCount(created) || !Array.isArray(logs)) return undefined;
     const listed = new Map<LogId, ListedState>();
     for (const log of logs as readonly unknown[]) {
@@ -48,7 +53,7 @@ export const LOG_LIST_FORMAT: RecordFormat<LogList> = {
       if (state === undefined || !isLogId(log["id"])) return undefined;
       listed.set(log["id"], state);
     }
-    return { created, logs: listed };
+    return { created, logs: listed, ...(savesGroups === true && { savesGroups }) };
   },
 };
 

@@ -78,7 +78,12 @@ export class NodeJournal {
     this.#members.add(logId);
   }
 
-  /** Records that the segments of a log hold all its entries, or that it was deleted. */
+  /** Whether the journal of this process may have entries that the log's segments lack. */
+  isNeededBy(logId: LogId): boolean {
+    return this.#members.has(logId);
+  }
+
+  /** Records that the directory of a log holds all its entries, or that it was deleted. */
   leave(logId: LogId): void {
     this.#members.delete(logId);
     this.#writer?.holds.drop(logId);

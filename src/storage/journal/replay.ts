@@ -28,7 +28,10 @@ export function shortJournal(bytes: number): JournalFault {
 }
 
 /** Returns undefined if the bytes are not a chain of intact frames. */
-export function framesOfGroup(bytes: Uint8Array, prevChain: number): FrameBlock | undefined {
+export function framesOfGroup(
+  bytes: Uint8Array,
+  prevChain: number | undefined,
+): FrameBlock | undefined {
   try {
     return parseBlock(bytes, prevChain);
   } catch (thrown) {

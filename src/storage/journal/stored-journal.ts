@@ -7,6 +7,7 @@ import type { HardStateRecord } from "../types.ts";
 import { isOldJournal, lostGroup, readOldJournal } from "./old-journal.ts";
 import { type JournalContents, readJournal } from "./reader.ts";
 import type { JournaledGroup, JournalFault } from "./replay.ts";
+import { readSavedGroups, type SavedGroups } from "./saved-groups.ts";
 
 /** The fields of a hard state that say which journal may have the newest entries of its log. */
 export type JournalUse = Pick<HardStateRecord, "journalId" | "oldJournal">;
@@ -22,6 +23,8 @@ export interface LeftGroups {
   readonly file: string;
   /** The groups, newest first. */
   readonly groups: readonly JournaledGroup[];
+  /** True if the groups were saved in the directory of the log, and no other log needs them. */
+  readonly isSaved?: boolean;
   /** The positions of invalid copies whose other copy is intact. */
   readonly brokenCopies?: readonly number[];
   /**
@@ -34,6 +37,11 @@ export interface LeftGroups {
 const OTHER_JOURNAL: JournalFault = {
   byte: 0,
   what: "it is not the one that the hard state names",
+};
+
+const CORRUPT_SAVED_GROUPS: JournalFault = {
+  byte: 0,
+  what: "no copy of the entries that were saved from the journal is intact",
 };
 
 /**
@@ -55,7 +63,9 @@ export class StoredJournal {
   /** Returns undefined if the log needs no journal, or {@link isDetached}. */
   async groupsOf(log: JournaledLog, use: JournalUse): Promise<LeftGroups | undefined> {
     if (use.oldJournal) return this.#oldGroups(join(log.path, JOURNAL_FILE));
-    if (use.journalId === undefined || (await this.isDetached(log.logId, use))) return undefined;
+    const saved = await this.#savedGroups(log, use);
+    if (saved !== undefined) return saved;
+    if (use.journalId === undefined || (await this.isDetached(log, use))) return undefined;
     const found = await this.#read();
     const file = this.path;
     if (!("groups" in found)) return { file, groups: [], faultAt: () => found };
@@ -68,18 +78,28 @@ export class StoredJournal {
    * Whether a named log needs another journal than that of this data directory. Its directory was
    * then copied from a node that was running or had crashed, and may lack acknowledged entries.
    */
-  async isDetached(logId: LogId, { journalId }: JournalUse): Promise<boolean> {
-    if (logId === DEFAULT_LOG.id || journalId === undefined) return false;
+  async isDetached(log: JournaledLog, use: JournalUse): Promise<boolean> {
+    const { journalId } = use;
+    if (log.logId === DEFAULT_LOG.id || journalId === undefined) return false;
     const names = (await this.#fileSystem.list(this.#dataDirectory)) ?? [];
     const pair = await lookAtPair(this.#fileSystem, this.#dataDirectory, HARD_STATE_FORMAT, names);
     const root = winnerOf(pair)?.value.record ?? (await this.#useOfFile());
-    return root.journalId !== journalId;
+    return root.journalId !== journalId && (await this.#savedGroups(log, use)) === undefined;
+  }
+
+  /** Returns all that the file has of one log, or undefined if some of it may be lost. */
+  async extract(logId: LogId): Promise<SavedGroups | undefined> {
+    const found = await this.#read();
+    if (!("groups" in found) || found.lost !== undefined) return undefined;
+    return { journalId: found.id, groups: found.groups.get(logId) ?? [] };
   }
 
   /** Finds out from the files what a lost hard state said. */
   async guessUse(log: JournaledLog): Promise<JournalUse> {
     const oldJournal = await isOldJournal(this.#fileSystem, join(log.path, JOURNAL_FILE));
-    return oldJournal ? { oldJournal, journalId: undefined } : this.#useOfFile();
+    if (oldJournal) return { oldJournal, journalId: undefined };
+    const found = await readSavedGroups(this.#fileSystem, log.path);
+    return found ? { oldJournal, journalId: found.saved?.journalId } : this.#useOfFile();
   }
 
   /** Frees the memory of what was read. */
@@ -95,6 +115,20 @@ export class StoredJournal {
   async #useOfFile(): Promise<JournalUse> {
     const found = await this.#read();
     return { oldJournal: false, journalId: "groups" in found ? found.id : undefined };
+  }
+
+  /** Returns the groups in the log's own directory, unless they are from another journal. */
+  async #savedGroups(
+    log: JournaledLog,
+    { journalId }: JournalUse,
+  ): Promise<LeftGroups | undefined> {
+    if (log.logId === DEFAULT_LOG.id) return undefined;
+    const { file, saved } = (await readSavedGroups(this.#fileSystem, log.path)) ?? {};
+    if (file === undefined) return undefined;
+    if (saved === undefined)
+      return { file, groups: [], isSaved: true, faultAt: () => CORRUPT_SAVED_GROUPS };
+    if (journalId !== undefined && journalId !== saved.journalId) return undefined;
+    return { file, groups: saved.groups, isSaved: true, faultAt: () => undefined };
   }
 
   async #oldGroups(file: string): Promise<LeftGroups> {

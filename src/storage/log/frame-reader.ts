@@ -1,6 +1,6 @@
 import { assert } from "../../common/assert.ts";
 import type { LogIndex } from "../../common/brand.ts";
-import { FatalError, LogError } from "../../common/errors.ts";
+import { LogError } from "../../common/errors.ts";
 import {
   checkFrame,
   headerChainAt,
@@ -8,6 +8,7 @@ import {
   headerTermAt,
   viewOf,
 } from "../../common/frame.ts";
+import { CorruptionError } from "../disk/corruption.ts";
 import type { LookupTrail } from "../lookup-trail.ts";
 import type { FaultyEntry, FrameRun } from "../types.ts";
 import type { IndexEntry } from "./index-entry.ts";
@@ -144,9 +145,9 @@ export class FrameReader {
         if (!(thrown instanceof IndexEntryCorruption)) throw thrown;
         if (!this.#contents.segments.holds(thrown.segment)) throw this.#contents.trimmedError();
         if (tries > MAX_TRIES)
-          throw new FatalError(
-            "corruption",
-            `${thrown.message}; it was written again, and is corrupt again; next: replace the disk`,
+          throw new CorruptionError(
+            `${thrown.message}; it was written again, and is corrupt again`,
+            "next: replace the disk",
           );
         this.#contents.foundCorrupt(await this.#sealedRepair.rebuildIndexEntries(thrown));
       }

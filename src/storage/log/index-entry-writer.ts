@@ -58,7 +58,7 @@ export class IndexEntryWriter {
       this.#run = undefined;
     } catch (thrown) {
       // `#run` stays set and never resolves, so that work that waits for it does not continue.
-      this.#halt.fail(thrown);
+      this.#halt.failWriting(thrown);
       await new Promise<never>(() => undefined);
     }
   }

@@ -1,5 +1,6 @@
 import { FatalError, LogError } from "../../common/errors.ts";
 import { deferred } from "../../common/promises.ts";
+import { corruptionIn } from "../disk/corruption.ts";
 import type { LogListener } from "../types.ts";
 
 /**
@@ -8,6 +9,7 @@ import type { LogListener } from "../types.ts";
 export class LogHalt {
   readonly #listener: LogListener;
   readonly #halted = deferred<void>();
+  readonly #writingFailed = deferred<void>();
   #failure: FatalError | undefined;
   #closed = false;
 
@@ -22,6 +24,11 @@ export class LogHalt {
 
   get failed(): boolean {
     return this.#failure !== undefined;
+  }
+
+  /** Whether the failure concerns only this log's files, so that the process may go on. */
+  get isCorrupt(): boolean {
+    return corruptionIn(this.#failure) !== undefined;
   }
 
   /** Marks the log as closed. Returns false if it was already closed. */
@@ -40,6 +47,17 @@ export class LogHalt {
     this.#halted.resolve();
     this.#listener.failed(this.#failure);
   };
+
+  /** Stops the log because one of its writers has failed. That writer never becomes idle. */
+  failWriting(thrown: unknown): void {
+    this.#writingFailed.resolve();
+    this.fail(thrown);
+  }
+
+  /** Resolves with `writes`, or when a writer fails. */
+  orWritingFailed(writes: Promise<void>): Promise<void> {
+    return Promise.race([writes, this.#writingFailed.promise]);
+  }
 
   /** Passes the errors of `work` on to the caller. A fatal error also stops the log. */
   guard<T>(work: Promise<T>): Promise<T> {

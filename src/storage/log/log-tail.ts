@@ -157,7 +157,7 @@ function firstStamp(tail: LogTail, term: Term, timestamp: number): Writable<Fram
  * rules of {@link followFault}.
  * @throws LogError CORRUPT if the bytes are not intact, consecutive frames.
  */
-export function parseBlock(bytes: Uint8Array, prevChain: number): FrameBlock {
+export function parseBlock(bytes: Uint8Array, prevChain: number | undefined): FrameBlock {
   const view = viewOf(bytes);
   const starts: number[] = [];
   let chain = prevChain;

@@ -359,10 +359,12 @@ export class WriteAheadLog {
   async close(): Promise<void> {
     if (!this.#halt.close()) return;
     if (!this.#halt.failed) await this.#halt.orHalted(this.#writer.idle());
+    // The node outlives a corrupt log, so its writes must end and its files must be closed.
+    if (this.#halt.isCorrupt) await this.#halt.orWritingFailed(this.#writer.idle());
     await this.#sealer.stop();
     await this.#sealedRepair.idle();
     await this.#scrubber.idle();
-    if (this.#halt.failed) return;
+    if (this.#halt.failed && !this.#halt.isCorrupt) return;
     for (const segment of this.#contents.segments.all) {
       if (segment.sealed) continue;
       await segment.files?.log.close();
@@ -371,6 +373,6 @@ export class WriteAheadLog {
     await this.#files.closeRead();
     this.#files.budgets.frames.leave(this.#contents.cache);
     this.#files.budgets.indexEntries.leave(this.#indexEntries);
-    await this.#journal?.leave();
+    if (!this.#halt.failed) await this.#journal?.leave();
   }
 }

@@ -136,7 +136,7 @@ export class LogWriter {
       this.#isDraining = false;
     } catch (thrown) {
       // `#run` never resolves, because nothing may be written after a failure.
-      this.#halt.fail(thrown);
+      this.#halt.failWriting(thrown);
       await new Promise<never>(() => undefined);
     }
   }

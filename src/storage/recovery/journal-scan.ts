@@ -6,6 +6,7 @@ import { lookAtPair, winnerOf } from "../disk/paired-record.ts";
 import { isOldJournal, readOldJournal } from "../journal/old-journal.ts";
 import { readJournal } from "../journal/reader.ts";
 import type { JournalFault } from "../journal/replay.ts";
+import { hasSavedGroups } from "../journal/saved-groups.ts";
 import { type LeftGroups, StoredJournal } from "../journal/stored-journal.ts";
 import { brokenJournalCopy, detachedLog, unusableJournal, type VerifyFinding } from "./finding.ts";
 import { namesIn, storedIdentity } from "./stored-logs.ts";
@@ -63,14 +64,15 @@ export class Journals {
     const names = (await namesIn(fileSystem, path)) ?? [];
     const pair = await lookAtPair(fileSystem, path, HARD_STATE_FORMAT, names);
     const record = winnerOf(pair)?.value.record;
-    if (record?.oldJournal === false && record.journalId === undefined) return undefined;
+    const namesNone = record?.oldJournal === false && record.journalId === undefined;
+    if (namesNone && !hasSavedGroups(names)) return undefined;
     const identity = await storedIdentity(fileSystem, path);
     if (record === undefined && identity === undefined) return undefined;
     const log = { logId: identity?.log?.id ?? DEFAULT_LOG.id, path };
     const isNamed = log.logId !== DEFAULT_LOG.id;
     const stored = this.#journalIn(isNamed ? dataDirectoryOf(path) : path);
     const use = record ?? (await stored.guessUse(log));
-    if (await stored.isDetached(log.logId, use))
+    if (await stored.isDetached(log, use))
       return { stored, left: undefined, findings: [detachedLog(path)] };
     const left = await stored.groupsOf(log, use);
     if (left === undefined) return undefined;

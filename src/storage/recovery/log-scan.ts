@@ -1,7 +1,7 @@
 import type { LogIndex, Offset, Term } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
 import { storedBytesOf } from "../compression/inflating-file-system.ts";
-import { absent, corruptionAt, unknownVersion } from "../disk/corruption.ts";
+import { CorruptionError, absent, corruptionAt, unknownVersion } from "../disk/corruption.ts";
 import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { join } from "../disk/layout.ts";
 import { readIndexHeader, type SegmentStart } from "../log/index-entry.ts";
@@ -322,10 +322,9 @@ function checkNamed(
 
 function checkFirst(file: string, extent: Extent, start: SegmentStart): void {
   if (extent.firstIndex === 1 && extent.prevChain !== start.prevChain)
-    throw new FatalError(
-      "corruption",
-      `${file}: byte 0 (entry 1): the log belongs to another cluster, or to other voters; ` +
-        "next: start the node with the data directory that goes with its identity",
+    throw new CorruptionError(
+      `${file}: byte 0 (entry 1): the log belongs to another cluster, or to other voters`,
+      "next: start the node with the data directory that goes with its identity",
     );
   if (!continues(extent, start))
     throw corruptionAt(

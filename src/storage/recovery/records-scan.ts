@@ -1,5 +1,5 @@
 import { LogIndex } from "../../common/brand.ts";
-import { FatalError } from "../../common/errors.ts";
+import { CorruptionError } from "../disk/corruption.ts";
 import type { FileSystem } from "../disk/file-system.ts";
 import { unlessDeleted } from "../disk/files.ts";
 import { join, nameOf } from "../disk/layout.ts";
@@ -144,12 +144,11 @@ export async function manifestOfFiles(
   const index = LogIndex(firstSegment.firstIndex - 1);
   const start = await startAt(fileSystem, snapshots, index);
   if (start !== undefined) return { ...found, snapshot: start.last };
-  throw new FatalError(
-    "corruption",
+  throw new CorruptionError(
     `${directory}: the log begins with entry ${firstSegment.firstIndex}, the hard state that ` +
       `could say so is lost, and no intact ${join(nameOf(snapshots), checkpointName(index))} ` +
-      "is there; " +
-      "next: keep this data directory, start the node with an empty one",
+      "is there",
+    "next: keep this data directory, start the node with an empty one",
   );
 }
 

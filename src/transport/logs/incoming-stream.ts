@@ -98,7 +98,10 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
     if (received.kind === "pulse") return this.#queue.add(pulseAt(this.#context.clock.wallMs()));
     const { logId } = received;
     const handler = this.#context.handlers.get(logId);
-    if (handler === undefined) return this.#queue.add({ logId, kind: "unknown" });
+    if (handler === undefined || handler.isClosed === true) {
+      if (received.kind === "raft") handler?.received(this.#peer, received.message);
+      return this.#queue.add({ logId, kind: "unknown" });
+    }
     switch (received.kind) {
       case "raft":
         return this.#requested(logId, handler, received.message);

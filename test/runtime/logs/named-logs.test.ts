@@ -134,7 +134,6 @@ describe("a disk that has lost", () => {
   };
   const losses: Record<string, (host: SimHost, id: string) => unknown> = {
     "the directory of a log": (host, id) => host.disk.mount().removeDirectory(`data/logs/${id}`),
-    "the hard state of a log": (host, id) => removeFiles(host, `/${id}/hard-state`),
     "the list of its logs": (host) => removeFiles(host, "/log-list."),
   };
 
@@ -234,16 +233,22 @@ describe.each([
     ]);
   });
 
-  it.each(["a majority says that it exists", "nobody answers"])("halts if %s", async (answer) => {
-    const { away, cluster, id, others } = await withNodeAway();
-    const isAlone = answer === "nobody answers";
-    if (isAlone) for (const host of others) cluster.simulation.kill(host);
-    const before = filesOf(away, id);
-    cluster.simulation.start(away);
-    await cluster.until("it halts", () => away.halted !== undefined, isAlone ? 6000 : 2000);
-    expect(away.halted).toMatchObject({ kind, message: expect.stringMatching(`orders|${id}`) });
-    expect(filesOf(away, id)).toEqual(expect.arrayContaining(before));
-  });
+  it.each(["a majority says that it exists", "nobody answers"])(
+    "keeps it if %s",
+    async (answer) => {
+      const { away, cluster, id, others } = await withNodeAway();
+      const isAlone = answer === "nobody answers";
+      if (isAlone) for (const host of others) cluster.simulation.kill(host);
+      const before = filesOf(away, id);
+      cluster.simulation.start(away);
+      await cluster.simulation.runFor(isAlone ? 6000 : 2000);
+      // A missing key is a mistake in the configuration of the node, and so halts it.
+      const halt = expect.objectContaining({ kind, message: expect.stringContaining("orders") });
+      expect(away.halted).toEqual(kind === "config" ? halt : undefined);
+      expect(logOn(away.node, id)?.status().closed !== undefined).toBe(kind === "corruption");
+      expect(filesOf(away, id)).toEqual(expect.arrayContaining(before));
+    },
+  );
 });
 
 describe("a directory that no list names", () => {

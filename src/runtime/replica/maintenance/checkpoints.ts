@@ -1,7 +1,8 @@
 import { LogIndex, type Term } from "../../../common/brand.ts";
 import { FIRST_CLUSTER_VERSION } from "../../../common/cluster-version.ts";
-import { FatalError, LogError } from "../../../common/errors.ts";
+import { type FatalError, LogError } from "../../../common/errors.ts";
 import { type Frame, FRAME_HEADER_BYTES } from "../../../common/frame.ts";
+import { CorruptionError } from "../../../storage/disk/corruption.ts";
 import type { Configuration, EntryId, LogTerms } from "../../../raft/types.ts";
 import {
   checkControl,
@@ -323,12 +324,12 @@ function lost(
   const files = corrupt
     .map(({ file, corruption }) => `${directory}/${file} (${corruption})`)
     .join(", ");
-  return new FatalError(
-    "corruption",
+  return new CorruptionError(
     `the log begins after entry ${start} and no checkpoint from there on is intact: ` +
-      `${files === "" ? `${directory} has none` : files}; copy one of the same name from that ` +
-      "folder of another node, or wipe this node, which deletes its copy of every log, and let " +
-      "the leaders send it snapshots (docs/guide/troubleshooting.md)",
+      `${files === "" ? `${directory} has none` : files}`,
+    "copy one of the same name from that folder of another node, or wipe this node, which " +
+      "deletes its copy of every log, and let the leaders send it snapshots " +
+      "(docs/guide/troubleshooting.md)",
   );
 }
 

@@ -1,0 +1,170 @@
+import type { NodeId } from "../../common/brand.ts";
+import { LogError } from "../../common/errors.ts";
+import type { LogId, NamedLog } from "../../common/log-id.ts";
+import type { TraceEvent } from "../../common/trace.ts";
+import { LOGS_DIRECTORY } from "../../storage/disk/layout.ts";
+import type { LogPeerHandler } from "../../transport/peer-transport.ts";
+import { type LocalLog, NOT_RECOVERED } from "../local-log.ts";
+import { type MetricFamily, NodeMetrics } from "../metrics/metrics.ts";
+import type { LogApi, NodeStatus } from "../node-api.ts";
+import type { Problem } from "../problems.ts";
+import { addClosedGauge } from "../replica/gauges.ts";
+import type { CorruptionStatus } from "../replica/replica-api.ts";
+import type { Tracer } from "../tracer.ts";
+
+/** A leader that was not heard for this many election timeouts is no longer named to clients. */
+const SILENT_TIMEOUTS = 4;
+
+/**
+ * Stands in for a named log whose files on this node cannot be used (docs/internals/repair.md). It
+ * sends nothing to the other nodes, so it votes for nobody. It tells clients where the leader is,
+ * and the operator what to do.
+ */
+export class ClosedLog implements LogApi {
+  readonly nodeId: NodeId;
+  readonly id: LogId;
+  readonly registry = new NodeMetrics();
+  readonly recoveredReplica = undefined;
+  readonly healthy = false;
+  readonly behind = undefined;
+  readonly tracer: Tracer;
+  readonly #logRef: NamedLog;
+  readonly #defaultLog: LocalLog;
+  readonly #cause: string;
+  readonly #deletion = new AbortController();
+  #heard: { readonly leader: NodeId; readonly atMs: number } | undefined;
+
+  /** @param cause the place and the kind of the corruption */
+  constructor(logRef: NamedLog, defaultLog: LocalLog, tracer: Tracer, cause: string) {
+    this.nodeId = defaultLog.nodeId;
+    this.id = logRef.id;
+    this.tracer = tracer;
+    this.#logRef = logRef;
+    this.#defaultLog = defaultLog;
+    this.#cause = cause;
+    addClosedGauge(this.registry, true);
+  }
+
+  get name(): string {
+    return this.#logRef.name;
+  }
+
+  get deleted(): AbortSignal {
+    return this.#deletion.signal;
+  }
+
+  /** The handler through which this node learns who leads the log. It answers nothing. */
+  get peerHandler(): LogPeerHandler {
+    const refuse = (): Promise<never> => Promise.reject(this.unavailable());
+    return {
+      isClosed: true,
+      received: (from, { message }) => {
+        if (message.type === "AppendEntries")
+          this.#heard = { leader: from, atMs: this.#defaultLog.context.clock.nowMs() };
+        return undefined;
+      },
+      streamOpened: () => undefined,
+      streamClosed: () => undefined,
+      meet: refuse,
+      fetch: refuse,
+      piece: refuse,
+      snapshotStaged: refuse,
+      snapshotOffered: refuse,
+    };
+  }
+
+  /** @throws LogError CORRUPT if no other node has the log, and otherwise UNAVAILABLE */
+  replica(): never {
+    this.deleted.throwIfAborted();
+    const { fix, isLost } = this.#corruption();
+    const error = this.unavailable();
+    throw isLost ? new LogError("CORRUPT", error.message, { hint: fix }) : error;
+  }
+
+  /** Returns the error that sends a caller to another node. */
+  unavailable(): LogError {
+    const leader = this.#leader;
+    const message = `${this.nodeId} has closed its copy of the log ${this.name}: ${this.#cause}`;
+    return new LogError("UNAVAILABLE", message, {
+      leader: leader && this.#defaultLog.context.members.clientAddress(leader),
+      hint: "ask another node; `balsa check` says how to repair this one",
+    });
+  }
+
+  status(): NodeStatus {
+    const { clientAddresses, clusterId, clusterVersion, peerAddresses, uptimeMs } =
+      this.#defaultLog.status();
+    return {
+      ...NOT_RECOVERED,
+      clientAddresses,
+      clusterId,
+      clusterVersion,
+      peerAddresses,
+      uptimeMs,
+      segments: [],
+      waiting: "its copy is corrupt and closed",
+      corruption: this.#corruption(),
+      closed: { leaderId: this.#leader },
+    };
+  }
+
+  problems(): readonly Problem[] {
+    return [];
+  }
+
+  metrics(prefixes?: readonly string[]): readonly MetricFamily[] {
+    return this.registry.collect(prefixes);
+  }
+
+  trace(afterSeq?: number): readonly TraceEvent[] {
+    return this.tracer.recorded(afterSeq);
+  }
+
+  /** A closed log never becomes ready, so it calls no listener. */
+  onChange(): () => void {
+    return () => undefined;
+  }
+
+  delete(error: LogError): void {
+    this.#deletion.abort(error);
+  }
+
+  get #leader(): NodeId | undefined {
+    const { clock, options } = this.#defaultLog.context;
+    const { atMs = 0, leader } = this.#heard ?? {};
+    const isRecent = clock.nowMs() - atMs < SILENT_TIMEOUTS * options.electionTimeoutMsMax;
+    return isRecent ? leader : undefined;
+  }
+
+  #corruption(): CorruptionStatus {
+    return {
+      what: `its copy is closed: ${this.#cause}`,
+      fix: this.#fix(),
+      isLost: this.#defaultLog.context.members.peers.length === 0,
+      stopsLog: true,
+    };
+  }
+
+  /** The copy may be given up only while the others have a leader, which proves them complete. */
+  #fix(): string {
+    const { id, name, nodeId } = this;
+    const folder = `${LOGS_DIRECTORY}/${id}`;
+    const withoutOthers =
+      `stop ${nodeId}, and run \`balsa repair\` on its data directory, which says what can be ` +
+      `saved; or delete the log and all its records: \`balsa log delete ${name}\``;
+    if (!maySpareVote(this.#defaultLog)) return withoutOthers;
+    if (this.#leader === undefined)
+      return `start the other nodes, and ask again; if they cannot lead this log, ${withoutOthers}`;
+    return (
+      `when \`balsa check --stop ${nodeId}\` agrees, stop ${nodeId}, move ${folder} ` +
+      `out of its data directory, start it, and run \`balsa members replace ${nodeId}\`; it gets ` +
+      "the log from the others, and votes in no log until then"
+    );
+  }
+}
+
+/** Whether the other voters are a majority, so that they can give this node a lost vote back. */
+export function maySpareVote({ context, nodeId, validation }: LocalLog): boolean {
+  const { voters } = context.members;
+  return voters.length > 2 || !voters.includes(nodeId) || !validation.marks.ownDiskIsVoter;
+}

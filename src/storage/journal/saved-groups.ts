@@ -1,0 +1,103 @@
+import { crc32 } from "node:zlib";
+import type { FileSystem } from "../disk/file-system.ts";
+import { readWhole, removeIfPresent, replaceFile } from "../disk/files.ts";
+import { join, pairOf, SAVED_GROUPS_FILE } from "../disk/layout.ts";
+import { framesOfGroup, type JournaledGroup } from "./replay.ts";
+
+/*
+ * A log that is closed cannot move its entries out of the journal, which the other logs go on
+ * using. So its groups are saved in its own directory, in two equal files:
+ *
+ *   0 magic "BALSASJ1"   8 crc u32 of all later bytes   12 id u32 of the journal
+ *  16 the groups, newest first: each is a length u32, and that many bytes of frames
+ */
+const MAGIC = Buffer.from("BALSASJ1");
+const CRC_AT = 8;
+const ID_AT = 12;
+const GROUPS_AT = 16;
+const FRAMES_AT = 4;
+
+const COPIES = pairOf(SAVED_GROUPS_FILE);
+const UNFINISHED = `${SAVED_GROUPS_FILE}.tmp`;
+
+/** What one journal held of one log. */
+export interface SavedGroups {
+  readonly journalId: number;
+  /** The groups, newest first. */
+  readonly groups: readonly JournaledGroup[];
+}
+
+export interface SavedFile {
+  readonly file: string;
+  /** Undefined if no copy is intact. */
+  readonly saved: SavedGroups | undefined;
+}
+
+/** Whether a directory with these names has saved groups. */
+export function hasSavedGroups(names: readonly string[]): boolean {
+  return COPIES.some((name) => names.includes(name));
+}
+
+/** Reads the first intact copy. Returns undefined if nothing is saved in the directory. */
+export async function readSavedGroups(
+  fileSystem: FileSystem,
+  directory: string,
+): Promise<SavedFile | undefined> {
+  const names = (await fileSystem.list(directory)) ?? [];
+  let found: SavedFile | undefined;
+  for (const name of COPIES.filter((copy) => names.includes(copy))) {
+    const file = join(directory, name);
+    found = { file, saved: decode(Buffer.from(await readWhole(fileSystem, file))) };
+    if (found.saved !== undefined) break;
+  }
+  return found;
+}
+
+/** Writes both copies. Each gets its name only when it is durable, so neither is ever torn. */
+export async function writeSavedGroups(
+  fileSystem: FileSystem,
+  directory: string,
+  saved: SavedGroups,
+): Promise<void> {
+  const bytes = encode(saved);
+  const beside = join(directory, UNFINISHED);
+  await removeIfPresent(fileSystem, beside);
+  for (const name of COPIES)
+    await replaceFile(fileSystem, join(directory, name), beside, (file) => file.write([bytes], 0));
+}
+
+/** Removes the files durably, because they would hide the log's groups in a later journal. */
+export async function removeSavedGroups(fileSystem: FileSystem, directory: string): Promise<void> {
+  const names = (await fileSystem.list(directory)) ?? [];
+  const present = [...COPIES, UNFINISHED].filter((name) => names.includes(name));
+  for (const name of present) await fileSystem.unlink(join(directory, name));
+  if (present.length > 0) await fileSystem.syncDirectory(directory);
+}
+
+function encode({ journalId, groups }: SavedGroups): Buffer {
+  const parts = groups.flatMap(({ frames }) => {
+    const header = Buffer.alloc(FRAMES_AT);
+    header.writeUInt32LE(frames.bytes.length, 0);
+    return [header, frames.bytes];
+  });
+  const bytes = Buffer.concat([MAGIC, Buffer.alloc(GROUPS_AT - CRC_AT), ...parts]);
+  bytes.writeUInt32LE(journalId, ID_AT);
+  bytes.writeUInt32LE(crc32(bytes.subarray(ID_AT)), CRC_AT);
+  return bytes;
+}
+
+function decode(bytes: Buffer): SavedGroups | undefined {
+  if (bytes.length < GROUPS_AT || !MAGIC.equals(bytes.subarray(0, CRC_AT))) return undefined;
+  if (bytes.readUInt32LE(CRC_AT) !== crc32(bytes.subarray(ID_AT))) return undefined;
+  const groups: JournaledGroup[] = [];
+  for (let at = GROUPS_AT; at < bytes.length; ) {
+    const start = at + FRAMES_AT;
+    if (start > bytes.length) return undefined;
+    at = start + bytes.readUInt32LE(at);
+    // Recovery checks that the first frame continues the log.
+    const frames = framesOfGroup(bytes.subarray(start, at), undefined);
+    if (frames === undefined || at > bytes.length) return undefined;
+    groups.push({ frames, positionOf: (byte) => start + byte });
+  }
+  return { journalId: bytes.readUInt32LE(ID_AT), groups };
+}

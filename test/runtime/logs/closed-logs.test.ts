@@ -1,0 +1,244 @@
+import { describe, expect, it } from "vitest";
+import { seededRandom } from "../../../src/common/ports.ts";
+import { leaderIn } from "../../../src/runtime/node-api.ts";
+import type { SimHost } from "../../../src/sim/cluster/host.ts";
+import { ALL_KEPT, ALL_LOST, randomFates } from "../../../src/sim/disk/fate.ts";
+import { LOG_LIST_FORMAT } from "../../../src/storage/disk/log-list.ts";
+import { decodeRecord } from "../../../src/storage/disk/paired-record.ts";
+import { filesOf, logOn, LogsCluster } from "./logs-cluster.ts";
+
+const VALUES = ["a", "b", "c"];
+
+/** Overwrites the files of a log that match. Returns the function that puts them back. */
+function corrupt(host: SimHost, id: string, which: RegExp): () => void {
+  const { disk } = host;
+  const paths = filesOf(host, id).filter((path) => which.test(path));
+  const intact = paths.map((path) => [path, Uint8Array.from(disk.readFile(path))] as const);
+  expect(paths).not.toEqual([]);
+  for (const [path, { length }] of intact) disk.patch(path, 0, Buffer.alloc(length, 0x5a));
+  return () => {
+    for (const [path, bytes] of intact) disk.put(path, bytes);
+  };
+}
+
+const savedFiles = (host: SimHost, id: string) =>
+  filesOf(host, id).filter((path) => path.includes("saved-journal"));
+
+/** The log `orders` has a checkpoint at its start, and entries in the journal. */
+async function withOrders(nodes: number) {
+  const cluster = await LogsCluster.withLogs(3, { nodes, scrubBytesPerSecond: 1 << 20 });
+  const [id, other] = [await cluster.create("orders"), await cluster.create("bills")];
+  const maintenance = async () => (await cluster.leaderOf(id)).replica().maintenance;
+  await cluster.appendTo(id, "old");
+  await cluster.result((await maintenance()).triggerSnapshot());
+  await cluster.result(
+    (await maintenance()).trim((await cluster.leaderOf(id)).status().nextOffset),
+  );
+  await cluster.result((await maintenance()).roll(true));
+  await cluster.simulation.runFor(3000);
+  for (const value of VALUES) await cluster.appendTo(id, value);
+  const host = cluster.host((await cluster.leaderOf(id)).nodeId);
+  const log = () => logOn(host.node, id);
+  const untilClosed = () =>
+    cluster.until("it is closed", () => log()?.status().closed !== undefined);
+  const startClosed = async () => {
+    await cluster.restarted(host);
+    await untilClosed();
+    await cluster.simulation.runFor(1000);
+  };
+  const values = async () => {
+    await cluster.simulation.runFor(2000);
+    return cluster.valuesOn(host.nodeId, id, 1 + VALUES.length);
+  };
+  return { cluster, host, id, log, other, startClosed, untilClosed, values };
+}
+
+describe.each([
+  { files: "checkpoints", which: /\.checkpoint$/ },
+  { files: "hard states", which: /hard-state/ },
+  { files: "identities", which: /identity/ },
+  { files: "segments", which: /\/log\// },
+])("a single node that starts with corrupt $files of a named log", ({ which }) => {
+  it("serves the other logs, and can delete that log", async () => {
+    const { cluster, host, id, log, other, startClosed } = await withOrders(1);
+    cluster.simulation.kill(host);
+    corrupt(host, id, which);
+    await startClosed();
+    expect(await cluster.appendTo(other, "x")).toBe(0);
+    expect(host.node?.whyNotReady()).toBeUndefined();
+    expect(log()?.status().corruption?.fix).toContain("balsa log delete orders");
+    expect(() => log()?.replica()).toThrow(expect.objectContaining({ code: "CORRUPT" }));
+    await cluster.delete(id);
+    await cluster.until("its files are gone", () => filesOf(host, id).length === 0);
+    expect(await cluster.appendTo(await cluster.create("orders"), "new")).toBe(0);
+  });
+
+  it("has every record when the files are put back after several starts", async () => {
+    const { cluster, host, id, other, startClosed, values } = await withOrders(1);
+    cluster.simulation.crash(host, ALL_LOST);
+    const putBack = corrupt(host, id, which);
+    for (const value of ["x", "y"]) {
+      await startClosed();
+      await cluster.appendTo(other, value);
+      cluster.simulation.crash(host, ALL_LOST);
+    }
+    putBack();
+    await cluster.restarted(host);
+    expect(await values()).toEqual(VALUES);
+    expect(await cluster.valuesOn("n1", other, 2)).toEqual(["x", "y"]);
+    expect(savedFiles(host, id)).toEqual([]);
+  });
+});
+
+describe("the saved entries of a closed log", () => {
+  async function withSaved() {
+    const made = await withOrders(1);
+    made.cluster.simulation.kill(made.host);
+    const putBack = corrupt(made.host, made.id, /hard-state/);
+    await made.startClosed();
+    made.cluster.simulation.kill(made.host);
+    putBack();
+    return made;
+  }
+
+  it("survive a power loss at each step of saving them", async () => {
+    const policies = [ALL_LOST, ALL_KEPT, randomFates(seededRandom(1))];
+    let step = 1;
+    for (; ; step++) {
+      const { cluster, host, id, values } = await withOrders(1);
+      const { simulation } = cluster;
+      simulation.kill(host);
+      const putBack = corrupt(host, id, /hard-state/);
+      await cluster.restarted(host);
+      await cluster.until("it begins to save", () => savedFiles(host, id).length > 0);
+      void host.disk.stopAtBoundary(host.disk.operationCount + step, "after");
+      if (!(await simulation.runUntil(() => host.disk.frozen, 500))) break;
+      simulation.crash(host, policies[step % policies.length] ?? ALL_LOST);
+      putBack();
+      await cluster.restarted(host);
+      expect(await values()).toEqual(VALUES);
+    }
+    expect(step).toBeGreaterThan(10);
+  });
+
+  it("are read from the second copy if the first is corrupt", async () => {
+    const { cluster, host, id, values } = await withSaved();
+    corrupt(host, id, /saved-journal\.0/);
+    await cluster.restarted(host);
+    expect(await values()).toEqual(VALUES);
+  });
+
+  it.each(["corrupt", "missing"])("keep the log closed if they are %s", async (fault) => {
+    const { cluster, host, id, log, other, startClosed } = await withSaved();
+    if (fault === "corrupt") corrupt(host, id, /saved-journal/);
+    else for (const path of savedFiles(host, id)) host.disk.remove(path);
+    await startClosed();
+    cluster.simulation.kill(host);
+    await startClosed();
+    expect(log()?.status().corruption?.what).toContain("journal");
+    expect(await cluster.appendTo(other, "x")).toBe(0);
+  });
+
+  it("make a program that does not know them refuse the directory", async () => {
+    const { host } = await withSaved();
+    const list = host.disk.readFile("data/log-list.0");
+    expect(decodeRecord({ ...LOG_LIST_FORMAT, version: 1 }, list).kind).toBe("newer");
+  });
+
+  it("stay in the journal while the disk has no room for them", async () => {
+    const { cluster, host, id, other, startClosed, values } = await withOrders(1);
+    cluster.simulation.kill(host);
+    const putBack = corrupt(host, id, /hard-state/);
+    const path = /saved-journal/;
+    host.disk.fault({ operation: "write", path, effect: "fail", code: "ENOSPC", times: 1000 });
+    await startClosed();
+    expect(await cluster.appendTo(other, "x")).toBe(0);
+    cluster.simulation.kill(host);
+    putBack();
+    await cluster.restarted(host);
+    expect(await values()).toEqual(VALUES);
+  });
+});
+
+describe("a single node without the directory of a log", () => {
+  it("keeps its vote in the other logs", async () => {
+    const { cluster, host, id, other, startClosed } = await withOrders(1);
+    cluster.simulation.kill(host);
+    host.disk.removeDirectory(`data/logs/${id}`);
+    await startClosed();
+    expect(await cluster.appendTo(other, "x")).toBe(0);
+  });
+});
+
+describe("a running node", () => {
+  it.each([1, 3])("of %i closes a log that it cannot read, and loses nothing", async (nodes) => {
+    const { cluster, host, id, other, untilClosed, values } = await withOrders(nodes);
+    const { simulation } = cluster;
+    await cluster.result((await cluster.leaderOf(id)).replica().maintenance.roll(false));
+    host.disk.fault({ operation: "read", path: new RegExp(`${id}/log/`), effect: "fail" });
+    await untilClosed();
+    // These appends go round the journal several times.
+    for (let count = 0; count < 300; count++) await cluster.appendTo(other, "x");
+    expect(savedFiles(host, id)).toHaveLength(2);
+    if (nodes > 1) expect((await cluster.leaderOf(id)).nodeId).not.toBe(host.nodeId);
+    await cluster.result(Promise.resolve(host.node?.close()));
+    expect(host.disk.files()).not.toContain("data/journal");
+    simulation.kill(host);
+    await cluster.restarted(host);
+    expect(await values()).toEqual(VALUES);
+  });
+
+  it("halts if a write of a named log fails", async () => {
+    const { cluster, host, id } = await withOrders(1);
+    host.disk.fault({ operation: "write", path: new RegExp(id), effect: "fail" });
+    await cluster.until("it halts", () => host.halted !== undefined);
+    expect(host.halted?.kind).toBe("io");
+  });
+});
+
+describe("one of three nodes with a closed log", () => {
+  async function withClosed() {
+    const made = await withOrders(3);
+    made.cluster.simulation.kill(made.host);
+    corrupt(made.host, made.id, /hard-state/);
+    await made.startClosed();
+    return made;
+  }
+
+  it("names the leader, even while the log is idle", async () => {
+    const { cluster, id, log } = await withClosed();
+    const { nodeId } = await cluster.leaderOf(id);
+    await cluster.simulation.runFor(20_000);
+    const status = log()?.status();
+    expect(status && leaderIn(status)).toBe(nodeId);
+    const refusal = { code: "UNAVAILABLE", leader: status?.clientAddresses.get(nodeId) };
+    expect(() => log()?.replica()).toThrow(expect.objectContaining(refusal));
+  });
+
+  it("votes in the other logs, and for nobody in that log", async () => {
+    const { cluster, id, log, other } = await withClosed();
+    cluster.simulation.kill(cluster.host((await cluster.leaderOf(id)).nodeId));
+    await cluster.simulation.runFor(5000);
+    expect(await cluster.appendTo(other, "x")).toBe(0);
+    expect(cluster.nodes.map((node) => logOn(node, id)?.healthy)).toEqual([false, false]);
+    expect(log()?.status().corruption?.fix).not.toContain("members replace");
+  });
+
+  it("gets the log back by the steps that it advises", async () => {
+    const { cluster, host, id, log, values } = await withClosed();
+    const { nodeId } = host;
+    expect(log()?.status().corruption?.fix).toContain(`move logs/${id} out`);
+    cluster.simulation.kill(host);
+    host.disk.removeDirectory(`data/logs/${id}`);
+    await cluster.restarted(host);
+    await cluster.simulation.runFor(2000);
+    await cluster.changeMembers((present) => ({
+      ...present,
+      voters: present.voters.filter((voter) => voter !== nodeId),
+      learners: [nodeId],
+      promotions: [{ nodeId }],
+    }));
+    await cluster.untilAllVote(3, "n1", "n2", "n3");
+    expect(await values()).toEqual(VALUES);
+  });
+});

@@ -33,6 +33,8 @@ export const NODE_LIMITS = {
 
   /** The memory for the newest frames of all logs: enough for three busy or many quiet ones. */
   cachedFrameBytes: 16 << 20,
+  /** The memory for the unapplied entries of one log. Above it, they are read from the log. */
+  unappliedBytes: 4 << 20,
   /** The memory for the index entries that all logs have read. One log takes up to half. */
   cachedIndexBytes: 8 << 20,
   /** The memory for the blocks of key files, of all logs together. */

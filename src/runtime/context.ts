@@ -44,8 +44,6 @@ export interface NodeOptions extends BudgetOptions {
   readonly electionTimeoutMsMax: number;
   readonly maxInflightMessages: number;
   readonly maxAppendEntriesBytes: number;
-  /** The memory in which a log keeps entries until it applies them. Only tests set it. */
-  readonly maxUnappliedBytes?: number | undefined;
   /** The number of worker threads for compaction. The default is one. */
   readonly cleanerThreads?: number | undefined;
   /** The limit on the bytes that a compaction reads plus writes. If omitted, there is no limit. */

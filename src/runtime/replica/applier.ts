@@ -6,9 +6,6 @@ import type { Checkpointer, RestoredState } from "./maintenance/checkpoints.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 import { UnappliedChanges } from "./unapplied-changes.ts";
 
-/** This holds 16 000 data entries, which is more than a busy log has in flight. */
-const MAX_UNAPPLIED_BYTES = 4 << 20;
-
 /**
  * A callback that runs each time the applied index advances. `term` is the term of the entry at
  * `index`. It is undefined if the advance has ended before the commit index.
@@ -53,7 +50,7 @@ export class Applier {
     this.#context = context;
     this.#checkpoints = checkpoints;
     this.#applied = applied;
-    this.#changes = new UnappliedChanges(context.options.maxUnappliedBytes ?? MAX_UNAPPLIED_BYTES);
+    this.#changes = new UnappliedChanges(context.budgets.limits.unappliedBytes);
     this.#committed = { index: context.state.appliedIndex, term: Term(0) };
   }
 

@@ -14,7 +14,7 @@ import { isCompactedName, manifestIndex } from "../compaction/manifest.ts";
 import { type File, type FileSystem, ioError, withFile } from "../disk/file-system.ts";
 import { readWhole, removeIfPresent, replaceFile } from "../disk/files.ts";
 import { join, LOCK_FILE } from "../disk/layout.ts";
-import type { Footer } from "../log/sealed-segment.ts";
+import type { FooterSummary } from "../log/sealed-segment.ts";
 import { parseSegmentFileName } from "../log/segment-files.ts";
 import { parseCheckpointName } from "../snapshots/checkpoint-file.ts";
 
@@ -65,7 +65,7 @@ export interface BackupPosition {
 
 export const LOG_BEGIN: BackupPosition = { index: LogIndex(0), offset: Offset(0), timestamp: 0 };
 
-export function endOf({ lastIndex, nextOffset, lastTimestamp }: Footer): BackupPosition {
+export function endOf({ lastIndex, nextOffset, lastTimestamp }: FooterSummary): BackupPosition {
   return { index: lastIndex, offset: nextOffset, timestamp: lastTimestamp };
 }
 

@@ -4,7 +4,12 @@ import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { exists, hashOfFile, readWhole } from "../disk/files.ts";
 import { startBehind } from "../log/log-tail.ts";
 import { BLOCK_BYTES, SegmentDigest } from "../log/segment.ts";
-import { type Footer, readFooter } from "../log/sealed-segment.ts";
+import {
+  type Footer,
+  type FooterSummary,
+  readFooter,
+  withoutLists,
+} from "../log/sealed-segment.ts";
 import { continues } from "../recovery/segment-rules.ts";
 import { startAfter } from "../recovery/segment-scan.ts";
 import { decodeCheckpoint } from "../snapshots/checkpoint-file.ts";
@@ -59,7 +64,7 @@ export function isFooterOf(
 /** A segment of a backup. */
 export interface StoredSegment {
   readonly file: BackupFile;
-  readonly footer: Footer;
+  readonly footer: FooterSummary;
 }
 
 /** The checkpoint with which a backed-up log begins, if any, and the log's segments. */
@@ -98,7 +103,7 @@ export async function readStoredLog(
     const begins = expected === undefined ? footer.firstIndex === 1 : continues(footer, expected);
     if (!begins) throw corrupt(path, "it does not continue what comes before it");
     expected = startAfter(footer);
-    segments.push({ file, footer });
+    segments.push({ file, footer: withoutLists(footer) });
   }
   return { checkpoint, segments };
 }

@@ -11,7 +11,7 @@ import { join, LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
 import { readRecordPair, writeRecord } from "../disk/paired-record.ts";
 import { FrameWalk } from "../log/frame-scan.ts";
 import { stampBlock } from "../log/log-tail.ts";
-import type { Footer } from "../log/sealed-segment.ts";
+import type { FooterSummary } from "../log/sealed-segment.ts";
 import { segmentStem } from "../log/segment-files.ts";
 import { openSegmentedLog } from "../recovery/recover-log.ts";
 import { CheckpointStore } from "../snapshots/checkpoints.ts";
@@ -157,7 +157,7 @@ function countBegunBefore(segments: readonly StoredSegment[], to: RestorePoint):
 async function lastFrameBefore(
   fileSystem: FileSystem,
   path: string,
-  footer: Footer,
+  footer: FooterSummary,
   to: RestorePoint,
 ): Promise<Pick<Cut, "activeBytes" | "end"> | undefined> {
   return withFile(fileSystem, path, "read", async (stored) => {
@@ -265,7 +265,7 @@ async function writeHardState(
 ): Promise<HardStateStore> {
   const [first, last] = [segments[0]?.footer, segments.at(-1)?.footer];
   const manifest = snapshot.some(({ kind }) => kind === "manifest");
-  const refOf = ({ baseOffset, firstIndex }: Footer) => ({ baseOffset, firstIndex });
+  const refOf = ({ baseOffset, firstIndex }: FooterSummary) => ({ baseOffset, firstIndex });
   const start = checkpoint?.start;
   const lastTerm = last?.lastTerm ?? start?.last.term ?? 0;
   const record = {

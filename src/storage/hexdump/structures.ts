@@ -26,7 +26,7 @@ import {
 } from "../recovery/dump.ts";
 import { Journals } from "../recovery/journal-scan.ts";
 import { describedFiles, type SnapshotFile } from "../recovery/list.ts";
-import type { SegmentSummary } from "../recovery/segment-scan.ts";
+import { readFooterAgain, type SegmentSummary } from "../recovery/segment-scan.ts";
 import {
   CHECKPOINT_FIELDS,
   COMPACTED_FOOTER_FIELDS,
@@ -225,7 +225,7 @@ async function* structuresOfLog(
     if (typeof footer !== "object") return last;
     const position = footer.frameBytes;
     const bytes = await readAt(opened, position, logBytes - position);
-    const fields = readFields(bytes, position, footerFields(footer));
+    const fields = readFields(bytes, position, footerFields(await readFooterAgain(opened, footer)));
     yield { ...plain("footer", file, position), fields };
     return last;
   } finally {

@@ -1,3 +1,4 @@
+import { assert } from "../../common/assert.ts";
 import { viewOf } from "../../common/frame.ts";
 import { corruptionAt, unknownVersion } from "../disk/corruption.ts";
 import type { File } from "../disk/file-system.ts";
@@ -29,7 +30,10 @@ export interface IndexEntryScan {
   readonly proven: number;
   /** The highest commit index that an intact index entry records. */
   readonly knownCommit: number;
-  /** Returns the index entry in slot `at`, or undefined if it is not intact. */
+  isIntact(at: number): boolean;
+  /** Reads the window with slot `at`, unless it is in memory. The file must still be open. */
+  load(at: number): Promise<void>;
+  /** Returns the index entry in slot `at` of the loaded window, or undefined if it is not intact. */
   indexEntry(at: number): IndexEntry | undefined;
 }
 
@@ -37,6 +41,7 @@ export interface IndexEntryScan {
  * Reads a whole `.index` file. `file` is undefined if the file does not exist.
  * @param expected Where the segment must begin, according to the previous segment. It replaces a
  *   corrupt header. This is safe because the index entries' checksums match only the right header.
+ * @param windowSlots How many slots are in memory at once. By default all are, and need no `load`.
  * @throws FatalError("corruption") if the header is corrupt and `expected` is undefined.
  * @throws FatalError("config") if the header has an unknown version.
  */
@@ -44,9 +49,10 @@ export async function scanIndexEntries(
   path: string,
   file: File | undefined,
   expected: SegmentStart | undefined,
+  windowSlots = Number.MAX_SAFE_INTEGER,
 ): Promise<IndexEntryScan> {
   const fileBytes = file === undefined ? 0 : await file.size();
-  const bytes = Buffer.allocUnsafeSlow(fileBytes);
+  const bytes = Buffer.allocUnsafeSlow(Math.min(fileBytes, slotPosition(windowSlots)));
   const filled = file === undefined ? 0 : await file.read(bytes, 0);
   const header = decodeIndexHeader(bytes.subarray(0, filled));
   const place = { file: path, byte: 0 };
@@ -56,7 +62,9 @@ export async function scanIndexEntries(
   if (start === undefined)
     throw corruptionAt(place, `${fault}, and nothing else says where the segment begins`);
   const rest = bytes.subarray(Math.min(INDEX_HEADER_BYTES, filled), filled);
-  return { path, start, headerFault: fault, fileBytes, ...readIndexEntries(rest, start) };
+  const window = new IndexWindow(file, start, rest, windowSlots);
+  const slots = Math.floor(Math.max(0, fileBytes - INDEX_HEADER_BYTES) / INDEX_ENTRY_BYTES);
+  return { path, start, headerFault: fault, fileBytes, ...(await checkSlots(window, slots)) };
 }
 
 function faultWords(fault: "cut" | "corrupt", absent: boolean): string {
@@ -64,24 +72,84 @@ function faultWords(fault: "cut" | "corrupt", absent: boolean): string {
   return fault === "cut" ? "the header is cut off" : "the header does not match its checksum";
 }
 
-function readIndexEntries(
-  bytes: Uint8Array,
-  start: SegmentStart,
-): Pick<IndexEntryScan, "proven" | "knownCommit" | "indexEntry"> {
-  const view = viewOf(bytes);
-  const seed = indexEntrySeed(start);
+function slotPosition(at: number): number {
+  return INDEX_HEADER_BYTES + at * INDEX_ENTRY_BYTES;
+}
+
+async function checkSlots(
+  window: IndexWindow,
+  slots: number,
+): Promise<Omit<IndexEntryScan, "path" | "start" | "headerFault" | "fileBytes">> {
   /** Holds 1 for each slot whose index entry is intact. */
-  const intact = new Uint8Array(Math.floor(view.byteLength / INDEX_ENTRY_BYTES));
+  const intact = new Uint8Array(slots);
   let knownCommit = 0;
-  for (let at = 0; at < intact.length; at++) {
-    const byte = at * INDEX_ENTRY_BYTES;
-    if (!isIndexEntryIntact(view, byte, seed) || indexEntryRelativeIndex(view, byte) !== at)
-      continue;
+  for (let at = 0; at < slots; at++) {
+    if (!window.holds(at)) await window.load(at);
+    if (!window.isIntact(at)) continue;
     intact[at] = 1;
-    knownCommit = Math.max(knownCommit, indexEntryKnownCommit(view, byte, start));
+    knownCommit = Math.max(knownCommit, window.knownCommit(at));
   }
-  const proven = countProven(intact.length, (at) => intact[at] === 1);
-  const indexEntry = (at: number): IndexEntry | undefined =>
-    intact[at] === 1 ? readIndexEntry(view, at * INDEX_ENTRY_BYTES, start) : undefined;
-  return { proven, knownCommit, indexEntry };
+  const isIntact = (at: number): boolean => intact[at] === 1;
+  return {
+    proven: countProven(slots, isIntact),
+    knownCommit,
+    isIntact,
+    load: (at) => window.load(at),
+    // The bytes may have been read a second time, so they are checked again.
+    indexEntry: (at) => (isIntact(at) && window.isIntact(at) ? window.indexEntry(at) : undefined),
+  };
+}
+
+/** Holds consecutive slots of an `.index` file, in a buffer that every read reuses. */
+class IndexWindow {
+  readonly #file: File | undefined;
+  readonly #start: SegmentStart;
+  readonly #seed: number;
+  readonly #bytes: Uint8Array;
+  readonly #slots: number;
+  #view: DataView;
+  #first = 0;
+
+  /** @param bytes The first window. */
+  constructor(file: File | undefined, start: SegmentStart, bytes: Uint8Array, slots: number) {
+    this.#file = file;
+    this.#start = start;
+    this.#seed = indexEntrySeed(start);
+    this.#bytes = bytes;
+    this.#slots = slots;
+    this.#view = viewOf(bytes);
+  }
+
+  holds(at: number): boolean {
+    return at >= this.#first && at - this.#first < this.#slots;
+  }
+
+  async load(at: number): Promise<void> {
+    if (this.holds(at)) return;
+    this.#first = at - (at % this.#slots);
+    const filled = (await this.#file?.read(this.#bytes, slotPosition(this.#first))) ?? 0;
+    this.#view = viewOf(this.#bytes.subarray(0, filled));
+  }
+
+  isIntact(at: number): boolean {
+    const byte = this.#byteOf(at);
+    return (
+      byte + INDEX_ENTRY_BYTES <= this.#view.byteLength &&
+      isIndexEntryIntact(this.#view, byte, this.#seed) &&
+      indexEntryRelativeIndex(this.#view, byte) === at
+    );
+  }
+
+  knownCommit(at: number): number {
+    return indexEntryKnownCommit(this.#view, this.#byteOf(at), this.#start);
+  }
+
+  indexEntry(at: number): IndexEntry {
+    return readIndexEntry(this.#view, this.#byteOf(at), this.#start);
+  }
+
+  #byteOf(at: number): number {
+    assert(this.holds(at), "the window of the slot is loaded");
+    return (at - this.#first) * INDEX_ENTRY_BYTES;
+  }
 }

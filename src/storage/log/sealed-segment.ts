@@ -33,7 +33,7 @@ export class SealedSegment {
   storedBytes: number | undefined;
   #status: SegmentStatus | undefined;
 
-  constructor(stem: string, footer: Footer, fileBytes: number, storedBytes?: number) {
+  constructor(stem: string, footer: FooterSummary, fileBytes: number, storedBytes?: number) {
     const { baseOffset, firstIndex, prevTerm, prevChain } = footer;
     this.stem = stem;
     this.start = { baseOffset, firstIndex, prevTerm, prevChain };
@@ -130,6 +130,15 @@ export interface Footer {
   /** CRC-32 of each block of {@link BLOCK_BYTES} frame bytes; the last one is shorter. */
   readonly blockCrcs: readonly number[];
   readonly sha256: Uint8Array;
+}
+
+/** A footer without the lists that grow with its segment. It may be kept for every segment. */
+export type FooterSummary = Omit<Footer, "nonData" | "blockCrcs">;
+
+export function withoutLists(footer: Footer): FooterSummary {
+  const { nonData: _nonData, blockCrcs: _blockCrcs, ...summary } = footer;
+  // The hash may be a view of the whole footer's bytes.
+  return { ...summary, sha256: Buffer.from(summary.sha256) };
 }
 
 const U64_FIELDS = [

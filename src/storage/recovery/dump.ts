@@ -21,7 +21,7 @@ import { parseSegmentFileName } from "../log/segment-files.ts";
 import { parseCheckpointName } from "../snapshots/checkpoint-file.ts";
 import { CompactedWalk } from "./compacted-file-scan.ts";
 import { Journals } from "./journal-scan.ts";
-import { summarizeLog, type SegmentSummary, startOf } from "./segment-scan.ts";
+import { readFooterAgain, summarizeLog, type SegmentSummary, startOf } from "./segment-scan.ts";
 
 /** One frame as stored in a file, or corrupt bytes where a frame should be. */
 export interface DumpedFrame {
@@ -80,8 +80,9 @@ export async function* nonDataFrames(
   for (const { footer, logPath } of await summarizeSegments(fileSystem, path)) {
     if (typeof footer !== "object" || footer.lastIndex <= after) continue;
     sealedTo = footer.lastIndex;
-    const later = footer.nonData.filter(({ index }) => index > after);
     yield* await withFile(fileSystem, logPath, "read", async (file) => {
+      const { nonData } = await readFooterAgain(file, footer);
+      const later = nonData.filter(({ index }) => index > after);
       const frames: Frame[] = [];
       for (const { position } of later) {
         const header = decodeHeader(await readAt(file, position, FRAME_HEADER_BYTES), 0);

@@ -6,7 +6,13 @@ import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { join } from "../disk/layout.ts";
 import { readIndexHeader, type SegmentStart } from "../log/index-entry.ts";
 import { logOrigin, startBehind } from "../log/log-tail.ts";
-import { type Footer, readFooter, SealedSegment } from "../log/sealed-segment.ts";
+import {
+  type Footer,
+  type FooterSummary,
+  readFooter,
+  SealedSegment,
+  withoutLists,
+} from "../log/sealed-segment.ts";
 import {
   compareSegmentNames,
   isRepairName,
@@ -17,7 +23,7 @@ import {
 } from "../log/segment-files.ts";
 import type { LogStart, SegmentRef } from "../types.ts";
 import { continues, isNamedAs, type LogManifest, positionOf } from "./segment-rules.ts";
-import { scanSegment, type SegmentScan, startAfter } from "./segment-scan.ts";
+import { readFooterAgain, scanSegment, type SegmentScan, startAfter } from "./segment-scan.ts";
 
 /** One segment, and which of its two files are in the directory. */
 interface FoundSegment {
@@ -119,8 +125,7 @@ const FOOTERS_AT_ONCE = 16;
 export interface SealedPart {
   readonly kind: "sealed";
   readonly segment: SealedSegment;
-  /** The lists that grow with a segment are left out, because all parts are in memory at once. */
-  readonly footer: Omit<Footer, "nonData" | "blockCrcs">;
+  readonly footer: FooterSummary;
   /** Whether the segment's `.index` file exists. */
   readonly index: boolean;
 }
@@ -206,8 +211,7 @@ function readSegmentEnd(
     if (footer === "version") throw unknownVersion({ file: file.path, byte: 0 }, "the footer is");
     if (footer === undefined || footer === "corrupt") return undefined;
     const segment = new SealedSegment(stem, footer, fileBytes, storedBytesOf(file));
-    const { nonData: _nonData, blockCrcs: _blockCrcs, ...summary } = footer;
-    return { kind: "sealed", footer: summary, index, segment };
+    return { kind: "sealed", footer: withoutLists(footer), index, segment };
   });
 }
 
@@ -217,14 +221,11 @@ function readSegmentEnd(
  */
 export function wholeFooter(
   { fileSystem, disk }: Pick<LookOptions, "fileSystem" | "disk">,
-  { segment }: SealedPart,
+  { footer, segment }: SealedPart,
 ): Promise<Footer> {
-  return withFile(fileSystem, disk.logPath(segment.stem), "read", async (file) => {
-    const footer = await readFooter(file, segment.fileBytes);
-    if (typeof footer === "object") return footer;
-    const place = { file: file.path, byte: segment.frameBytes };
-    throw corruptionAt(place, "the footer was intact a moment ago, and is corrupt");
-  });
+  return withFile(fileSystem, disk.logPath(segment.stem), "read", (file) =>
+    readFooterAgain(file, footer),
+  );
 }
 
 /** The position of one segment among those that the manifest names. */

@@ -9,7 +9,7 @@ import {
   type SegmentStart,
 } from "../log/index-entry.ts";
 import { type IndexEntryScan, scanIndexEntries } from "../log/index-scan.ts";
-import { type Footer, SegmentStatistics } from "../log/sealed-segment.ts";
+import { type FooterSummary, SegmentStatistics } from "../log/sealed-segment.ts";
 import {
   corruptFooter,
   corruptFrames,
@@ -76,7 +76,7 @@ class SegmentCheck {
   readonly #summary: SegmentSummary;
   readonly #neighbours: Neighbours;
   readonly #indexEntries: IndexEntryScan | undefined;
-  readonly #footer: Footer | undefined;
+  readonly #footer: FooterSummary | undefined;
   readonly #findings: VerifyFinding[] = [];
   readonly #statistics = new SegmentStatistics();
   #goodIndexEntries = 0;

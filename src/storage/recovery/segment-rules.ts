@@ -5,7 +5,7 @@ import { findFrame, SegmentWalk } from "../log/frame-scan.ts";
 import type { IndexEntry, SegmentStart } from "../log/index-entry.ts";
 import type { IndexEntryScan } from "../log/index-scan.ts";
 import { whySynced } from "../log/proof.ts";
-import type { Footer } from "../log/sealed-segment.ts";
+import type { FooterSummary } from "../log/sealed-segment.ts";
 import { parseSegmentFileName, type SegmentFileName } from "../log/segment-files.ts";
 import type { HardStateRecord, SegmentRef } from "../types.ts";
 
@@ -17,7 +17,7 @@ export interface SegmentEvidence {
   /** Undefined if the segment's start is unknown, so that its index entries cannot be read. */
   readonly indexEntries: IndexEntryScan | undefined;
   /** Undefined if the segment is not sealed. */
-  readonly footer?: Footer | undefined;
+  readonly footer?: FooterSummary | undefined;
   /** The first index of the next segment. Undefined for the active segment. */
   readonly nextFirstIndex: LogIndex | undefined;
   /**
@@ -37,7 +37,12 @@ export function walkSegment(log: File, end: number, evidence: SegmentEvidence): 
     log,
     end,
     start,
-    indexEntryOf: (index) => indexEntries?.indexEntry(index - (start?.firstIndex ?? 0)),
+    async indexEntryOf(index) {
+      const at = index - (start?.firstIndex ?? 0);
+      if (indexEntries?.isIntact(at) !== true) return undefined;
+      await indexEntries.load(at);
+      return indexEntries.indexEntry(at);
+    },
     proof: (index, position) => proofOf(log, end, evidence, index, position),
   });
 }
@@ -99,7 +104,7 @@ export function missingIndexEntries(
 ): (readonly [LogIndex, LogIndex])[] {
   const runs: [LogIndex, LogIndex][] = [];
   for (let at = 0; at < count; at++) {
-    if (indexEntries.indexEntry(at) !== undefined) continue;
+    if (indexEntries.isIntact(at)) continue;
     const index = (indexEntries.start.firstIndex + at) as LogIndex;
     const run = runs.at(-1);
     if (run?.[1] === index - 1) run[1] = index;

@@ -16,7 +16,13 @@ import {
   type SegmentStart,
 } from "../log/index-entry.ts";
 import { type IndexEntryScan, scanIndexEntries } from "../log/index-scan.ts";
-import { type Footer, type FooterFault, readFooter } from "../log/sealed-segment.ts";
+import {
+  type Footer,
+  type FooterFault,
+  type FooterSummary,
+  readFooter,
+  withoutLists,
+} from "../log/sealed-segment.ts";
 import {
   compareSegmentNames,
   parseSegmentFileName,
@@ -25,6 +31,9 @@ import {
 import { OpenSegment } from "../log/segment.ts";
 import type { FaultyEntry } from "../types.ts";
 import { isSameEntry, type SegmentEvidence, walkSegment } from "./segment-rules.ts";
+
+/** The index entries that a scan holds at once. A whole index can have 36 MiB. */
+export const WINDOW_SLOTS = 8192;
 
 /** The result of scanning a segment that has no footer. */
 export interface SegmentScan {
@@ -51,7 +60,7 @@ interface ScanSource extends Pick<SegmentEvidence, "nextFirstIndex" | "previousI
  */
 export async function scanSegment(source: ScanSource): Promise<SegmentScan> {
   const { stem, log, indexPath, index, expected, nextFirstIndex } = source;
-  const indexEntries = await scanIndexEntries(indexPath, index, expected);
+  const indexEntries = await scanIndexEntries(indexPath, index, expected, WINDOW_SLOTS);
   const { baseOffset, firstIndex, prevTerm, prevChain } = indexEntries.start;
   const segment = new OpenSegment(stem, { baseOffset, firstIndex, prevTerm, prevChain });
   const logBytes = await log.size();
@@ -68,8 +77,10 @@ export async function scanSegment(source: ScanSource): Promise<SegmentScan> {
       faulty.push({ index, term, chain, file: `${stem}.log`, position, what: found.what });
     }
   const { count, frameBytes } = segment.indexEntries;
-  for (let at = 0; at < Math.min(indexEntries.proven, count); at++)
+  for (let at = 0; at < Math.min(indexEntries.proven, count); at++) {
+    if (at % WINDOW_SLOTS === 0) await indexEntries.load(at);
     checkIndexEntry(indexPath, segment, indexEntries.indexEntry(at));
+  }
   // A closed segment ends where the next one begins, because it was synced completely before that.
   if (
     nextFirstIndex !== undefined &&
@@ -118,7 +129,7 @@ export interface SegmentSummary {
   /** The file's size on disk, if it is compressed. */
   readonly storedBytes: number | undefined;
   /** Undefined if the file does not end in a footer. */
-  readonly footer: Footer | FooterFault | undefined;
+  readonly footer: FooterSummary | FooterFault | undefined;
   /** The size of the `.index` file. Undefined if there is no such file. */
   readonly indexBytes: number | undefined;
   /** The index header. It is "absent" if there is no `.index` file. */
@@ -161,7 +172,7 @@ export async function summarizeSegment(
     const footer = await readFooter(file, logBytes);
     return {
       logBytes,
-      footer,
+      footer: typeof footer === "object" ? withoutLists(footer) : footer,
       storedBytes: storedBytesOf(file),
       headFault: await headFaultOf(file),
     };
@@ -171,6 +182,17 @@ export async function summarizeSegment(
     header: decodeIndexHeader(await readAt(file, 0, INDEX_HEADER_BYTES)),
   }));
   return { stem, name, logPath, indexPath, ...(log ?? NO_LOG), ...(index ?? NO_INDEX) };
+}
+
+/**
+ * Reads a footer again, with its lists.
+ * @throws FatalError("corruption") if it has become corrupt since it was summarized
+ */
+export async function readFooterAgain(file: File, { frameBytes }: FooterSummary): Promise<Footer> {
+  const footer = await readFooter(file, await file.size());
+  if (typeof footer === "object") return footer;
+  const place = { file: file.path, byte: frameBytes };
+  throw corruptionAt(place, "the footer was intact a moment ago, and is corrupt");
 }
 
 const NO_LOG = {

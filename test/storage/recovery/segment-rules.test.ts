@@ -34,6 +34,8 @@ function index(found: Partial<IndexEntryScan> = {}): IndexEntryScan {
     fileBytes: 0,
     proven: 0,
     knownCommit: 0,
+    isIntact: () => false,
+    load: () => Promise.resolve(),
     indexEntry: () => undefined,
     ...found,
   };
@@ -150,8 +152,8 @@ describe("an index", () => {
 
   it("reports its missing entries as ranges", () => {
     const intact = new Set([0, 3, 5]);
-    const indexEntry = (at: number) => (intact.has(at) ? entry : undefined);
-    const missing = (count: number) => missingIndexEntries(index({ indexEntry }), count);
+    const isIntact = (at: number) => intact.has(at);
+    const missing = (count: number) => missingIndexEntries(index({ isIntact }), count);
     expect(missing(7)).toEqual([
       [6, 7],
       [9, 9],

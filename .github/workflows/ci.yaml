@@ -9,7 +9,23 @@ permissions:
   contents: read
 
 jobs:
+  # This job reports the most common mistakes within minutes.
+  static:
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - run: npm ci && npm run build
+      - run: npm run typecheck
+      - run: npm run lint
+      - run: npm run format:check
+
+  # This job runs all tests on Node 20, and the short tests on Node 24 and 26 too.
   ci:
+    needs: static
     runs-on: ubuntu-latest
     timeout-minutes: 90
     # .ci/run expects root on Debian 12, and starts a container engine of its own.

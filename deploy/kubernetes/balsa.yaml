@@ -48,8 +48,9 @@ spec:
   selector: { matchLabels: { app: balsa } }
   # No node is ready before a majority runs.
   podManagementPolicy: Parallel
-  # An update waits until the restarted node has been ready for this long.
-  minReadySeconds: 15
+  # With Parallel, a rolling update would replace a pod while another is not ready. So a change of
+  # the template restarts nothing: run deploy/kubernetes/rollout.sh after `kubectl apply`.
+  updateStrategy: { type: OnDelete }
   template:
     metadata:
       labels: { app: balsa }

@@ -3,6 +3,7 @@ import { describe, expect, it, vi } from "vitest";
 import { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import { encodeFrame, FrameBlock } from "../../../src/common/frame.ts";
+import { NODE_LIMITS } from "../../../src/common/node-limits.ts";
 import { deferred } from "../../../src/common/promises.ts";
 import { Applier } from "../../../src/runtime/replica/applier.ts";
 import { encodeControl } from "../../../src/statemachine/control.ts";
@@ -133,8 +134,9 @@ describe("an applier with more entries than it may hold", () => {
     });
     const state = new LogState();
     const apply = vi.spyOn(state, "apply");
+    const limits = { ...NODE_LIMITS, unappliedBytes: 1000 };
     const log = { faulty, read, offsetAfter: () => Offset(1000) };
-    const context = testReplicaContext({ log, state, options: { maxUnappliedBytes: 1000 } });
+    const context = testReplicaContext({ log, state, options: { limits } });
     const captured: number[] = [];
     const steps: string[] = [];
     const applier = new Applier(

@@ -27,7 +27,11 @@ import type { DirectorySpace } from "./disk/reserve.ts";
 import { LogJournal } from "./journal/log-journal.ts";
 import { NodeJournal } from "./journal/node-journal.ts";
 import { removeSavedGroups } from "./journal/saved-groups.ts";
-import type { JournaledLog, StoredJournal } from "./journal/stored-journal.ts";
+import {
+  corruptionNotes,
+  type JournaledLog,
+  type StoredJournal,
+} from "./journal/stored-journal.ts";
 import type { WriteAheadLog } from "./log/write-ahead-log.ts";
 import { manifestOfFiles } from "./recovery/records-scan.ts";
 import { openSegmentedLog } from "./recovery/recover-log.ts";
@@ -106,8 +110,12 @@ export async function openLogDirectory(
   const disks = await openKnownDisks(fileSystem, disksPair, identity.current, held, notes);
   const hardState = await HardStateStore.open(fileSystem, hardStatePair, unused, notes);
   const checkpoints = await CheckpointStore.open(fileSystem, join(path, SNAPSHOT_DIRECTORY), notes);
+  // The disk marks of a new disk were written before it knew its cluster.
+  const clusterVersion = (): number =>
+    Math.max(disks.current.clusterVersion, identity.current.cluster?.initialVersion ?? 0);
   const journal =
-    found.journal ?? new NodeJournal({ fileSystem, stored: storedJournal, hardState, space });
+    found.journal ??
+    new NodeJournal({ fileSystem, stored: storedJournal, hardState, space, clusterVersion });
   const shared = { space, journal, storedJournal };
   const records = { identity, disks, hardState, held, checkpoints, notes, ...shared };
   let log: WriteAheadLog | undefined;
@@ -162,6 +170,8 @@ async function openLog(
     budgets,
     journal: new LogJournal(journal, place.logId, hardState),
   });
+  // The node's journal is reported once, and not for each log.
+  if (place.logId === DEFAULT_LOG.id && left !== undefined) notes.push(...corruptionNotes(left));
   await recordRecovered(fileSystem, place, hardState);
   const { term } = log.tail.last;
   // Entries of a new term may become durable before the term does. In that case the node has not

@@ -69,8 +69,8 @@ const FAULTS: Decisions = {
     "add-member promote-member replace-member replace-disk change-all-voters replace-in-place",
   "lag: balsa_peer_lag_entries": "stream-break loss delay slow-reader snapshot-again incoming-rot",
   "disk: balsa_disk_low": "full-disk",
-  "corruption: balsa_raft_damaged":
-    "bit-rot missing-file truncated-file damage-beside-laggard journal-rot lost-journal-slot",
+  "corruption: balsa_raft_damaged": `bit-rot missing-file truncated-file damage-beside-laggard
+    journal-rot journal-extent lost-journal-slot`,
   "groups: balsa_group_stopped": "cluster-restored",
   diskSlow: "slow-disk slow-move",
   diskStalled: "stuck-disk lasting-stuck-disk",

@@ -1,9 +1,10 @@
 import { randomInteger } from "../../common/ports.ts";
 import type { TraceEvent } from "../../common/trace.ts";
-import { JOURNAL_COPY_BYTES, SLOT_BYTES } from "../../storage/journal/format.ts";
+import { copiesOf, JOURNAL_COPY_BYTES } from "../../storage/journal/format.ts";
 import type { SimHost } from "../cluster/host.ts";
 import { JOURNAL_PATH, newestSlot } from "../cluster/journal-file.ts";
 import type { SimLog } from "../cluster/sim-log.ts";
+import { extentOf } from "../disk/extents.ts";
 import { draw, hasLostDisk, mayEndForGood } from "./corruption-rules.ts";
 import { bothWays, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 import { withBackup } from "./operator-backup.ts";
@@ -11,6 +12,7 @@ import { withBackup } from "./operator-backup.ts";
 /** Faults that corrupt the journal. */
 export const JOURNAL_CORRUPTION: readonly FaultKind[] = [
   { name: "journal-rot", weight: 1, inject: corruptOneCopy },
+  { name: "journal-extent", weight: 1, inject: corruptExtent },
   { name: "lost-journal-slot", weight: 1, inject: corruptBothCopies },
 ];
 
@@ -21,17 +23,40 @@ export const JOURNAL_FAULTS: readonly FaultKind[] = [
 ];
 
 /**
- * Corrupts one copy of a slot. On each node it is always the first copy or always the second, so
- * that the other one is intact: the node may neither halt nor lose anything.
+ * On each node, faults hit always the first copies or always the second, so that the others are
+ * intact: the node may neither halt nor lose anything.
  */
+function corruptibleCopy({ simulation }: FaultInjection, { nodeId }: SimHost): 0 | 1 {
+  return (draw(simulation, nodeId) & 1) === 0 ? 0 : 1;
+}
+
+/** Flips a bit in one copy of a slot. */
 function corruptOneCopy(injection: FaultInjection): void {
   const { simulation, random } = injection;
   const host = pick(random, simulation.hosts);
   const newest = host && newestSlot(host.disk);
   if (host === undefined || newest === undefined) return injection.skip();
   const slot = randomInteger(random, 0, Math.min(newest.sequence, newest.slots - 1));
-  const copy = slot * SLOT_BYTES + (draw(simulation, host.nodeId) & 1) * JOURNAL_COPY_BYTES;
+  const copy = copiesOf(newest, slot)[corruptibleCopy(injection, host)];
   injection.flipBit(host, JOURNAL_PATH, copy + randomInteger(random, 0, JOURNAL_COPY_BYTES - 1));
+}
+
+/** Cuts the power, and overwrites one copy of each of the newest slots with zeros or garbage. */
+function corruptExtent(injection: FaultInjection): void {
+  const { simulation, random } = injection;
+  const host = injection.victim();
+  if (host === undefined) return injection.skip();
+  injection.endProcess(host, "power loss");
+  injection.restartSoon(host);
+  const newest = newestSlot(host.disk);
+  if (newest === undefined) return injection.skip();
+  const last = newest.sequence % newest.slots;
+  const first = randomInteger(random, Math.max(0, last - newest.slots / 4), last);
+  const bytes = extentOf(random.next() < 0.5 ? "zeros" : "garbage", JOURNAL_COPY_BYTES, random);
+  const copy = corruptibleCopy(injection, host);
+  for (let slot = first; slot <= last; slot++)
+    host.disk.patch(JOURNAL_PATH, copiesOf(newest, slot)[copy], bytes);
+  simulation.record("bit rot", host, { file: JOURNAL_PATH, byte: copiesOf(newest, first)[copy] });
 }
 
 /**
@@ -45,13 +70,14 @@ function corruptBothCopies(injection: FaultInjection): void {
   // After a mere kill, a later power loss could take the record that proves the corrupt one.
   injection.endProcess(host, "power loss");
   injection.restartSoon(host);
-  const { sequence = 0, part = 0, oldest = 0, slots = 0 } = newestSlot(host.disk) ?? {};
+  const newest = newestSlot(host.disk);
+  if (newest === undefined) return injection.skip();
+  const { sequence, part, oldest, slots } = newest;
   const last = sequence - part - 1;
   if (last < 0) return injection.skip();
   const hitsNeeded = oldest <= last && random.next() < 0.5;
   const first = hitsNeeded ? oldest : Math.max(0, last - slots / 2);
-  const position = (randomInteger(random, first, last) % slots) * SLOT_BYTES;
-  for (const copy of [position, position + JOURNAL_COPY_BYTES]) {
+  for (const copy of copiesOf(newest, randomInteger(random, first, last))) {
     const byte = copy + randomInteger(random, 0, JOURNAL_COPY_BYTES - 1);
     withBackup(host, JOURNAL_PATH, () => injection.corrupt(host, JOURNAL_PATH, byte));
   }

@@ -1,7 +1,6 @@
 import type { FatalError } from "../../common/errors.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { nameOf, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
-import { JOURNAL_COPY_BYTES } from "../../storage/journal/format.ts";
 import { verifyDataDirectory } from "../../storage/recovery/verify.ts";
 import type { SimDisk } from "../disk/index.ts";
 import type { SimHost } from "../cluster/host.ts";
@@ -181,7 +180,7 @@ export function inflict(disk: SimDisk, fault: InflictedFault): void {
   if (fault.kind === "missing") disk.remove(file);
   else if (fault.kind === "cut") disk.cut(file, fault.length);
   else
-    for (const copy of fault.twice ? [0, JOURNAL_COPY_BYTES] : [0])
+    for (const copy of fault.twice ? [0, disk.readFile(file).length / 2] : [0])
       disk.flip(file, copy + fault.position, 1 << (fault.position % 8));
 }
 

@@ -10,9 +10,12 @@ import { byteLengthOf } from "../disk/file-system.ts";
  * entries, needs no second write to prove that the first was durable
  * (docs/internals/crash-safety.md).
  *
+ * The first half of the file holds the first copies, and the second half the others, so that one
+ * bad extent does not take both. Below cluster version 9 they are neighbours, with "BALSAJN2".
+ *
  * A copy has 4 KiB. It begins with its own header, so no bytes of a user can be taken for one:
  *
- *   0 magic "BALSAJN2"     8 crc u32 of all later bytes   12 id u32
+ *   0 magic "BALSAJN3"     8 crc u32 of all later bytes   12 id u32
  *  16 sequence u64        24 oldest u64                   32 slots u32
  *  36 recordBytes u32     40 part u32                     44 zero u32
  *  48 this part of the record, and zeros to the end
@@ -21,7 +24,10 @@ import { byteLengthOf } from "../disk/file-system.ts";
  *
  *   0 length u32 of the frames   4 prevChain u32   8 idLength u8   9 the log's id, then the frames
  */
-const MAGIC = Buffer.from("BALSAJN2");
+const MAGICS = { adjacent: Buffer.from("BALSAJN2"), distant: Buffer.from("BALSAJN3") } as const;
+const LAYOUTS = ["distant", "adjacent"] as const;
+/** The magics differ in one bit, so each layout begins its checksum with another value. */
+const CRC_SEEDS = { adjacent: 0, distant: crc32(MAGICS.distant) } as const;
 const CRC_AT = 8;
 const ID_AT = 12;
 const SEQUENCE_AT = 16;
@@ -34,20 +40,34 @@ export const JOURNAL_COPY_BYTES = 4096;
 export const SLOT_BYTES = 2 * JOURNAL_COPY_BYTES;
 /** The bytes of a record that fit into one slot. */
 export const PART_BYTES = JOURNAL_COPY_BYTES - SLOT_HEADER_BYTES;
+/** A new file is filled with these, so that zeros are never taken for slots that were not used. */
+export const BLANK_COPY: Buffer = Buffer.alloc(JOURNAL_COPY_BYTES, "BALSAJN-");
+
+/** One write holds about 128 KiB of frames. A longer one would delay the groups behind it. */
+const MAX_RECORD_SLOTS = 32;
+/** A small journal has smaller records, so that at least this many fit into it. */
+const MIN_RECORDS = 8;
 
 const PREV_CHAIN_AT = 4;
 const ID_LENGTH_AT = 8;
 const LOG_ID_AT = 9;
 
-export interface SlotHeader {
+/** Whether the two copies of a slot are neighbours, or half the file apart. */
+export type JournalLayout = (typeof LAYOUTS)[number];
+
+export interface JournalShape {
+  readonly layout: JournalLayout;
+  /** The number of slots in the file. */
+  readonly slots: number;
+}
+
+export interface SlotHeader extends JournalShape {
   /** The random number by which hard states name this journal. */
   readonly id: number;
   /** The number of slots that were written before this one. */
   readonly sequence: number;
   /** The first slot that may hold entries that are in no segment. A record begins there. */
   readonly oldest: number;
-  /** The number of slots in the file. */
-  readonly slots: number;
   readonly recordBytes: number;
   /** The number of slots of the same record before this one. */
   readonly part: number;
@@ -59,6 +79,25 @@ export interface Group {
   /** The chain of the entry before the first frame. */
   readonly prevChain: number;
   readonly chunks: readonly Uint8Array[];
+}
+
+/** Returns the positions of the two copies of the slot with this sequence number. */
+export function copiesOf(
+  { layout, slots }: JournalShape,
+  sequence: number,
+): readonly [number, number] {
+  const first = (sequence % slots) * strideOf(layout);
+  return [first, first + (layout === "distant" ? slots : 1) * JOURNAL_COPY_BYTES];
+}
+
+/** The distance from a copy of one slot to the same copy of the next. */
+export function strideOf(layout: JournalLayout): number {
+  return layout === "distant" ? JOURNAL_COPY_BYTES : SLOT_BYTES;
+}
+
+/** This limit is part of the format, because it tells a reader how far a torn write may reach. */
+export function maxRecordSlots(slots: number): number {
+  return Math.min(MAX_RECORD_SLOTS, Math.floor(slots / MIN_RECORDS));
 }
 
 /** A record without groups has a slot too. */
@@ -110,10 +149,13 @@ export function decodeGroups(record: Buffer): readonly DecodedGroup[] | undefine
   return groups;
 }
 
-/** Fills both copies of `slot` with the header and with the part of `record` that it names. */
+/**
+ * Writes one copy with the header and with the part of `record` that it names. If the copies are
+ * adjacent, it writes both.
+ */
 export function encodeSlot(slot: Buffer, header: SlotHeader, record: Buffer): void {
   const view = viewOf(slot);
-  slot.set(MAGIC, 0);
+  slot.set(MAGICS[header.layout], 0);
   view.setUint32(ID_AT, header.id, true);
   writeU64(view, SEQUENCE_AT, header.sequence);
   writeU64(view, OLDEST_AT, header.oldest);
@@ -124,17 +166,18 @@ export function encodeSlot(slot: Buffer, header: SlotHeader, record: Buffer): vo
   const to = Math.min(from + PART_BYTES, header.recordBytes);
   const copied = record.copy(slot, SLOT_HEADER_BYTES, from, to);
   slot.fill(0, SLOT_HEADER_BYTES + copied, JOURNAL_COPY_BYTES);
-  view.setUint32(CRC_AT, crcOf(slot), true);
-  slot.copyWithin(JOURNAL_COPY_BYTES, 0, JOURNAL_COPY_BYTES);
+  view.setUint32(CRC_AT, crcOf(slot, header.layout), true);
+  if (header.layout === "adjacent") slot.copyWithin(JOURNAL_COPY_BYTES, 0, JOURNAL_COPY_BYTES);
 }
 
 /** Decodes one copy of a slot. Returns undefined if it was never written, is torn or is corrupt. */
 export function decodeSlotHeader(copy: Uint8Array): SlotHeader | undefined {
-  if (copy.length < JOURNAL_COPY_BYTES || !MAGIC.equals(copy.subarray(0, MAGIC.length)))
-    return undefined;
+  const layout = LAYOUTS.find((one) => MAGICS[one].equals(copy.subarray(0, CRC_AT)));
+  if (copy.length < JOURNAL_COPY_BYTES || layout === undefined) return undefined;
   const view = viewOf(copy);
-  if (view.getUint32(CRC_AT, true) !== crcOf(copy)) return undefined;
+  if (view.getUint32(CRC_AT, true) !== crcOf(copy, layout)) return undefined;
   return {
+    layout,
     id: view.getUint32(ID_AT, true),
     sequence: readU64(view, SEQUENCE_AT),
     oldest: readU64(view, OLDEST_AT),
@@ -144,6 +187,6 @@ export function decodeSlotHeader(copy: Uint8Array): SlotHeader | undefined {
   };
 }
 
-function crcOf(copy: Uint8Array): number {
-  return crc32(copy.subarray(ID_AT, JOURNAL_COPY_BYTES));
+function crcOf(copy: Uint8Array, layout: JournalLayout): number {
+  return crc32(copy.subarray(ID_AT, JOURNAL_COPY_BYTES), CRC_SEEDS[layout]);
 }

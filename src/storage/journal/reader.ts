@@ -2,14 +2,15 @@ import type { LogId } from "../../common/log-id.ts";
 import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { readAt, unlessDeleted } from "../disk/files.ts";
 import {
+  copiesOf,
   decodeGroups,
-  decodeSlotHeader,
   JOURNAL_COPY_BYTES,
   PART_BYTES,
   SLOT_BYTES,
   SLOT_HEADER_BYTES,
   type SlotHeader,
   slotsFor,
+  strideOf,
 } from "./format.ts";
 import {
   ABSENT_JOURNAL,
@@ -18,20 +19,16 @@ import {
   type JournalFault,
   shortJournal,
 } from "./replay.ts";
+import { headerAt, type Survey, surveyJournal } from "./survey.ts";
 
 /** The file is read in pieces of this many slots, so that it is never in memory as a whole. */
 const PIECE_SLOTS = 128;
 
 /** What a journal holds. */
-export interface JournalContents {
+export interface JournalContents extends Pick<Survey, "brokenCopies" | "corruptCopies"> {
   readonly id: number;
   /** The groups of each log that may be in no segment, newest first. */
   readonly groups: ReadonlyMap<LogId, readonly JournaledGroup[]>;
-  /**
-   * The positions of invalid copies whose other copy is intact. Corruption and an interrupted write
-   * look the same here, and in both cases nothing is lost.
-   */
-  readonly brokenCopies: readonly number[];
   /** Set if a record is corrupt that may hold acknowledged entries of any log. */
   readonly lost: JournalFault | undefined;
 }
@@ -45,7 +42,6 @@ interface Copy {
 interface Slot {
   /** The newer of the intact copies. They differ only after an interrupted write. */
   readonly copy: Copy | undefined;
-  readonly brokenCopy: number | undefined;
   readonly position: number;
 }
 
@@ -64,16 +60,12 @@ export async function readJournal(
  */
 async function contentsOf(file: File): Promise<JournalContents | JournalFault> {
   const fileBytes = await file.size();
-  const slots = Math.floor(fileBytes / SLOT_BYTES);
-  const brokenCopies: number[] = [];
-  let newest: SlotHeader | undefined;
-  for await (const { copy, brokenCopy } of slotsOf(file, slots, 0, slots)) {
-    if (brokenCopy !== undefined) brokenCopies.push(brokenCopy);
-    if (copy !== undefined && copy.header.sequence > (newest?.sequence ?? -1)) newest = copy.header;
-  }
-  if (newest === undefined) return { byte: 0, what: "it has no intact record" };
-  if (slots < newest.slots) return shortJournal(fileBytes);
-  return { id: newest.id, brokenCopies, ...(await neededRecords(file, newest)) };
+  const survey = await surveyJournal(file, fileBytes);
+  if (survey === undefined) return { byte: 0, what: "it has no intact record" };
+  const { newest, brokenCopies, corruptCopies, lostEnd } = survey;
+  if (fileBytes < newest.slots * SLOT_BYTES) return shortJournal(fileBytes);
+  const { groups, lost = lostEnd } = await neededRecords(file, newest);
+  return { id: newest.id, brokenCopies, corruptCopies, groups, lost };
 }
 
 async function neededRecords(
@@ -87,7 +79,7 @@ async function neededRecords(
   let lost: JournalFault | undefined;
   let parts: Copy[] = [];
   let sequence = newest.oldest;
-  for await (const { copy, position } of slotsOf(file, newest.slots, newest.oldest, end)) {
+  for await (const { copy, position } of slotsOf(file, newest, end)) {
     const expected = sequence++;
     if (copy === undefined || copy.header.sequence !== expected) {
       // A running node may have reused the slot meanwhile, because its entries have moved.
@@ -135,29 +127,37 @@ function addGroups(groups: Map<LogId, JournaledGroup[]>, parts: readonly Copy[])
   return true;
 }
 
-/** Yields the slots where the sequence numbers from..to-1 belong, in a ring of `slots` slots. */
-async function* slotsOf(file: File, slots: number, from: number, to: number): AsyncIterable<Slot> {
-  for (let sequence = from; sequence < to; ) {
-    const first = sequence % slots;
-    const count = Math.min(PIECE_SLOTS, to - sequence, slots - first);
-    const piece = await readAt(file, first * SLOT_BYTES, count * SLOT_BYTES);
-    for (let at = 0; at < count; at++)
-      yield decodeSlot(piece.subarray(at * SLOT_BYTES), (first + at) * SLOT_BYTES);
-    sequence += count;
+/** Yields the slots from the oldest that `newest` needs, up to the sequence number before `end`. */
+async function* slotsOf(file: File, newest: SlotHeader, end: number): AsyncIterable<Slot> {
+  const { slots, oldest } = newest;
+  for (let sequence = oldest; sequence < end; ) {
+    const count = Math.min(PIECE_SLOTS, end - sequence, slots - (sequence % slots));
+    const [first, second] = copiesOf(newest, sequence);
+    const firsts = await readCopies(file, newest, first, count);
+    const seconds = await readCopies(file, newest, second, count);
+    for (let at = 0; at < count; at++, sequence++)
+      yield { copy: newerOf(firsts[at], seconds[at]), position: copiesOf(newest, sequence)[0] };
   }
 }
 
-function decodeSlot(slot: Uint8Array, position: number): Slot {
-  const [first, second] = [0, JOURNAL_COPY_BYTES].map((at): Copy | undefined => {
-    const bytes = slot.subarray(at, at + JOURNAL_COPY_BYTES);
-    const header = decodeSlotHeader(bytes);
-    return header && { header, position: position + at, bytes };
+/** Reads one copy each of `count` consecutive slots. A bad copy is undefined. */
+async function readCopies(
+  file: File,
+  { id, layout }: SlotHeader,
+  start: number,
+  count: number,
+): Promise<readonly (Copy | undefined)[]> {
+  const stride = strideOf(layout);
+  const piece = await readAt(file, start, (count - 1) * stride + JOURNAL_COPY_BYTES);
+  return Array.from({ length: count }, (_, at) => {
+    const bytes = piece.subarray(at * stride, at * stride + JOURNAL_COPY_BYTES);
+    const position = start + at * stride;
+    const header = headerAt(bytes, position);
+    return header?.id === id ? { header, position, bytes } : undefined;
   });
-  if (first !== undefined && second !== undefined) {
-    const copy = second.header.sequence > first.header.sequence ? second : first;
-    return { copy, brokenCopy: undefined, position };
-  }
-  const copy = first ?? second;
-  const other = first === undefined ? position : position + JOURNAL_COPY_BYTES;
-  return { copy, brokenCopy: copy && other, position };
+}
+
+function newerOf(first: Copy | undefined, second: Copy | undefined): Copy | undefined {
+  if (first === undefined || second === undefined) return first ?? second;
+  return second.header.sequence > first.header.sequence ? second : first;
 }

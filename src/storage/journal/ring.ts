@@ -2,19 +2,21 @@ import { assert } from "../../common/assert.ts";
 import type { File, FileSystem } from "../disk/file-system.ts";
 import { directoryOf } from "../disk/layout.ts";
 import {
+  BLANK_COPY,
+  copiesOf,
   encodeGroups,
   encodeSlot,
   type Group,
+  type JournalLayout,
+  type JournalShape,
+  maxRecordSlots,
   PART_BYTES,
   SLOT_BYTES,
   slotsFor,
+  strideOf,
 } from "./format.ts";
 
-/** One write holds about 128 KiB of frames. A longer one would delay the groups behind it. */
-const MAX_RECORD_SLOTS = 32;
-/** A small journal has smaller records, so that at least this many fit into it. */
-const MIN_RECORDS = 8;
-const ZEROS_BYTES = 1 << 20;
+const BLANKS_BYTES = 1 << 20;
 
 /** Writes records into the slots of the journal's file. After the last slot comes the first. */
 export class JournalRing {
@@ -23,21 +25,22 @@ export class JournalRing {
   /** The largest record always fits while at most this many slots are in use. */
   readonly capacity: number;
   readonly #file: File;
-  readonly #slots: number;
+  readonly #shape: JournalShape;
   readonly #maxRecordSlots: number;
   readonly #record: Buffer;
   readonly #encoded: Buffer;
   #next = 0;
 
-  private constructor(file: File, id: number, slots: number) {
+  private constructor(file: File, id: number, shape: JournalShape) {
+    const { slots } = shape;
     this.id = id;
     this.#file = file;
-    this.#slots = slots;
-    this.#maxRecordSlots = Math.min(MAX_RECORD_SLOTS, Math.floor(slots / MIN_RECORDS));
+    this.#shape = shape;
+    this.#maxRecordSlots = maxRecordSlots(slots);
     this.maxRecordBytes = this.#maxRecordSlots * PART_BYTES;
     this.capacity = slots - 2 * this.#maxRecordSlots;
     this.#record = Buffer.alloc(this.maxRecordBytes);
-    this.#encoded = Buffer.alloc(this.#maxRecordSlots * SLOT_BYTES);
+    this.#encoded = Buffer.alloc(this.#maxRecordSlots * strideOf(shape.layout));
   }
 
   /**
@@ -49,17 +52,21 @@ export class JournalRing {
     path: string,
     id: number,
     bytes: number,
+    layout: JournalLayout,
   ): Promise<JournalRing> {
     const slots = bytes / SLOT_BYTES;
-    assert(Number.isInteger(slots) && slots >= MIN_RECORDS, "a journal has enough whole slots");
+    assert(
+      Number.isInteger(slots) && maxRecordSlots(slots) > 0,
+      "a journal has enough whole slots",
+    );
     const file = await fileSystem.open(path, "create", "synced");
     try {
-      const zeros = Buffer.alloc(Math.min(ZEROS_BYTES, bytes));
-      const pieces = Array.from({ length: Math.ceil(bytes / zeros.length) }, (_, at) =>
-        zeros.subarray(0, bytes - at * zeros.length),
+      const blanks = Buffer.alloc(Math.min(BLANKS_BYTES, bytes), BLANK_COPY);
+      const pieces = Array.from({ length: Math.ceil(bytes / blanks.length) }, (_, at) =>
+        blanks.subarray(0, bytes - at * blanks.length),
       );
       await file.writeAndSync(pieces, 0);
-      const ring = new JournalRing(file, id, slots);
+      const ring = new JournalRing(file, id, { layout, slots });
       await ring.write([], 0);
       await fileSystem.syncDirectory(directoryOf(path));
       return ring;
@@ -80,26 +87,34 @@ export class JournalRing {
    * record before it has declared free, and recovery does not take them for lost ones.
    */
   room(oldest: number): number {
-    const free = this.#slots - (this.#next - oldest) - this.#maxRecordSlots;
+    const free = this.#shape.slots - (this.#next - oldest) - this.#maxRecordSlots;
     return Math.min(free * PART_BYTES, this.maxRecordBytes);
   }
 
   /** Writes one record, and resolves when it is durable. Calls must not overlap. */
   async write(groups: readonly Group[], oldest: number): Promise<void> {
     const { id } = this;
-    const slots = this.#slots;
+    const { layout, slots } = this.#shape;
+    const stride = strideOf(layout);
     const recordBytes = encodeGroups(this.#record, groups);
     const count = slotsFor(recordBytes);
-    const position = (this.#next % slots) * SLOT_BYTES;
+    const first = this.#next % slots;
     for (let part = 0; part < count; part++) {
-      const header = { id, sequence: this.#next++, oldest, slots, recordBytes, part };
-      encodeSlot(this.#encoded.subarray(part * SLOT_BYTES), header, this.#record);
+      const header = { layout, id, sequence: this.#next++, oldest, slots, recordBytes, part };
+      encodeSlot(this.#encoded.subarray(part * stride), header, this.#record);
     }
-    const bytes = count * SLOT_BYTES;
-    const beforeEnd = Math.min(bytes, slots * SLOT_BYTES - position);
-    await this.#file.writeAndSync([this.#encoded.subarray(0, beforeEnd)], position);
-    if (beforeEnd < bytes)
-      await this.#file.writeAndSync([this.#encoded.subarray(beforeEnd, bytes)], 0);
+    const bytes = count * stride;
+    const beforeEnd = Math.min(count, slots - first) * stride;
+    await this.#writeSlots(first, this.#encoded.subarray(0, beforeEnd));
+    if (beforeEnd < bytes) await this.#writeSlots(0, this.#encoded.subarray(beforeEnd, bytes));
+  }
+
+  #writeSlots(first: number, encoded: Buffer): Promise<void> {
+    const copies = copiesOf(this.#shape, first);
+    return this.#file.writeAndSync(
+      [encoded],
+      this.#shape.layout === "distant" ? copies : copies[0],
+    );
   }
 
   close(): Promise<void> {

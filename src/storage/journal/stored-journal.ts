@@ -27,11 +27,20 @@ export interface LeftGroups {
   readonly isSaved?: boolean;
   /** The positions of invalid copies whose other copy is intact. */
   readonly brokenCopies?: readonly number[];
+  /** The positions of invalid copies that no torn write explains. */
+  readonly corruptCopies?: readonly number[];
   /**
    * Returns the reason why acknowledged entries may be lost, if there is one.
    * @param last The last index of the log, including the entries that it takes from `groups`.
    */
   faultAt(last: number): JournalFault | undefined;
+}
+
+/** Returns a sentence about the corruption that a start has passed over, if there is any. */
+export function corruptionNotes({ file, corruptCopies = [] }: LeftGroups): readonly string[] {
+  const [byte] = corruptCopies;
+  if (byte === undefined) return [];
+  return [`${file} was corrupt at byte ${byte}; its intact copies were used: check the disk`];
 }
 
 const OTHER_JOURNAL: JournalFault = {
@@ -70,8 +79,14 @@ export class StoredJournal {
     const file = this.path;
     if (!("groups" in found)) return { file, groups: [], faultAt: () => found };
     if (found.id !== use.journalId) return { file, groups: [], faultAt: () => OTHER_JOURNAL };
-    const { brokenCopies, groups, lost } = found;
-    return { file, groups: groups.get(log.logId) ?? [], brokenCopies, faultAt: () => lost };
+    const { brokenCopies, corruptCopies, groups, lost } = found;
+    return {
+      file,
+      groups: groups.get(log.logId) ?? [],
+      brokenCopies,
+      corruptCopies,
+      faultAt: () => lost,
+    };
   }
 
   /**

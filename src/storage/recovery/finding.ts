@@ -185,6 +185,17 @@ export function brokenJournalCopy(file: string, byte: number): VerifyFinding {
   return finding("torn", { file, byte, what }, means, AT_START);
 }
 
+/** Reports bad copies in the journal that no torn write explains, and that a start does not need. */
+export function corruptJournalCopies(file: string, positions: readonly number[]): VerifyFinding {
+  const what = `corrupt in ${positions.length} of its blocks, which no torn write explains`;
+  const means = "every record that is needed has an intact copy, so nothing is lost";
+  return finding("damaged", { file, byte: positions[0], what }, means, AT_START);
+}
+
+export function isRepairedAtStart({ next }: VerifyFinding): boolean {
+  return next === AT_START;
+}
+
 /** Reports frames whose index entries have not been written yet. */
 export function unwrittenIndexEntries(seen: Seen): VerifyFinding {
   const means = "the node stopped before it wrote the index entries, or is writing them";

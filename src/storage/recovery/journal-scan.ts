@@ -8,7 +8,13 @@ import { readJournal } from "../journal/reader.ts";
 import type { JournalFault } from "../journal/replay.ts";
 import { hasSavedGroups } from "../journal/saved-groups.ts";
 import { type LeftGroups, StoredJournal } from "../journal/stored-journal.ts";
-import { brokenJournalCopy, detachedLog, unusableJournal, type VerifyFinding } from "./finding.ts";
+import {
+  brokenJournalCopy,
+  corruptJournalCopies,
+  detachedLog,
+  unusableJournal,
+  type VerifyFinding,
+} from "./finding.ts";
 import { namesIn, storedIdentity } from "./stored-logs.ts";
 
 /** What a journal means for one log. */
@@ -77,7 +83,7 @@ export class Journals {
     const left = await stored.groupsOf(log, use);
     if (left === undefined) return undefined;
     // A bad copy loses nothing, so only the directory that holds the file reports it.
-    const copies = isNamed && !use.oldJournal ? [] : (left.brokenCopies ?? []);
+    const copies = isNamed && !use.oldJournal ? {} : left;
     const fault = left.faultAt(Number.POSITIVE_INFINITY);
     return { stored, left, findings: findingsOf(left.file, copies, fault) };
   }
@@ -98,8 +104,8 @@ export async function checkJournalFile(
   const read = (await isOldJournal(fileSystem, file)) ? readOldJournal : readJournal;
   const look = async (): Promise<readonly VerifyFinding[]> => {
     const found = await read(fileSystem, file);
-    if (!("groups" in found)) return findingsOf(file, [], found);
-    return findingsOf(file, found.brokenCopies, "lost" in found ? found.lost : undefined);
+    if (!("groups" in found)) return findingsOf(file, {}, found);
+    return findingsOf(file, found, "lost" in found ? found.lost : undefined);
   };
   const first = await look();
   return first.length === 0 ? first : seenTwice(first, await look());
@@ -107,11 +113,12 @@ export async function checkJournalFile(
 
 function findingsOf(
   file: string,
-  brokenCopies: readonly number[],
+  { brokenCopies = [], corruptCopies = [] }: Pick<LeftGroups, "brokenCopies" | "corruptCopies">,
   fault: JournalFault | undefined,
 ): readonly VerifyFinding[] {
-  const broken = brokenCopies.map((byte) => brokenJournalCopy(file, byte));
-  return fault === undefined ? broken : [...broken, unusableJournal({ file, ...fault })];
+  if (fault !== undefined) return [unusableJournal({ file, ...fault })];
+  if (corruptCopies.length > 0) return [corruptJournalCopies(file, corruptCopies)];
+  return brokenCopies.map((byte) => brokenJournalCopy(file, byte));
 }
 
 /** A running node may be in the middle of a write or a restart, so one reading proves nothing. */

@@ -10,9 +10,9 @@ import type { LogStart } from "../types.ts";
 import { checkCompactedLog } from "./compacted-scan.ts";
 import {
   isCorruptHead,
-  isCorruption,
   noCounts,
   OfflineRepair,
+  isRepairedAtStart,
   type RepairFinding,
   type VerifyFinding,
 } from "./finding.ts";
@@ -117,8 +117,8 @@ function reportJournal(repair: OfflineRepair, findings: readonly VerifyFinding[]
     const { file, byte, what, next } = found;
     // All logs of a node share the journal.
     if (repair.found.some((before) => before.file === file && before.byte === byte)) continue;
-    if (isCorruption(found)) repair.report("stuck", file, `${what}; next: ${next}`, { byte });
-    else repair.report("start", file, what, { byte });
+    if (isRepairedAtStart(found)) repair.report("start", file, what, { byte });
+    else repair.report("stuck", file, `${what}; next: ${next}`, { byte });
   }
 }
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { ALL_LOST, SimDisk } from "../../../src/sim/disk/index.ts";
-import { SLOT_BYTES } from "../../../src/storage/journal/format.ts";
+import { JOURNAL_COPY_BYTES } from "../../../src/storage/journal/format.ts";
 import { withoutSync } from "../../support/altered-file-system.ts";
 import { sampledOutcomes } from "../../support/sample.ts";
 import { digestOf } from "../log/support/disk-digest.ts";
@@ -93,7 +93,7 @@ describe("a crash at any disk operation loses nothing of logs that share a journ
       for (let records = 0; records < 3; records++) await node.append(2000, DEFAULT, A, B);
     });
     const labels = disk.operations.slice(before).map(({ label }) => label);
-    expect(labels).toContain(`write data/journal 0+${SLOT_BYTES}`);
+    expect(labels).toContain(`write data/journal 0+${JOURNAL_COPY_BYTES}`);
   });
 
   it("when a full journal has room again, and reuses the slots at once", async () => {

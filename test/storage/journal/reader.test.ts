@@ -1,8 +1,19 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { Term } from "../../../src/common/brand.ts";
 import type { Frame } from "../../../src/common/frame.ts";
+import { seededRandom } from "../../../src/common/ports.ts";
+import { EXTENT_FILLS, extentOf } from "../../../src/sim/disk/extents.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
-import { JOURNAL_COPY_BYTES, PART_BYTES, SLOT_BYTES } from "../../../src/storage/journal/format.ts";
+import {
+  copiesOf,
+  JOURNAL_COPY_BYTES,
+  type JournalLayout,
+  type JournalShape,
+  maxRecordSlots,
+  PART_BYTES,
+  SLOT_BYTES,
+  strideOf,
+} from "../../../src/storage/journal/format.ts";
 import { readJournal } from "../../../src/storage/journal/reader.ts";
 import { endBehind, missingEntries } from "../../../src/storage/journal/replay.ts";
 import { JournalRing } from "../../../src/storage/journal/ring.ts";
@@ -15,18 +26,20 @@ const SLOTS = 32;
 const ORDERS = "1-00000000000000aa";
 
 let disk: SimDisk;
+let shape: JournalShape;
 let ring: JournalRing;
 /** Entries 1 to 4 are in the segment. */
 let segment: readonly Frame[];
 
-beforeEach(async () => {
+async function create(layout: JournalLayout) {
+  shape = { layout, slots: SLOTS };
   disk = new SimDisk();
   const fileSystem = disk.mount();
   await fileSystem.makeDirectory("data");
-  ring = await JournalRing.create(fileSystem, PATH, 7, SLOTS * SLOT_BYTES);
+  ring = await JournalRing.create(fileSystem, PATH, 7, SLOTS * SLOT_BYTES, layout);
   const inputs = [1, 2, 3, 4].map((seed) => data(seed));
   segment = stampFrames(emptyTail(1), LARGE_SEGMENTS, Term(1), 1_000, inputs);
-});
+}
 
 function endOf(frames: readonly Frame[]) {
   const last = frames.at(-1);
@@ -66,10 +79,86 @@ async function foundAfter(end: readonly Frame[], logId = "") {
 const nameOf = ({ header }: Frame) => `${header.index} of term ${header.term}`;
 
 function corruptBothCopies(slot: number) {
-  for (const copy of [0, JOURNAL_COPY_BYTES]) disk.flip(PATH, slot * SLOT_BYTES + copy + 50);
+  for (const copy of copiesOf(shape, slot)) disk.flip(PATH, copy + 50);
 }
 
-describe("a journal", () => {
+/** Writes records of one entry each, until the next one would get this sequence number. */
+async function fillUpTo(next: number, records: number) {
+  while (ring.next < next - records) await ring.write([], ring.next);
+  for (let last = segment; ring.next < next; ) {
+    const frames = after(last, 1, 1);
+    await write(last, frames, next - records);
+    last = frames;
+  }
+}
+
+function overwriteSlots(from: number, count: number, copy: Uint8Array) {
+  for (let slot = from; slot < from + count; slot++)
+    for (const position of copiesOf(shape, slot)) disk.patch(PATH, position, copy);
+}
+
+describe.each(EXTENT_FILLS)("an extent of %s", (fill) => {
+  const bytes = extentOf(fill, SLOTS * SLOT_BYTES, seededRandom(1));
+  const copy = bytes.subarray(0, JOURNAL_COPY_BYTES);
+  const reach = maxRecordSlots(SLOTS);
+
+  it.each([11, SLOTS + 3])("never loses one of %i slots silently", async (next) => {
+    await create("distant");
+    await fillUpTo(next, 10);
+    const intact = disk.readFile(PATH);
+    for (const copies of [1, 5, SLOTS, SLOTS + 1, SLOTS + 6, 2 * SLOTS - 1]) {
+      const extent = bytes.subarray(0, copies * JOURNAL_COPY_BYTES);
+      for (let at = 0; at + extent.length <= intact.length; at += JOURNAL_COPY_BYTES) {
+        disk.patch(PATH, at, extent);
+        const found = await readJournal(disk.mount(), PATH);
+        const isRefused = !("groups" in found) || found.lost !== undefined;
+        const outcome = isRefused ? "refused" : found.groups.get("")?.length;
+        expect(copies > SLOTS ? [10, "refused"] : [10], `${copies} at ${at}`).toContain(outcome);
+        disk.patch(PATH, 0, intact);
+      }
+    }
+  });
+
+  describe.each(["distant", "adjacent"] as const)("in both %s copies", (layout) => {
+    beforeEach(() => create(layout));
+
+    it.each([11, SLOTS - 1, SLOTS + 3])("is torn if one write at %i explains it", async (next) => {
+      await fillUpTo(next, 10);
+      overwriteSlots(next, reach, copy);
+      expect(await contents()).toMatchObject({ corruptCopies: [], lost: undefined });
+      expect(await foundAfter(segment)).toHaveLength(10);
+    });
+
+    it.each([11, SLOTS + 11])("is corrupt if it is longer, and ends at %i", async (next) => {
+      await fillUpTo(next, 10);
+      overwriteSlots(next - reach - 1, reach + 1, copy);
+      expect((await contents()).lost?.byte).toBe(copiesOf(shape, next - reach - 1)[0]);
+    });
+  });
+});
+
+describe("the journal of a release that leaves zeros in unused slots", () => {
+  it("opens whole after a torn write", async () => {
+    await create("adjacent");
+    overwriteSlots(1, SLOTS - 1, new Uint8Array(JOURNAL_COPY_BYTES));
+    await fillUpTo(11, 10);
+    corruptBothCopies(11);
+    expect(await contents()).toMatchObject({ corruptCopies: [], lost: undefined });
+    expect(await foundAfter(segment)).toHaveLength(10);
+  });
+});
+
+describe.each(["distant", "adjacent"] as const)("a journal with %s copies", (layout) => {
+  beforeEach(() => create(layout));
+
+  it("does not take a misplaced newer copy for a slot that was reused", async () => {
+    await fillUpTo(11, 10);
+    const [wrong] = copiesOf(shape, 3);
+    disk.patch(PATH, wrong, disk.readPart(PATH, copiesOf(shape, 9)[0], JOURNAL_COPY_BYTES));
+    expect(await contents()).toMatchObject({ corruptCopies: [wrong], lost: undefined });
+    expect(await foundAfter(segment)).toHaveLength(10);
+  });
+
   it("returns the entries that the segment lacks, from all records", async () => {
     const first = after(segment, 1, 2);
     const second = after(first, 1, 1);
@@ -94,7 +183,7 @@ describe("a journal", () => {
   it("loses nothing when one copy of a slot is corrupt, whichever it is", async () => {
     const frames = after(segment, 1, 2, 3000);
     await write(segment, frames);
-    for (let copy = SLOT_BYTES; copy < 3 * SLOT_BYTES; copy += JOURNAL_COPY_BYTES)
+    for (const copy of [1, 2].flatMap((slot) => copiesOf(shape, slot)))
       for (let byte = 0; byte < JOURNAL_COPY_BYTES; byte += byte < 64 ? 1 : 251) {
         disk.flip(PATH, copy + byte);
         expect(await foundAfter(segment)).toEqual(frames.map(nameOf));
@@ -139,7 +228,9 @@ describe("a journal", () => {
     await write(segment, frames, ring.next);
     const found = missingEntries(endOf(segment), (await contents()).groups.get("") ?? []);
     expect(bytesOf(found.map(({ frame }) => frame))).toEqual(bytesOf(frames));
-    expect(found.map(({ position }) => Math.floor(position / SLOT_BYTES))).toEqual([31, 31, 0]);
+    expect(found.map(({ position }) => Math.floor(position / strideOf(layout)))).toEqual([
+      31, 31, 0,
+    ]);
   });
 
   it("keeps room for a record, whose torn write then destroys nothing needed", async () => {
@@ -162,7 +253,7 @@ describe("a journal", () => {
     await write(segment, first);
     await write(first, second);
     corruptBothCopies(1);
-    expect((await contents()).lost?.byte).toBe(SLOT_BYTES);
+    expect((await contents()).lost?.byte).toBe(strideOf(layout));
     await write(second, after(second, 1, 1), 2);
     expect((await contents()).lost).toBeUndefined();
   });

@@ -136,10 +136,11 @@ describe("an offline repair", () => {
     expect(contents(disk)).toEqual(before);
     disk.flip("data/journal", 100);
     expect(lines(await repair(disk, true))).toEqual([
-      "start data/journal 0 undefined: one of the two copies of a group of entries is not intact",
+      "start data/journal 0 undefined: corrupt in 1 of its blocks, which no torn write explains",
     ]);
     const { notes } = await openLog(disk.mount());
     expect(notes.join()).toMatch(/moved entries \d+ to \d+ from data\/journal/);
+    expect(notes.join()).toContain("data/journal was corrupt at byte 0");
   });
 
   it("reports an absent journal, because the node does not start without it", async () => {

@@ -1,4 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
+import { newestSlot } from "../../../src/sim/cluster/journal-file.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
 import { HARD_STATE_FORMAT } from "../../../src/storage/disk/hard-state.ts";
 import { encodeRecord } from "../../../src/storage/disk/paired-record.ts";
@@ -240,13 +241,22 @@ describe("verify, on the journal that a killed node left", () => {
     await expect(verify(disk, JOURNAL)).rejects.toThrow("ENOENT");
   });
 
-  it("names a corrupt copy of a group, and calls it harmless if the other is intact", async () => {
+  it("reports corrupt copies once, and says that nothing is lost", async () => {
     const disk = await killedDisk();
-    disk.flip(JOURNAL, 4096 + 100);
+    disk.patch(JOURNAL, 0, new Uint8Array(8192));
+    expect(await verify(disk)).toMatchObject([
+      { kind: "damaged", file: JOURNAL, byte: 0, means: expect.stringMatching(/nothing is lost/) },
+    ]);
+  });
+
+  it("calls one bad copy of the newest record torn", async () => {
+    const disk = await killedDisk();
+    const byte = (newestSlot(disk)?.sequence ?? 0) * 4096;
+    disk.flip(JOURNAL, byte + 100);
     for (const path of ["data", JOURNAL]) {
       const found = await verify(disk, path);
       expect(lines(found)).toEqual([
-        `torn ${JOURNAL}:4096: one of the two copies of a group of entries is not intact`,
+        `torn ${JOURNAL}:${byte}: one of the two copies of a group of entries is not intact`,
       ]);
       expect(found.filter(isCorruption)).toEqual([]);
     }

@@ -1,0 +1,110 @@
+import type { File } from "../disk/file-system.ts";
+import { readAt } from "../disk/files.ts";
+import {
+  BLANK_COPY,
+  copiesOf,
+  decodeSlotHeader,
+  JOURNAL_COPY_BYTES,
+  maxRecordSlots,
+  type SlotHeader,
+  slotsFor,
+} from "./format.ts";
+import type { JournalFault } from "./replay.ts";
+
+/** The file is read in pieces of this size, so that it is never in memory as a whole. */
+const PIECE_BYTES = 1 << 20;
+const ZEROS = Buffer.alloc(JOURNAL_COPY_BYTES);
+
+/** What the file holds at the place of one copy. */
+type Found = SlotHeader | "blank" | "zeros" | "garbage";
+
+/** The state of all copies in a journal, without the contents of its records. */
+export interface Survey {
+  /** The newest slot that has an intact copy. */
+  readonly newest: SlotHeader;
+  /** The positions of bad copies that a torn write explains, and whose other copy is intact. */
+  readonly brokenCopies: readonly number[];
+  /** The positions of bad copies that no torn write explains. */
+  readonly corruptCopies: readonly number[];
+  /** Set if corruption may have destroyed the newest records. */
+  readonly lostEnd: JournalFault | undefined;
+}
+
+interface SlotState {
+  /** The positions of the copies that are neither intact nor blank. */
+  readonly bad: readonly number[];
+  /** Whether a copy is intact, and not left from an earlier round of the ring. */
+  readonly isWritten: boolean;
+}
+
+/** Reads all copies, and tells torn ones from corrupt ones. Returns undefined if none is intact. */
+export async function surveyJournal(file: File, fileBytes: number): Promise<Survey | undefined> {
+  const copies: Found[] = [];
+  let newest: SlotHeader | undefined;
+  for (let start = 0; start < fileBytes; start += PIECE_BYTES) {
+    const piece = await readAt(file, start, Math.min(PIECE_BYTES, fileBytes - start));
+    for (let at = 0; at < piece.length; at += JOURNAL_COPY_BYTES) {
+      const found = foundIn(piece.subarray(at, at + JOURNAL_COPY_BYTES), start + at);
+      copies.push(found);
+      if (typeof found === "object" && found.sequence > (newest?.sequence ?? -1)) newest = found;
+    }
+  }
+  return newest && judge(newest, slotsFromNewestRecord(newest, copies));
+}
+
+/** Returns the header of an intact copy, unless the disk has put it in the wrong place. */
+export function headerAt(copy: Uint8Array, position: number): SlotHeader | undefined {
+  const header = decodeSlotHeader(copy);
+  return header && copiesOf(header, header.sequence).includes(position) ? header : undefined;
+}
+
+function foundIn(copy: Uint8Array, position: number): Found {
+  if (BLANK_COPY.equals(copy)) return "blank";
+  return headerAt(copy, position) ?? (ZEROS.equals(copy) ? "zeros" : "garbage");
+}
+
+/** Goes round the ring once, from the first slot of the newest record. */
+function slotsFromNewestRecord(newest: SlotHeader, copies: readonly Found[]): readonly SlotState[] {
+  // Earlier releases create the file with zeros instead of blank copies.
+  const beganAsZeros = newest.layout === "adjacent" && !copies.includes("blank");
+  return Array.from({ length: Math.min(newest.slots, copies.length) }, (_, after) => {
+    const sequence = newest.sequence - newest.part + after;
+    const unused = beganAsZeros && sequence < newest.slots ? "zeros" : "blank";
+    const bad: number[] = [];
+    let isWritten = false;
+    for (const position of copiesOf(newest, sequence)) {
+      const found = copies[position / JOURNAL_COPY_BYTES];
+      if (typeof found === "object" && found.id === newest.id)
+        isWritten ||= found.sequence === sequence;
+      else if (found !== unused) bad.push(position);
+    }
+    return { bad, isWritten };
+  });
+}
+
+/**
+ * A crash tears one record: the newest or, if that is whole, the next. The journal ends at the first
+ * slot that is not written. An old or blank copy there proves that its write was never completed.
+ * Two bad copies prove nothing, so they count as torn only if the rest of the file agrees.
+ */
+function judge(newest: SlotHeader, slots: readonly SlotState[]): Survey {
+  const recordSlots = slotsFor(newest.recordBytes);
+  const end = slots.findIndex(({ isWritten }) => !isWritten);
+  const reach = end < recordSlots ? recordSlots : recordSlots + maxRecordSlots(newest.slots);
+  const beyond = slots.slice(reach);
+  // An extent that covers two distant copies also covers one copy of every other slot.
+  const isWide = beyond.some(isDestroyed) || beyond.every(({ bad }) => bad.length > 0);
+  const atEnd = slots[end];
+  const isEndLost = atEnd !== undefined && isDestroyed(atEnd) && isWide;
+  const what = "more is corrupt than a torn write explains, and the newest records may be lost";
+  return {
+    newest,
+    brokenCopies: slots.slice(0, reach).flatMap(({ bad, isWritten }) => (isWritten ? bad : [])),
+    corruptCopies: beyond.flatMap(({ bad }) => bad).sort((one, other) => one - other),
+    lostEnd: isEndLost ? { byte: atEnd.bad[0], what } : undefined,
+  };
+}
+
+function isDestroyed({ bad }: SlotState): boolean {
+  return bad.length === 2;
+}

@@ -75,7 +75,7 @@ const RATE = "[$__rate_interval]";
 
 /** The metrics that concern a node as a whole. All others concern one log. */
 const OF_WHOLE_NODE = [
-  /^(process|balsa_(build|node|uptime|event_loop|certificate|file|problem|peer_reachable))/,
+  /^(process|balsa_(build|node|uptime|event_loop|certificate|file|problem|unexpected|peer_reachable))/,
   /^balsa_(connections|request|calls|disk|wal_(?!suffix))/,
 ];
 

@@ -12,7 +12,9 @@ export type ErrorReason =
   /** The node runs a release that lacks the call: it has only the default log, or no queues. */
   | "nodeTooOld"
   /** The TLS handshake failed for another reason than a closed connection. */
-  | "noTls";
+  | "noTls"
+  /** `LogError.from` made the error of an exception that nobody threw on purpose. */
+  | "unexpected";
 
 const reasons = new WeakMap<Error, ErrorReason>();
 

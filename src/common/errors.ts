@@ -1,3 +1,5 @@
+import { reasonOf, withReason } from "./error-reasons.ts";
+
 /** All error codes; each tells the caller what to do next. */
 export const ERROR_CODES = [
   "NOT_LEADER",
@@ -100,7 +102,8 @@ export class LogError extends Error {
     if (thrown instanceof Error && thrown.name === "AbortError")
       return new LogError("ABORTED", "the call was aborted", { cause: thrown });
     const message = thrown instanceof Error ? thrown.message : String(thrown);
-    return new LogError("UNAVAILABLE", message, { cause: thrown });
+    const error = new LogError("UNAVAILABLE", message, { cause: thrown });
+    return withReason(reasonOf(thrown) ?? "unexpected", error);
   }
 }
 

@@ -133,6 +133,7 @@ export const EVENT_TEXTS: EventTexts = {
   "period.started": ({ timestamp }) =>
     `the clocks of a majority show another time: new records get timestamps from ` +
     `${timeText(amount(timestamp))} on`,
+  "error.unexpected": ({ error, stack }) => `met an unexpected ${text(stack ?? error)}`,
   "keys.rebuilding": ({ reason }) => `builds a part of the key index again: ${text(reason)}`,
   "upkeep.delayed": ({ reason }) => `cannot delete old segments yet: ${text(reason)}`,
   "segment.compressed": ({ file, bytes, storedBytes }) =>

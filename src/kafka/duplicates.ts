@@ -21,6 +21,7 @@ export async function checkDuplicate(
     const isWhole = first?.header.baseOffset === offset && !(first.header.flags & COMPACTED_FLAG);
     if (!isWhole || Buffer.compare(payloadOf(first), payload) === 0) return offset;
   } catch (thrown) {
+    log.unexpected(thrown);
     const { code, message } = LogError.from(thrown);
     if (code === "OFFSET_TRIMMED") return offset;
     throw new LogError(code, message, { outcome: "unknown" });

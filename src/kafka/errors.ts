@@ -1,4 +1,6 @@
-import { type ErrorCode, LogError } from "../common/errors.ts";
+import type { ErrorCode } from "../common/errors.ts";
+import type { LogApi } from "../runtime/node-api.ts";
+import { isOwnError } from "../wire/call-network.ts";
 
 /** The error codes of Kafka's protocol that this port answers. */
 export const KAFKA_CODES = {
@@ -91,9 +93,12 @@ const CODE_OF: Readonly<Record<ErrorCode, KafkaCode>> = {
 /**
  * Returns Kafka's code for what a call about a topic has thrown. An unknown outcome is always a
  * timeout, because clients take every other code to mean that nothing was written.
+ * @param log the log that reports an unexpected exception
  */
-export function kafkaCodeOf(thrown: unknown): KafkaCode {
+export function kafkaCodeOf(thrown: unknown, log: LogApi): KafkaCode {
   if (thrown instanceof KafkaError) return thrown.code;
-  const { code, outcome } = LogError.from(thrown);
-  return outcome === "unknown" ? "REQUEST_TIMED_OUT" : CODE_OF[code];
+  if (isOwnError(thrown))
+    return thrown.outcome === "unknown" ? "REQUEST_TIMED_OUT" : CODE_OF[thrown.code];
+  log.unexpected(thrown);
+  return "UNKNOWN_SERVER_ERROR";
 }

@@ -115,7 +115,7 @@ class PartitionFetch {
       // The read goes on after a gap, because kafkajs never gets past an empty batch.
       return added === 0 && this.#next > from ? await this.read(maxBytes) : added;
     } catch (thrown) {
-      this.#error = kafkaCodeOf(thrown);
+      this.#error = kafkaCodeOf(thrown, this.#served?.log ?? this.#context.node.defaultLog);
       return 0;
     }
   }

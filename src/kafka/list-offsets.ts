@@ -16,14 +16,15 @@ const NOTHING: Found = { offset: -1, timestamp: -1 };
 /** Handles ListOffsets: returns an end of a log, or its first record at or after a time. */
 export const listOffsets: Handler<typeof LIST_OFFSETS> = async (context, request, call) => ({
   topics: await answerPartitions(request.topics, async ({ index, timestamp }, topic) => {
+    let log = context.node.defaultLog;
     try {
-      const { log } = await ledPartition(context, topic, index, "inspect", call);
+      log = (await ledPartition(context, topic, index, "inspect", call)).log;
       const found = await context.budgets.reads.run(() => lookUp(log.replica().reader, timestamp));
       // The client may continue at this offset, whichever log it has read before.
       call.session.lastReads.delete(topic);
       return { index, error: "NONE", ...found } as const;
     } catch (thrown) {
-      const code = kafkaCodeOf(thrown);
+      const code = kafkaCodeOf(thrown, log);
       // Retention has deleted the record while it was looked up, so the client should ask again.
       const error = code === "OFFSET_OUT_OF_RANGE" ? "LEADER_NOT_AVAILABLE" : code;
       return { index, error, ...NOTHING };

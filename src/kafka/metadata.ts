@@ -73,7 +73,7 @@ async function describeTopic(
   try {
     log = await logOfTopic(context, name, "any", call);
   } catch (thrown) {
-    const code = kafkaCodeOf(thrown);
+    const code = kafkaCodeOf(thrown, context.node.defaultLog);
     const isTemporary = code === "NOT_LEADER_OR_FOLLOWER" || code === "REQUEST_TIMED_OUT";
     return { error: isTemporary ? "LEADER_NOT_AVAILABLE" : code, partitions: [] };
   }

@@ -87,7 +87,10 @@ class PartitionAppend {
     try {
       return { index, error: "NONE", baseOffset: await appended, logStartOffset };
     } catch (thrown) {
-      return { index, error: kafkaCodeOf(thrown), baseOffset: -1, logStartOffset };
+      const code = kafkaCodeOf(thrown, served?.log ?? this.#context.node.defaultLog);
+      // After a bug the batch may be written, and only a timeout tells a client so.
+      const error = code === "UNKNOWN_SERVER_ERROR" ? "REQUEST_TIMED_OUT" : code;
+      return { index, error, baseOffset: -1, logStartOffset };
     } finally {
       this.#context.service.pending.remove(this.#pendingBytes);
     }
@@ -159,7 +162,9 @@ class PartitionAppend {
    */
   #refused(thrown: unknown): void {
     const isRepeated =
-      thrown instanceof LogError && (thrown.retryable || thrown.outcome === "unknown");
+      thrown instanceof LogError
+        ? thrown.retryable || thrown.outcome === "unknown"
+        : !(thrown instanceof KafkaError);
     if (isRepeated) this.#call.session.takesBatches = false;
     if (this.#request.acks === 0) this.#call.session.end();
   }
@@ -195,6 +200,6 @@ async function stampOf(log: LogApi, producer: KafkaProducer): Promise<ProducerSt
 
 /** Whatever has become of the producer's cursor, its batch was not written. */
 function notWritten(thrown: unknown): never {
-  const { code, message } = LogError.from(thrown);
-  throw new LogError(code, message);
+  const cause = LogError.from(thrown);
+  throw new LogError(cause.code, cause.message, { cause });
 }

@@ -3,6 +3,7 @@ import { Brokers } from "./brokers.ts";
 import { KafkaBudgets } from "./budgets.ts";
 import { KafkaConnection, type KafkaSocket, type Serve } from "./connection.ts";
 import type { Handler, KafkaContext } from "./context.ts";
+import { KafkaError } from "./errors.ts";
 import { fetch } from "./fetch.ts";
 import { deleteGroups, describeGroups, listGroups } from "./groups/administration.ts";
 import { Coordination } from "./groups/coordination.ts";
@@ -110,7 +111,15 @@ export class KafkaService {
     return new KafkaConnection(socket, this.#serve, service.pending, budgets);
   }
 
-  readonly #serve: Serve = async (message, session, control) => {
+  readonly #serve: Serve = (message, session, control) => {
+    const answered = this.#answer(message, session, control);
+    answered.catch((thrown: unknown) => {
+      if (!(thrown instanceof KafkaError)) this.#context.node.defaultLog.unexpected(thrown);
+    });
+    return answered;
+  };
+
+  readonly #answer: Serve = async (message, session, control) => {
     if (session.sasl === "bareToken")
       return logIn(session, message) === undefined ? framed(() => undefined) : undefined;
     const reader = new Reader(message);

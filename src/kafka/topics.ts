@@ -8,6 +8,7 @@ import { Scope, sleep, within } from "../common/scope.ts";
 import { grants } from "../runtime/config/rights.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import { createNamedLog, deleteLog, denied, idOfLog } from "../service/logs.ts";
+import { visibleError } from "../wire/call-network.ts";
 import type { AdminCall, Handler, KafkaCall, KafkaContext } from "./context.ts";
 import { type KafkaCode, kafkaCodeOf, KafkaError } from "./errors.ts";
 import { logOfTopic } from "./partitions.ts";
@@ -69,7 +70,8 @@ export const createTopics: Handler<typeof CREATE_TOPICS> = async (context, reque
   const answers = topics.map(async (topic) => {
     const change = () => create(context, topic, validateOnly, scope.signal);
     const logged = validateOnly ? undefined : "CreateLog";
-    const outcome = tooMany(topics) ?? (await administer(topic.name, logged, call, scope, change));
+    const outcome =
+      tooMany(topics) ?? (await administer(context, topic.name, logged, call, scope, change));
     return { name: topic.name, ...outcome };
   });
   return { topics: await Promise.all(answers) };
@@ -91,7 +93,7 @@ async function create(
     if (validateOnly) await node.catalogue.check(topic.name, settings);
     else await createNamedLog(service.context, topic.name, settings, signal);
   } catch (thrown) {
-    if (kafkaCodeOf(thrown) !== "INVALID_REQUEST") throw thrown;
+    if (kafkaCodeOf(thrown, node.defaultLog) !== "INVALID_REQUEST") throw thrown;
     // The name is valid, so either the settings do not fit, or the cluster takes no more logs.
     const code = topic.settings.length > 0 ? "INVALID_CONFIG" : "POLICY_VIOLATION";
     throw new KafkaError(code, textOf(thrown));
@@ -129,7 +131,8 @@ export const deleteTopics: Handler<typeof DELETE_TOPICS> = async (context, reque
       const id = await idOfLog(context.node, name, "linearizable", call);
       await deleteLog(context.service.context, { id }, scope.signal, call);
     };
-    const { error } = tooMany(topics) ?? (await administer(name, "DeleteLog", call, scope, change));
+    const { error } =
+      tooMany(topics) ?? (await administer(context, name, "DeleteLog", call, scope, change));
     return { name, error };
   });
   return { topics: await Promise.all(answers) };
@@ -140,6 +143,7 @@ export const deleteTopics: Handler<typeof DELETE_TOPICS> = async (context, reque
  * @param logged the call of the client port that does the same; undefined if nothing is changed
  */
 async function administer(
+  context: KafkaContext,
   name: string,
   logged: AdminCall | undefined,
   call: KafkaCall,
@@ -154,7 +158,7 @@ async function administer(
     return DONE;
   } catch (thrown) {
     result = thrown instanceof KafkaError ? "INVALID_ARGUMENT" : LogError.from(thrown).code;
-    return outcomeOf(thrown, "NOT_CONTROLLER");
+    return outcomeOf(context, thrown, "NOT_CONTROLLER");
   } finally {
     if (logged !== undefined) call.session.administered(logged, result);
   }
@@ -180,7 +184,7 @@ export const describeConfigs: Handler<typeof DESCRIBE_CONFIGS> = async (context,
       const settings = all.filter((one) => !keys?.length || keys.includes(one.name));
       return { type, name, ...DONE, settings };
     } catch (thrown) {
-      return { type, name, ...outcomeOf(thrown, "LEADER_NOT_AVAILABLE"), settings: [] };
+      return { type, name, ...outcomeOf(context, thrown, "LEADER_NOT_AVAILABLE"), settings: [] };
     }
   });
   return { resources: await Promise.all(answers) };
@@ -199,7 +203,7 @@ async function describe(
   // Clients do not try this call again, and often make it right after they have created the topic.
   for (;;) {
     const log = await logOfTopic(context, name, "inspect", call).catch((thrown: unknown) => {
-      if (kafkaCodeOf(thrown) !== "NOT_LEADER_OR_FOLLOWER") throw thrown;
+      if (kafkaCodeOf(thrown, context.node.defaultLog) !== "NOT_LEADER_OR_FOLLOWER") throw thrown;
     });
     const settings = log?.recoveredReplica?.maintenance.settings();
     if (log !== undefined && settings !== undefined) return describeLog(settings, votersOf(log));
@@ -229,13 +233,13 @@ function tooMany(names: readonly unknown[]): Outcome | undefined {
 }
 
 /** @param elsewhere the code that makes the client ask again, perhaps at another node */
-function outcomeOf(thrown: unknown, elsewhere: KafkaCode): Outcome {
-  const code = kafkaCodeOf(thrown);
+function outcomeOf({ node }: KafkaContext, thrown: unknown, elsewhere: KafkaCode): Outcome {
+  const code = kafkaCodeOf(thrown, node.defaultLog);
   return { error: code === "NOT_LEADER_OR_FOLLOWER" ? elsewhere : code, message: textOf(thrown) };
 }
 
 function textOf(thrown: unknown): string {
   if (thrown instanceof KafkaError) return thrown.message;
-  const { hint, message } = LogError.from(thrown);
+  const { hint, message } = visibleError(thrown);
   return hint === undefined ? message : `${message}; ${hint}`;
 }

@@ -139,6 +139,8 @@ export interface NodeContext extends Surroundings {
   readonly whyUnreadable: (id: LogId) => string | undefined;
   /** Halts the node because of a fatal error. */
   readonly fail: (thrown: unknown) => void;
+  /** Reports an exception that the node survives. It ignores errors that are thrown on purpose. */
+  readonly unexpected: (thrown: unknown) => undefined;
 }
 
 /**

@@ -6,6 +6,7 @@ import type { TraceEvent } from "../common/trace.ts";
 import type { LogDirectory } from "../storage/log-directory.ts";
 import type { FetchAnswer, FetchRequest, LogPeerHandler } from "../transport/peer-transport.ts";
 import type { ReadRange } from "../wire/answers/group-position.ts";
+import { visibleError } from "../wire/call-network.ts";
 import type { NodeBudgets } from "./budgets.ts";
 import type { NodeContext, NodeOptions, NodePorts } from "./context.ts";
 import { logContext } from "./log-context.ts";
@@ -18,6 +19,7 @@ import { addQueueGauges } from "./replica/queue-gauges.ts";
 import type { LogStatus } from "./replica/replica-api.ts";
 import { addLogGauges } from "./replica/maintenance/log-statistics.ts";
 import { Replica } from "./replica/replica.ts";
+import { UnexpectedErrors } from "./unexpected-errors.ts";
 
 /** The services that a node provides to each of its logs. */
 export interface LogHost {
@@ -71,6 +73,7 @@ export class LocalLog implements LogApi {
   readonly #logRef: LogRef;
   readonly #host: LogHost;
   readonly #directory: LogDirectory;
+  readonly #unexpectedErrors: UnexpectedErrors;
   readonly #listeners = new Set<() => void>();
   readonly #deletion = new AbortController();
   /** Aborts when the files are closed. */
@@ -97,10 +100,16 @@ export class LocalLog implements LogApi {
       budgets: host.budgets,
       whyUnreadable: host.whyUnreadable,
       closed: this.#closing.signal,
+      unexpected: this.unexpected,
       transport: parts.connect(this.peerHandler),
       fail: parts.fail ?? ((thrown) => host.fail(thrown)),
     });
-    this.problems = () => [...(parts.problems?.() ?? []), ...(this.#replica?.problems() ?? [])];
+    this.#unexpectedErrors = new UnexpectedErrors(host.ports.clock, this.context.tracer, registry);
+    this.problems = () => [
+      ...(parts.problems?.() ?? []),
+      ...(this.#replica?.problems() ?? []),
+      ...this.#unexpectedErrors.problems(),
+    ];
     addProblemGauge(registry, this.problems);
     addStatusGauges(registry, () => this.status());
     addClosedGauge(registry, false);
@@ -178,6 +187,11 @@ export class LocalLog implements LogApi {
       samples: family.samples.filter(({ labels }) => peers.has(labels["peer"])),
     }));
   }
+
+  readonly unexpected = (thrown: unknown): undefined => {
+    // The work in progress of a stopped log finds its files closed or gone.
+    if (!this.#stopped) this.#unexpectedErrors.report(thrown);
+  };
 
   trace(afterSeq?: number): readonly TraceEvent[] {
     return this.context.tracer.recorded(afterSeq);
@@ -257,6 +271,10 @@ export class LocalLog implements LogApi {
   }
 
   #makePeerHandler(): LogPeerHandler {
+    const failCall = (thrown: unknown): never => {
+      this.unexpected(thrown);
+      throw visibleError(thrown);
+    };
     return {
       logName: this.name,
       received: (from, message) => {
@@ -285,8 +303,9 @@ export class LocalLog implements LogApi {
         const ofLogs = created > 0 && { catalogue: { created, logs } };
         return Promise.resolve({ ...validation.handshake(nodeId), wallMs, standing, ...ofLogs });
       },
-      fetch: (from, request) => this.#fetch(from, request),
-      piece: async (from, request) => this.replica().fileServer.piece(from, request),
+      fetch: (from, request) => this.#fetch(from, request).catch(failCall),
+      piece: async (from, request) =>
+        this.replica().fileServer.piece(from, request).catch(failCall),
       snapshotStaged: async () => this.replica().snapshotReceiver.staged(),
       snapshotOffered: async (from, offer) => this.replica().snapshotReceiver.offered(from, offer),
     };

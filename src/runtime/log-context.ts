@@ -18,7 +18,10 @@ import { RECORDED_EVENTS, Tracer } from "./tracer.ts";
 
 /** The parts of a context that each log has in addition to the ports of its node. */
 export interface LogParts
-  extends Pick<NodeContext, "budgets" | "defaultLog" | "fail" | "transport" | "whyUnreadable"> {
+  extends Pick<
+    NodeContext,
+    "budgets" | "defaultLog" | "fail" | "transport" | "unexpected" | "whyUnreadable"
+  > {
   readonly options: NodeOptions;
   readonly registry: NodeMetrics;
   readonly logRef: LogRef;
@@ -83,6 +86,7 @@ export function logContext(ports: NodePorts, parts: LogParts): NodeContext {
     metrics,
     whyUnreadable: parts.whyUnreadable,
     fail,
+    unexpected: parts.unexpected,
   };
 }
 

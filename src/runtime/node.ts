@@ -316,6 +316,7 @@ export class LogNode implements NodeApi {
         this.#default.recoveredReplica?.leader.role === "leader"
           ? members.peerAddress(peer)
           : members.likelyAddress(peer),
+      unexpected: this.#default.unexpected,
       strangerCalled: () => validation.handshakes.askAll(),
       checkPeer: (peer, answered) => {
         if (this.#diskIdReplacement !== undefined)

@@ -33,6 +33,10 @@ export const PROBLEM_KINDS = {
     severity: "warning",
     fix: "remove that cause: until then this node leaves the leadership of this log to the others",
   },
+  unexpectedError: {
+    severity: "warning",
+    fix: "find `met an unexpected` in this node's output, and report the stack as a bug",
+  },
   unknownDirectory: {
     severity: "warning",
     fix: "move it away if nobody needs it, and restart the node",

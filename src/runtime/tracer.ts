@@ -64,7 +64,13 @@ export class Tracer {
     this.#record(event, facts);
   }
 
-  #record(event: TraceEventName, facts: TraceFacts): void {
+  /** Traces an exception. Its stack may quote a record or a secret, so callers cannot read it. */
+  exception(error: string, stack: string): void {
+    this.#record("error.unexpected", { error }, { stack });
+  }
+
+  /** @param privateFacts go to the node's own output, but are not recorded */
+  #record(event: TraceEventName, facts: TraceFacts, privateFacts?: TraceFacts): void {
     const time = this.#clock.nowMs();
     const traced = {
       seq: ++this.#seq,
@@ -76,7 +82,7 @@ export class Tracer {
       ...this.#log,
     };
     this.#recorder[traced.seq % this.#size] = traced;
-    this.#sink(traced);
+    this.#sink(privateFacts ? { ...traced, facts: { ...traced.facts, ...privateFacts } } : traced);
   }
 
   /** Returns the recorded events after `afterSeq`, oldest first. */

@@ -29,12 +29,17 @@ export function openNodeLogger(
   return human ? wordsLogger(stream) : jsonLogger(nodeId, stream);
 }
 
-/** Writes only warnings, to stderr. */
+/** Writes only warnings and unexpected errors, to stderr. */
 export function quietLogger(nodeId: string): NodeLogger {
+  const warn = (message: string): void => {
+    process.stderr.write(`balsa: ${nodeId}: ${printableLines(message)}\n`);
+  };
   return {
-    trace: () => {},
+    trace: (event) => {
+      if (event.event === "error.unexpected") warn(messageOf(fieldsOf(event)));
+    },
     say: () => {},
-    warn: (message) => process.stderr.write(`balsa: ${nodeId}: ${printableLines(message)}\n`),
+    warn,
     rename: () => {},
     fatal: () => {},
   };
@@ -54,6 +59,7 @@ function jsonLogger(nodeId: string, stream: { readonly fd: number }): NodeLogger
       if (!INFO_EVENTS.has(event.event)) return;
       const line = fieldsOf(event);
       if (event.event === "node.halted") logger.fatal(line, messageOf(line));
+      else if (event.event === "error.unexpected") logger.error(line, messageOf(line));
       else logger.info(line, messageOf(line));
     },
     say: (message, facts = {}) => logger.info(facts, message),

@@ -1,5 +1,6 @@
 import { Worker } from "node:worker_threads";
 import { AssertionError } from "../common/assert.ts";
+import { reasonOf } from "../common/error-reasons.ts";
 import { FatalError, type FatalKind, LogError } from "../common/errors.ts";
 import type {
   CompactionResult,
@@ -150,14 +151,17 @@ export type FromWorker =
 type Failure =
   | { readonly type: "fatal"; readonly kind: FatalKind; readonly message: string }
   | { readonly type: "log"; readonly code: LogError["code"]; readonly message: string }
+  | { readonly type: "unexpected"; readonly exception: Error }
   | { readonly type: "assertion"; readonly message: string };
 
 export function failureOf(thrown: unknown): Failure {
   if (thrown instanceof FatalError)
     return { type: "fatal", kind: thrown.kind, message: thrown.message };
   if (thrown instanceof AssertionError) return { type: "assertion", message: thrown.message };
-  const { code, message } = LogError.from(thrown);
-  return { type: "log", code, message };
+  const error = LogError.from(thrown);
+  if (thrown instanceof Error && reasonOf(error) === "unexpected")
+    return { type: "unexpected", exception: thrown };
+  return { type: "log", code: error.code, message: error.message };
 }
 
 /** Rebuilds the error that was thrown in the worker. */
@@ -167,6 +171,8 @@ function errorOf(failure: Failure): Error {
       return new FatalError(failure.kind, failure.message);
     case "assertion":
       return new AssertionError(failure.message);
+    case "unexpected":
+      return LogError.from(failure.exception);
     case "log":
       return new LogError(failure.code, failure.message);
   }

@@ -9,7 +9,7 @@ import type {
   Settle,
 } from "../runtime/replica/appends/append-api.ts";
 import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
-import { accept, type ServerDuplex } from "../wire/call-network.ts";
+import { accept, isOwnError, type ServerDuplex, visibleError } from "../wire/call-network.ts";
 import type {
   AppendFailure,
   AppendRequest,
@@ -170,7 +170,8 @@ class AppendStream {
       this.#open(open);
       for (const append of appends) this.#append(append);
     } catch (thrown) {
-      this.#refuse(LogError.from(thrown));
+      this.#context.log.unexpected(thrown);
+      this.#refuse(visibleError(thrown));
     }
     if (this.#full) this.#pause();
   }
@@ -204,8 +205,9 @@ class AppendStream {
       expect = expectationOf(append);
       recordCount = checkBatch(batch, claimed, sequence);
     } catch (thrown) {
+      if (!isOwnError(thrown)) throw thrown;
       // An invalid batch will never be written, so the stream can continue with later appends.
-      this.#fail(sequence, LogError.from(thrown));
+      this.#fail(sequence, thrown);
       return;
     }
     const { producerId, producerEpoch } = this.#opened;

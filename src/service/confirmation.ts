@@ -21,8 +21,12 @@ export async function confirmedLogs(
 ): Promise<ReadonlySet<LogApi>> {
   const confirmed = new Set<LogApi>();
   const asked = logs.map(async (log) => {
-    await log.replica().reader.offsets("linearizable");
-    confirmed.add(log);
+    try {
+      await log.replica().reader.offsets("linearizable");
+      confirmed.add(log);
+    } catch (thrown) {
+      log.unexpected(thrown);
+    }
   });
   const { promise, resolve } = deferred<void>();
   const cancel = scheduler.after(LIST_PATIENCE_MS, resolve);

@@ -122,7 +122,7 @@ async function factsOf(
 ): Promise<Pick<WireGroupSource, "highWatermark" | "logStartOffset" | "name" | "unconfirmed">> {
   if (!isShown(log, rights)) return { name: "", highWatermark: 0 };
   const asked = log.recoveredReplica?.reader.offsets("linearizable");
-  const confirmed = await asked?.catch(() => undefined);
+  const confirmed = await asked?.catch(log.unexpected);
   const { highWatermark, logStartOffset } = confirmed ?? log.status();
   const facts = { name: log.name, highWatermark, logStartOffset };
   return confirmed === undefined ? { ...facts, unconfirmed: true } : facts;

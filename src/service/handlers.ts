@@ -1,6 +1,5 @@
 import { LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
-import { isDefaultLog } from "../common/log-id.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
@@ -105,17 +104,18 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
     <Request, Response>(handler: UnaryHandler<Request, Response>) =>
     async (received: Received<Request>, call: ServerCall): Promise<Response> => {
       const request = accept(received);
-      const context = logs.of(call.logId);
+      const context = accept(contextOf(call));
       try {
         return await handler(context, request, context.calls.track(call), call);
       } catch (thrown) {
-        throw ofLog(context, thrown);
+        throw failure(context, thrown);
       }
     };
   const contextOf = (call: ServerCall): Received<ServiceContext> => {
     try {
       return logs.of(call.logId);
     } catch (thrown) {
+      logs.defaultContext.log.unexpected(thrown);
       return LogError.from(thrown);
     }
   };
@@ -124,14 +124,14 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
     (request: Received<Request>, call: ServerStream<Response>): void => {
       const context = contextOf(call);
       if (context instanceof LogError) refuse(call, request, context);
-      else handler(context, request, endingWithLog(context, call));
+      else serveStream(context, call, () => handler(context, request, call));
     };
   const duplex =
     <Request, Response>(handler: DuplexHandler<Request, Response>) =>
     (call: ServerDuplex<Request, Response>): void => {
       const context = contextOf(call);
       if (context instanceof LogError) refuseDuplex(call, context);
-      else handler(context, endingWithLog(context, call));
+      else serveStream(context, call, () => handler(context, call));
     };
   return {
     Append: unary((context, request) => append(context, pending, request)),
@@ -178,20 +178,24 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
   };
 }
 
-/** Adds the log's name to an error, because clients in other languages show errors unchanged. */
-function ofLog({ log }: ServiceContext, thrown: unknown): unknown {
+/**
+ * Returns the error with which a call ends, and reports it if it is unexpected. It adds the log's
+ * name, because clients in other languages show errors unchanged.
+ */
+function failure({ log }: ServiceContext, thrown: unknown): unknown {
+  log.unexpected(thrown);
   return isOwnError(thrown) ? errorAbout(log.name, thrown) : thrown;
 }
 
-/** Makes the error that ends a stream include the name of the log. */
-function endingWithLog<Call extends ServerStream<never>>(
-  context: ServiceContext,
-  call: Call,
-): Call {
-  if (isDefaultLog(context.log)) return call;
+/** Starts the handler of a stream. Every error that ends the stream passes {@link failure}. */
+function serveStream(context: ServiceContext, call: ServerStream<never>, start: () => void): void {
   const end = call.end.bind(call);
-  call.end = (thrown) => end(ofLog(context, thrown));
-  return call;
+  call.end = (thrown) => end(thrown === undefined ? undefined : failure(context, thrown));
+  try {
+    start();
+  } catch (thrown) {
+    call.end(thrown);
+  }
 }
 
 /**

@@ -195,6 +195,7 @@ export class HttpRecords {
       if (upload === undefined) await this.#read(exchange, context);
       else await this.#append(exchange, context, upload);
     } catch (thrown) {
+      (exchange.context ?? this.#options.context).log.unexpected(LogError.from(thrown));
       await this.#refuse(exchange, visibleError(thrown));
     }
   }
@@ -336,6 +337,8 @@ export class HttpRecords {
         yield chunk as Buffer;
         cancel = watch();
       }
+    } catch (cause) {
+      throw new LogError("ABORTED", "the request broke off", { outcome: "unknown", cause });
     } finally {
       cancel();
     }

@@ -70,7 +70,9 @@ export class Relay implements Disposable {
       agent: false,
       ca: tls?.options.ca,
     });
-    this.#outgoing.on("error", (error) => this.#scope.end(LogError.from(error)));
+    this.#outgoing.on("error", (cause) =>
+      this.#scope.end(new LogError("UNAVAILABLE", cause.message, { cause })),
+    );
     this.#answer = new Promise((resolve) => this.#outgoing.once("response", resolve));
   }
 

@@ -4,6 +4,7 @@ import { FIRST_CALL_TIMEOUT_MS } from "../common/limits.ts";
 import type { Scheduler } from "../common/ports.ts";
 import { systemScheduler } from "../common/system-ports.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
+import { visibleError } from "../wire/call-network.ts";
 import { normalizeTarget } from "../wire/ports/http-target.ts";
 import { portLimits } from "../wire/ports/port-limits.ts";
 import { Port } from "../wire/ports/port.ts";
@@ -125,8 +126,8 @@ async function pageOf(node: NodeApi, { method = "", url = "/" }: IncomingMessage
   try {
     return await page(node);
   } catch (thrown) {
-    const reason = thrown instanceof Error ? thrown.message : String(thrown);
-    return text(500, `cannot make this page: ${reason}`);
+    node.defaultLog.unexpected(thrown);
+    return text(500, `cannot make this page: ${visibleError(thrown).message}`);
   }
 }
 

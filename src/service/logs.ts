@@ -180,8 +180,8 @@ export async function createNamedLog(
   const { id } = await context.node.catalogue.create(name, settings, token || undefined);
   await untilLed(context, id, signal).catch((thrown: unknown) => {
     // The log has been created, so the error must not say that nothing was done.
-    const { code, message } = LogError.from(thrown);
-    throw new LogError(code, message, { outcome: "unknown" });
+    const cause = LogError.from(thrown);
+    throw new LogError(cause.code, cause.message, { outcome: "unknown", cause });
   });
   return id;
 }

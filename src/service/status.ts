@@ -127,6 +127,14 @@ export function watch(
     // A slow reader receives fewer updates, so they do not pile up in memory.
     if (isWriting) return;
     isWriting = true;
+    try {
+      write();
+    } catch (thrown) {
+      cancel();
+      end(thrown);
+    }
+  };
+  const write = (): void => {
     const status = context.log.status();
     const view = viewOf(context, status, afterSeq);
     afterSeq = view.events.at(-1)?.seq ?? afterSeq;

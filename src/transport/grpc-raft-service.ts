@@ -237,6 +237,7 @@ export class RaftService {
     try {
       this.#receiveSnapshot(call, peer, logOf(call.metadata));
     } catch (thrown) {
+      this.#handler.unexpected?.(thrown);
       call.emit("error", toStatus(thrown));
     }
   }
@@ -306,7 +307,7 @@ export class RaftService {
     if (speaker !== undefined && speaker !== theirs.identity.nodeId)
       return reply(toStatus(invalid("the handshake is in the name of another node")));
     this.#isUp(theirs.identity.nodeId);
-    respond(reply, async () => toWireHandshake(await this.#handler.meet(theirs)));
+    this.#respond(reply, async () => toWireHandshake(await this.#handler.meet(theirs)));
   }
 
   /** Makes a handler for a call of an admitted peer; `answer` may throw anything. */
@@ -316,9 +317,15 @@ export class RaftService {
     return (call: Call<Request>, reply: sendUnaryData<Response>): void => {
       const peer = this.#admit(call);
       if (typeof peer === "string")
-        respond(reply, async () => answer(peer, accept(call.request), call.metadata));
+        this.#respond(reply, async () => answer(peer, accept(call.request), call.metadata));
       else reply(peer);
     };
+  }
+
+  #respond<Response>(reply: sendUnaryData<Response>, answer: () => Promise<Response>): void {
+    const answered = answer();
+    answered.catch((thrown: unknown) => this.#handler.unexpected?.(thrown));
+    respond(reply, () => answered);
   }
 
   /** Returns the peer that opened the stream, or undefined if this node refused the stream. */

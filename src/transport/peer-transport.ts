@@ -133,6 +133,8 @@ export interface PeerHandler extends LogPeerHandler {
   strangerCalled?(): void;
   /** Called when a peer has refused this node. */
   refusedBy?(peer: NodeId, reason: string): void;
+  /** Called with whatever has failed the call of a peer, so that a bug leaves a trace. */
+  unexpected?(thrown: unknown): void;
 }
 
 /** The log that a transport serves. It answers other nodes and receives their messages. */

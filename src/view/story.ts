@@ -113,6 +113,7 @@ const REPORTS: ReadonlySet<string> = new Set([
   "peer.forgot",
   "period.started",
   "queue.stalled",
+  "error.unexpected",
   "remote.unknown",
   "snapshot.damaged",
 ]);

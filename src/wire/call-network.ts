@@ -1,5 +1,6 @@
 // This file defines the interfaces through which clients call nodes. In production gRPC implements
 // them (`grpc/calls.ts`, `service/grpc-calls.ts`), and in a simulation the simulated network does.
+import { reasonOf } from "../common/error-reasons.ts";
 import { isErrorCode, LogError } from "../common/errors.ts";
 import type { LogId } from "../common/log-id.ts";
 import type { AppendFailure } from "./messages/log-messages.ts";
@@ -150,11 +151,9 @@ export function visibleError(thrown: unknown): LogError {
   return new LogError("UNAVAILABLE", message, { outcome: "unknown" });
 }
 
-/** Whether it is a LogError, and not one that `LogError.from` made of another exception. */
+/** Whether it is a LogError, and does not stem from an unexpected exception. */
 export function isOwnError(thrown: unknown): thrown is LogError {
-  if (!(thrown instanceof LogError)) return false;
-  const { cause, message } = thrown;
-  return !(cause instanceof Error) || cause instanceof LogError || cause.message !== message;
+  return thrown instanceof LogError && reasonOf(thrown) !== "unexpected";
 }
 
 /**

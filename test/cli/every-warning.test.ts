@@ -44,6 +44,7 @@ const EVENTS: Decisions = {
   keyIndex: "keys.rebuilding",
   remoteDelayed: "remote.delayed",
   sourceUnreadable: "queue.stalled",
+  unexpectedError: "error.unexpected",
   unknownDirectory: "log.unknown",
   unknownObjects: "remote.unknown",
   upkeepDelayed: "upkeep.delayed",

@@ -32,6 +32,7 @@ import type {
 import { HighWatermarkWaiters } from "../../src/runtime/replica/reads/high-watermark-waiters.ts";
 import type { RecordLocation } from "../../src/storage/types.ts";
 import type { FilePiece } from "../../src/transport/peer-transport.ts";
+import { isOwnError } from "../../src/wire/call-network.ts";
 import { frameRecords } from "../../src/wire/records/frame-records.ts";
 import { FakeCursors } from "./fake-cursors.ts";
 import { FakeMaintenance } from "./fake-maintenance.ts";
@@ -60,6 +61,11 @@ export class FakeNode implements NodeApi, LogApi {
   readonly logs = () => [this];
   readonly logsAwaiting = () => [];
   readonly problems = () => [];
+  /** The unexpected exceptions that the service has reported. */
+  readonly exceptions: unknown[] = [];
+  readonly unexpected = (thrown: unknown): undefined => {
+    if (!isOwnError(thrown)) this.exceptions.push(thrown);
+  };
   readonly whyNotReady = () => (this.healthy ? undefined : "no leader is known");
   /** This object is both the node and its default log. */
   readonly defaultLog = this;

@@ -57,6 +57,7 @@ export function testContext(given: Given = {}): NodeContext {
     fail: (thrown) => {
       throw thrown;
     },
+    unexpected: () => undefined,
     ...rest,
   };
 }

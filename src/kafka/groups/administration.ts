@@ -70,7 +70,7 @@ export const listGroups: Handler<typeof LIST_GROUPS> = async (context, _request,
       .map(([group, { protocolType }]) => ({ group, protocolType }));
     return { error: "NONE", groups };
   } catch (thrown) {
-    const error = groupCodeOf(thrown);
+    const error = groupCodeOf(thrown, context);
     return error === "GROUP_AUTHORIZATION_FAILED" ? { error, groups: [] } : unknown;
   }
 };
@@ -128,14 +128,14 @@ async function answerEach<Fields extends object>(
   call: KafkaCall,
   answer: (group: string, known: KnownGroup | undefined) => Fields | Promise<Fields>,
 ): Promise<({ group: string; error: KafkaCode } & Partial<Fields>)[]> {
-  const known = await knownGroups(context, call).catch(groupCodeOf);
+  const known = await knownGroups(context, call).catch((thrown) => groupCodeOf(thrown, context));
   const none: Partial<Fields> = {};
   const answers = [...new Set(names)].map(async (group) => {
     try {
       if (typeof known === "string") return { ...none, group, error: known };
       return { ...(await answer(group, known.get(group))), group, error: "NONE" as const };
     } catch (thrown) {
-      return { ...none, group, error: groupCodeOf(thrown) };
+      return { ...none, group, error: groupCodeOf(thrown, context) };
     }
   });
   return Promise.all(answers);

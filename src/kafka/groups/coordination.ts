@@ -166,7 +166,8 @@ export class RunningCoordinator implements KafkaMemberships {
       this.#cancelExpiry = this.#expireLater();
       const byAge = this.#ports.clock.nowMs() >= this.#sinceMs + EXPIRY_GRACE_MS;
       // If this fails, the next round or the next coordinator does the work.
-      this.positions.expire([...this.groups.keys()], byAge).catch(() => undefined);
+      const { unexpected } = this.#ports.node.defaultLog;
+      this.positions.expire([...this.groups.keys()], byAge).catch(unexpected);
     });
   }
 }

@@ -71,7 +71,7 @@ export const joinGroup: Handler<typeof JOIN_GROUP> = async (context, request, ca
     const { verdict, joined = none } = await coordinator.ask(join, call.session.signal);
     return { error: verdict, ...joined };
   } catch (thrown) {
-    return { error: groupCodeOf(thrown), ...none };
+    return { error: groupCodeOf(thrown, context), ...none };
   }
 };
 
@@ -142,6 +142,6 @@ async function asMember<Response>(
     checkedMember(coordinator, request, topics, call);
     return await answer(coordinator);
   } catch (thrown) {
-    return { error: groupCodeOf(thrown) };
+    return { error: groupCodeOf(thrown, context) };
   }
 }

@@ -33,7 +33,7 @@ export const offsetCommit: Handler<typeof OFFSET_COMMIT> = async (context, reque
   try {
     return await commit(context, request, call);
   } catch (thrown) {
-    const error = groupCodeOf(thrown);
+    const error = groupCodeOf(thrown, context);
     return { topics: mapPartitions(request.topics, ({ index }) => ({ index, error })) };
   }
 };
@@ -78,7 +78,7 @@ export const offsetFetch: Handler<typeof OFFSET_FETCH> = async (context, request
   try {
     return await fetchOffsets(context, request, call);
   } catch (thrown) {
-    const error = groupCodeOf(thrown);
+    const error = groupCodeOf(thrown, context);
     // Version 1 has errors only for partitions. Later versions have no partitions with this error.
     const asked = call.version < 2 ? (request.topics ?? []) : [];
     return {

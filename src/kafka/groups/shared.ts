@@ -1,10 +1,10 @@
 // This file holds what the handlers of groups share: the coordinator, topics, rights and errors.
-import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import { grants, type RightKind } from "../../runtime/config/rights.ts";
 import { isGroupName } from "../../runtime/replica/cursors/kafka-groups-api.ts";
+import { isOwnError } from "../../wire/call-network.ts";
 import type { KafkaCall, KafkaContext } from "../context.ts";
-import { type KafkaCode, KafkaError } from "../errors.ts";
+import { type KafkaCode, kafkaCodeOf, KafkaError } from "../errors.ts";
 import { notCoordinator, type RunningCoordinator } from "./coordination.ts";
 import type { GroupView, MemberView } from "./events.ts";
 
@@ -79,9 +79,9 @@ export function deniedGroup(): KafkaError {
 }
 
 /** Returns Kafka's code for what a call about a group has thrown. */
-export function groupCodeOf(thrown: unknown): KafkaCode {
-  if (thrown instanceof KafkaError) return thrown.code;
-  const { code } = LogError.from(thrown);
+export function groupCodeOf(thrown: unknown, { node }: KafkaContext): KafkaCode {
+  if (!isOwnError(thrown)) return kafkaCodeOf(thrown, node.defaultLog);
+  const { code } = thrown;
   // Names are checked before, so this says that the cluster has not been upgraded.
   if (code === "INVALID_ARGUMENT") return "UNSUPPORTED_VERSION";
   // Every client repeats its call after these codes, and repeating a commit does no harm.

@@ -28,6 +28,7 @@ export class ClosedLog implements LogApi {
   readonly healthy = false;
   readonly behind = undefined;
   readonly tracer: Tracer;
+  readonly unexpected: LogApi["unexpected"];
   readonly #logRef: NamedLog;
   readonly #defaultLog: LocalLog;
   readonly #cause: string;
@@ -39,6 +40,7 @@ export class ClosedLog implements LogApi {
     this.nodeId = defaultLog.nodeId;
     this.id = logRef.id;
     this.tracer = tracer;
+    this.unexpected = defaultLog.unexpected;
     this.#logRef = logRef;
     this.#defaultLog = defaultLog;
     this.#cause = cause;

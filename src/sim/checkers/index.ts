@@ -5,6 +5,7 @@ import { type Check, type CheckLabel, defineCheck, type Violation } from "./chec
 import { compaction } from "./compaction.ts";
 import { durability } from "./durability.ts";
 import { chain, divergence, prefix } from "./equal-logs.ts";
+import { exceptions } from "./exceptions.ts";
 import {
   electionSafety,
   leaderAppendOnly,
@@ -135,6 +136,7 @@ export const ALL_CHECKS: readonly Check[] = [
   keyOrder,
   attempts,
   noLostJob,
+  exceptions,
 ];
 
 /** A part of a check that could not be carried out. */

@@ -145,7 +145,7 @@ describe("the HTTP pages", () => {
     const { status, body } = await served.get("/metrics");
     expect({ status, body }).toEqual({
       status: 500,
-      body: "cannot make this page: no such gauge\n",
+      body: "cannot make this page: the call failed inside the node; its log says why\n",
     });
     expect((await served.get("/livez")).status).toBe(200);
   });

@@ -145,6 +145,7 @@ export class Cleaner {
       // The cause is corruption or a full disk. It is traced once, and the next wake tries again.
       this.#again = false;
       if (!(thrown instanceof LogError)) throw thrown;
+      this.#context.unexpected(thrown);
       const { message: reason } = thrown;
       if (reason === this.#delayedBy) return;
       this.#delayedBy = reason;

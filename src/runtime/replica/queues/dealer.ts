@@ -187,6 +187,7 @@ export class Dealer {
       new JobRecords(this.#queue, this.#reader, jobRecordBytes, {
         clock: this.#context.clock,
         scheduler: this.#context.scheduler,
+        unexpected: this.#context.unexpected,
         ended: () => this.#wake(),
         stalled: (error) => this.#ports.stalled(error, () => records.retry()),
       });
@@ -195,6 +196,7 @@ export class Dealer {
       this.#records.follow();
     } catch (thrown) {
       const error = LogError.from(thrown);
+      this.#context.unexpected(error);
       // The source is still being recovered. Its reads fail too, and are repeated.
       if (error.code === "UNAVAILABLE") return;
       this.pool.stopAll(error);

@@ -14,6 +14,8 @@ export interface ReadLoopPorts {
   ended(): void;
   /** Called when all reads have failed for a long time. */
   stalled(error: LogError): void;
+  /** Called for each failed read, so that a bug is reported at once. */
+  unexpected(error: LogError): void;
 }
 
 /** Runs one read of a queue's source at a time, and notices when the reads keep failing. */
@@ -48,6 +50,7 @@ export class ReadLoop {
   #failed(error: LogError): void {
     // After a trim, the next round stops the queue or skips the jobs.
     if (this.#closed.aborted || error.code === "OFFSET_TRIMMED") return;
+    this.#ports.unexpected(error);
     const nowMs = this.#ports.clock.nowMs();
     this.#failingSinceMs ??= nowMs;
     if (nowMs - this.#failingSinceMs < STALLED_MS) return;

@@ -281,6 +281,14 @@ const CLUSTER: readonly Planted[] = [
     message: "entry 7 of term 2 was written with chain 702 by n1 and 1 by n3",
   },
   {
+    check: "exceptions",
+    title: "a call fails with an exception",
+    plant: withTrace((trace) =>
+      trace.add(END, "n3", 2, "error.unexpected", { error: "TypeError" }),
+    ),
+    message: "n3 met an unexpected TypeError",
+  },
+  {
     check: "one-leader",
     title: "two nodes follow two leaders in one term",
     plant: withTrace((trace) => trace.add(END, "n3", 2, "leader.followed", { leaderId: "n1" })),

@@ -1,0 +1,68 @@
+import { LogError } from "../common/errors.ts";
+import type { Clock } from "../common/ports.ts";
+import { isOwnError } from "../wire/call-network.ts";
+import type { NodeMetrics, Series } from "./metrics/metrics.ts";
+import { type Problem, problemsOf } from "./problems.ts";
+import type { Tracer } from "./tracer.ts";
+
+/** Clients repeat a failed call, so each period logs only a few stacks, and each of them once. */
+const LOG_PERIOD_MS = 60_000;
+const STACKS_IN_PERIOD = 5;
+/** How long an exception shows as a problem. That is enough for an alert to fire. */
+const PROBLEM_MS = 10 * 60_000;
+
+/**
+ * Logs and counts the exceptions of one log that no code expected, and that the node survives. A bug
+ * in a read must not end the node, because the client would repeat that read on every other node.
+ */
+export class UnexpectedErrors {
+  readonly #clock: Clock;
+  readonly #tracer: Tracer;
+  readonly #count: Series;
+  /** Several layers may report the same exception on its way to the caller. */
+  readonly #counted = new WeakSet<Error>();
+  readonly #loggedStacks = new Set<string>();
+  #periodEndMs = Number.NEGATIVE_INFINITY;
+  #last: { readonly name: string; readonly atMs: number } | undefined;
+
+  constructor(clock: Clock, tracer: Tracer, registry: NodeMetrics) {
+    this.#clock = clock;
+    this.#tracer = tracer;
+    const help = "Exceptions that the node did not expect, and survived.";
+    this.#count = registry.counter("balsa_unexpected_errors_total", help).series();
+  }
+
+  /** Reports `thrown`, unless it is one of the errors that Balsa throws on purpose. */
+  report(thrown: unknown): void {
+    if (isOwnError(thrown)) return;
+    const exception = exceptionIn(thrown);
+    this.#last = { name: exception.name, atMs: this.#clock.nowMs() };
+    if (!this.#counted.has(exception)) this.#count.value++;
+    this.#counted.add(exception);
+    this.#log(exception);
+  }
+
+  problems(): readonly Problem[] {
+    const last = this.#last;
+    if (last === undefined || this.#clock.nowMs() - last.atMs >= PROBLEM_MS) return [];
+    const total = `${this.#count.value} since the node started`;
+    return problemsOf({ unexpectedError: `met an unexpected ${last.name} (${total})` });
+  }
+
+  #log({ message, name, stack = message }: Error): void {
+    const nowMs = this.#clock.nowMs();
+    if (nowMs >= this.#periodEndMs) {
+      this.#periodEndMs = nowMs + LOG_PERIOD_MS;
+      this.#loggedStacks.clear();
+    }
+    if (this.#loggedStacks.has(stack) || this.#loggedStacks.size >= STACKS_IN_PERIOD) return;
+    this.#loggedStacks.add(stack);
+    this.#tracer.exception(name, stack);
+  }
+}
+
+/** Returns the original exception, without the LogErrors that were wrapped around it. */
+function exceptionIn(thrown: unknown): Error {
+  if (thrown instanceof LogError && thrown.cause !== undefined) return exceptionIn(thrown.cause);
+  return thrown instanceof Error ? thrown : new Error(String(thrown));
+}

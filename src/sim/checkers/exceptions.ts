@@ -1,0 +1,15 @@
+import { defineCheck } from "./check.ts";
+
+export const exceptions = defineCheck({
+  name: "exceptions",
+  id: "K43 exceptions",
+  sentence: "No node meets an exception that it did not expect.",
+  skips: ({ trace }) => (trace.length === 0 ? ["there is no trace"] : []),
+  check({ trace }, found) {
+    for (const { event, facts, node, time } of trace) {
+      if (event !== "error.unexpected") continue;
+      const exception = facts["stack"] ?? facts["error"];
+      found.add(`${node} met an unexpected ${exception}`, { timeMs: time, nodes: [node] });
+    }
+  },
+});

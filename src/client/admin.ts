@@ -1,7 +1,7 @@
 import { LogError } from "../common/errors.ts";
+import { errorAbout } from "../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { nearest } from "../common/nearest.ts";
-import { sleep } from "../common/scope.ts";
 import type {
   ChangeMemberRequest,
   ChangeSettingsRequest,
@@ -28,7 +28,6 @@ import { confirmUnlisted } from "../wire/answers/unlisted-node.ts";
 import type { GroupActivity } from "../common/scene.ts";
 import { positionOf } from "../wire/answers/group-position.ts";
 import {
-  Backoff,
   CALL_OPTIONS,
   callCluster,
   type CallOptions,
@@ -36,10 +35,12 @@ import {
   logIdOf,
   openScope,
 } from "./calls.ts";
+import { turnToLeader } from "./find-leader.ts";
 import { sourceContext, storedSource } from "./group-source.ts";
 import type { Names as NamesOf, Signatures } from "./mistakes.ts";
 import { createQueueAdmin, QUEUE_SIGNATURES, type QueueAdmin } from "./queue-admin.ts";
 import { checkFrom, type From, FROM_NAMES, startOffset } from "./read-options.ts";
+import { mayPass, Retries } from "./retries.ts";
 
 /** A segment of one member, why it is still there, and when it will be deleted. */
 export type SegmentOutlook = WireSegmentOutlook;
@@ -297,8 +298,8 @@ function uncheckedAdmin(context: ClientContext): Admin {
     async status(options) {
       using scope = openScope(context, options ?? {});
       const within = { ...options, signal: scope.signal };
-      return clusterStatus(
-        await statusWithSegments((page) => callCluster(context, "read", "Status", page, within)),
+      return await bestStatus(context, scope.signal, () =>
+        statusWithSegments((page) => callCluster(context, "read", "Status", page, within)),
       );
     },
     async settings(options = {}) {
@@ -617,7 +618,8 @@ function callMember<Name extends UnaryName>(
 }
 
 /**
- * Calls one member, by default the leader. A failed call is not retried at another member.
+ * Calls one member, by default the leader. Only a call to the leader is retried, because another
+ * member may take its place.
  * @throws LogError INVALID_ARGUMENT if there is no such member, NO_QUORUM if there is no leader
  */
 async function atMember<Answer>(
@@ -626,36 +628,51 @@ async function atMember<Answer>(
   ask: (channel: Channel, signal: AbortSignal) => Promise<Answer>,
 ): Promise<Answer> {
   using scope = openScope(context, options);
-  const signal = scope.signal;
-  const { leader, members } = await statusWithLeader(context, signal);
-  const address = addressOf(members, member, leader);
-  try {
-    const channel = await context.binding.channel(address, signal);
-    return await ask(channel, signal);
-  } catch (thrown) {
-    throw context.binding.failed(address, thrown);
+  const { signal } = scope;
+  const retries = new Retries(context, "member");
+  const request = { cluster: true, brief: true };
+  const fetch = async (): Promise<readonly WireNodeStatus[]> =>
+    (await callCluster(context, "read", "Status", request, { signal })).nodes;
+  for (;;) {
+    let address: string | undefined;
+    let isListed = true;
+    try {
+      const { leader, members } = await bestStatus(context, signal, fetch);
+      // A node that has just started lists its initial members, which may not include the leader.
+      isListed = leader === null || members.some(({ id }) => id === leader);
+      if (!isListed && context.policy.enabled) {
+        context.endpoints.avoid(retries.address);
+        throw new LogError("UNAVAILABLE", `the address of the leader ${leader} is not known`);
+      }
+      address = addressOf(members, member, leader);
+      return await ask(await context.binding.channel(address, signal), signal);
+    } catch (thrown) {
+      const { binding } = context;
+      const error =
+        address === undefined
+          ? errorAbout(binding.name, LogError.from(thrown))
+          : binding.failed(address, thrown);
+      const isOver = signal.aborted && retries.last === undefined;
+      if ((member !== undefined && isListed) || !mayPass(error) || isOver) throw error;
+      await retries.after(undefined, error, signal);
+    }
   }
 }
 
 /**
- * Fetches the status, and tries other nodes until the leader is among the listed members. A node
- * that has just started lists its initial members, which may not include the leader.
+ * Fetches the status of all members. A node that is cut off takes the others to be down, so if it
+ * sees no leader, the leader is asked instead.
  */
-async function statusWithLeader(
+async function bestStatus(
   context: ClientContext,
   signal: AbortSignal,
+  fetch: () => Promise<readonly WireNodeStatus[]>,
 ): Promise<ClusterStatus> {
-  const { policy, random, scheduler, endpoints } = context;
-  const backoff = new Backoff(policy, random);
-  for (;;) {
-    const request = { cluster: true, brief: true };
-    const { nodes } = await callCluster(context, "read", "Status", request, { signal });
-    const status = clusterStatus(nodes);
-    const isListed = status.members.some(({ id }) => id === status.leader);
-    if (isListed || status.leader === null || !policy.enabled) return status;
-    endpoints.avoid(endpoints.anyMember());
-    await sleep(scheduler, backoff.next(), signal);
-  }
+  const nodes = await fetch();
+  const has = (wanted: MemberRole): boolean => nodes.some(({ role }) => role === wanted);
+  const mayBeCutOff = has("down") && !has("leader") && context.policy.enabled;
+  const asksAgain = mayBeCutOff && (await turnToLeader(context, signal));
+  return clusterStatus(asksAgain ? await fetch().catch(() => nodes) : nodes);
 }
 
 function addressOf(

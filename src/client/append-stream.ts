@@ -21,8 +21,10 @@ import {
   type ProducerLimits,
   type SentBatch,
 } from "./append-buffer.ts";
-import { type ClientContext, worthRetrying } from "./calls.ts";
+import type { ClientContext } from "./calls.ts";
 import { wireCondition } from "./conditions.ts";
+import { askIfLeader } from "./find-leader.ts";
+import { isFinal } from "./retries.ts";
 
 /** A generous estimate of the bytes that sequence, tags and lengths add to each append. */
 const APPEND_ENVELOPE_BYTES = 32;
@@ -222,6 +224,12 @@ export class AppendStream {
     if (!this.#over) this.#call.end();
   }
 
+  /** Ends a stream that has no unanswered appends, without waiting for the node. */
+  close(): void {
+    this.finish();
+    this.#end(new LogError("CLOSED", "the stream is idle"));
+  }
+
   /** Ends the stream at once. Messages that arrive later are ignored. */
   cancel(reason: LogError): void {
     if (this.#over) return;
@@ -276,15 +284,6 @@ export class AppendStream {
     this.#opened.reject(reason);
     this.#ended.resolve(reason);
   }
-}
-
-/**
- * Returns whether sending the append again is pointless. PRODUCER_FENCED is not final: it only
- * means that the leader knows a newer stream of the same producer.
- */
-export function isFinal(error: LogError): boolean {
-  const passing = new Set(["TIMEOUT", "ABORTED", "PRODUCER_FENCED"]);
-  return !worthRetrying(error) && !passing.has(error.code);
 }
 
 /** No follower replaces a silent leader sooner than this. */
@@ -344,16 +343,10 @@ export class LeaderLivenessCheck {
 
   /** Asks one node whether it leads a newer term. A failed call counts as "no". */
   async #ask(other: string): Promise<void> {
-    const { binding, scheduler } = this.#context;
-    using scope = new Scope().follow(this.#scope.signal).limit(scheduler, SILENCE_MS);
-    const asked = binding
-      .channel(other, scope.signal)
-      .then((channel) => channel.unary("Status", { cluster: false, brief: true }, scope.signal));
-    const { nodes } = await asked.catch(() => ({ nodes: [] }));
-    const leader = nodes.find(({ role, term }) => role === "leader" && term > this.term);
-    if (leader === undefined || this.#scope.error !== undefined) return;
-    const { nodeId, term } = leader;
-    const message = `${this.#stream.address} says nothing, and ${nodeId} leads term ${term}`;
+    const leader = await askIfLeader(this.#context, other, this.#scope.signal);
+    if (leader === undefined || leader.term <= this.term || this.#scope.error !== undefined) return;
+    const { id, term } = leader;
+    const message = `${this.#stream.address} says nothing, and ${id} leads term ${term}`;
     this.#stream.cancel(new LogError("UNAVAILABLE", message, { leader: other, term }));
   }
 }

@@ -1,5 +1,5 @@
 import { ADVERTISE_HINT, isRefused, notReachable } from "../common/address.ts";
-import { LogError, type LogErrorDetails } from "../common/errors.ts";
+import { copyError, LogError } from "../common/errors.ts";
 import type { LogId } from "../common/log-id.ts";
 import type { Scheduler, SinceCongested } from "../common/ports.ts";
 import { Scope } from "../common/scope.ts";
@@ -124,7 +124,7 @@ export class ClusterBinding {
     const { code, leader } = error;
     if (code === "NOT_LEADER" && leader === address) {
       const message = `the leader advertises ${address}, but another node answers there`;
-      return changed(error, message, { hint: ADVERTISE_HINT });
+      return copyError(error, { message, hint: ADVERTISE_HINT });
     }
     if (code === "NOT_LEADER" || code === "NO_QUORUM") this.#namedLeader = leader;
     else if (code !== "UNAVAILABLE" && code !== "TIMEOUT") return undefined;
@@ -153,7 +153,7 @@ export class ClusterBinding {
       "start the program again, and continue from what the log has";
     const error = new LogError("CLUSTER_MISMATCH", message, { hint, cause });
     if (endpoints.addresses.every((address) => this.#foreign.has(address))) end(error);
-    return changed(error, message, { outcome: cause.outcome });
+    return copyError(error, { outcome: cause.outcome });
   }
 
   /**
@@ -175,12 +175,5 @@ function withAddress(error: LogError, address: string, isAlone: boolean): LogErr
   if (error.message.includes(address)) return error;
   const isDown = isAlone && isRefused(error.message);
   const hint = error.hint ?? (isDown ? "is the cluster up at this address?" : undefined);
-  return changed(error, `${address}: ${error.message}`, { hint });
-}
-
-/** Copies an error with a new message, overriding the given details. */
-export function changed(error: LogError, message: string, details: LogErrorDetails): LogError {
-  const { code, outcome, leader, term, logStartOffset, hint } = error;
-  const same = { outcome, leader, term, logStartOffset, hint, cause: error };
-  return new LogError(code, message, { ...same, ...details });
+  return copyError(error, { message: `${address}: ${error.message}`, hint });
 }

@@ -1,8 +1,7 @@
-import type { LogError } from "../common/errors.ts";
+import { copyError, type LogError } from "../common/errors.ts";
 import type { AppendRequest } from "../wire/messages/log-messages.ts";
 import { hasOtherKeys } from "../wire/records/key-condition.ts";
 import { invalid, kindOf } from "./append-arguments.ts";
-import { changed } from "./binding.ts";
 import type { Mistakes, Names } from "./mistakes.ts";
 import type { AppendInput } from "./record.ts";
 
@@ -117,7 +116,7 @@ export function withConditionHint(
 ): LogError {
   const isAboutKey = error.code === "INVALID_ARGUMENT" && expect?.lastKeyOffset !== undefined;
   if (!isAboutKey || error.hint !== undefined) return error;
-  return changed(error, error.message, {
+  return copyError(error, {
     hint:
       "a condition on a key needs a record with a key, and a log with compaction or " +
       "`balsa config set key.index=true`, which deletes nothing; expect: { nextOffset } works in " +

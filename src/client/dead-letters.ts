@@ -1,10 +1,9 @@
-import { LogError } from "../common/errors.ts";
-import { sleep } from "../common/scope.ts";
-import { isFinal } from "./append-stream.ts";
-import { Backoff, type ClientContext } from "./calls.ts";
+import { copyError, LogError } from "../common/errors.ts";
+import type { ClientContext } from "./calls.ts";
 import type { HeldJob } from "./job.ts";
 import { LogProducer } from "./producer.ts";
 import type { AppendInput } from "./record.ts";
+import { mayPass, Retries } from "./retries.ts";
 
 /** The log and the queue from which dead jobs come. */
 interface Origin {
@@ -29,22 +28,18 @@ export class DeadLetters {
    * @throws LogError if no repeat can succeed
    */
   async append(job: HeldJob): Promise<number> {
-    const { policy, random, scheduler } = this.#context;
     const { signal } = job;
-    const backoff = new Backoff(policy, random);
+    const retries = new Retries(this.#context, "member");
     this.#producer ??= new LogProducer(this.#context, {}, "work()", () => undefined);
     for (;;) {
       try {
         return (await this.#producer.append(letterOf(job, this.#origin), { signal })).offset;
       } catch (cause) {
         const error = LogError.from(cause);
-        const { code, hint, message, retryAfterMs = 0 } = error;
-        if (isFinal(error))
-          throw new LogError(code, `the dead letter cannot be written: ${message}`, {
-            hint,
-            cause,
-          });
-        await sleep(scheduler, Math.max(backoff.next(), retryAfterMs), signal);
+        const message = `the dead letter cannot be written: ${error.message}`;
+        if (!mayPass(error)) throw copyError(error, { message });
+        await retries.pause(error, signal);
+        signal.throwIfAborted();
       }
     }
   }

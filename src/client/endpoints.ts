@@ -64,7 +64,7 @@ export class Endpoints {
     return this.#leaderAddress ?? this.anyMember();
   }
 
-  /** Returns a member to read from. The result stays the same until {@link avoid} is called. */
+  /** Returns a member to read from. It stays the same until the client turns to another. */
   anyMember(): string {
     return this.#members.addresses[this.#members.next] as string;
   }
@@ -73,6 +73,11 @@ export class Endpoints {
   avoid(address: string): void {
     if (address === this.anyMember())
       this.#members.next = (this.#members.next + 1) % this.#members.addresses.length;
+  }
+
+  /** Sends later reads to the member at `address`. */
+  prefer(address: string): void {
+    this.#members.next = Math.max(0, this.#members.addresses.indexOf(address));
   }
 
   /**

@@ -1,28 +1,13 @@
-import { type ErrorCode, LogError } from "../common/errors.ts";
+import { LogError } from "../common/errors.ts";
 import { DEFAULT_LEASE_MS } from "../common/limits.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
-import { Scope, sleep, within } from "../common/scope.ts";
+import { Scope, within } from "../common/scope.ts";
 import type { GroupOpened } from "../wire/messages/log-messages.ts";
 import { LeaderLivenessCheck } from "./append-stream.ts";
-import { Backoff, type ClientContext, logIdOf } from "./calls.ts";
+import { type ClientContext, logIdOf } from "./calls.ts";
 import { MemberStream } from "./member-stream.ts";
 import { type From, startOffset } from "./read-options.ts";
-
-/**
- * A stream that lasts this long counts as accepted, so its failure starts a new series of retries.
- */
-const SETTLED_MS = 1000;
-
-/** Errors that a retry cannot fix. */
-export const FINAL: ReadonlySet<ErrorCode> = new Set([
-  "EXPECTATION_FAILED",
-  "INVALID_ARGUMENT",
-  "LOG_NOT_FOUND",
-  "OFFSET_BEYOND_END",
-  "PERMISSION_DENIED",
-  "RECORD_TOO_LARGE",
-  "SEQUENCE_CONFLICT",
-]);
+import { Retries, SETTLED_MS } from "./retries.ts";
 
 export interface MemberSettings {
   readonly name: string;
@@ -82,21 +67,15 @@ export class GroupMember {
 
   /** Opens streams until the member leaves or fails permanently. Never rejects. */
   async #run(left: AbortSignal): Promise<void> {
-    const { binding, clock, closing, policy, random, scheduler, endpoints } = this.#context;
-    const backoff = new Backoff(policy, random);
-    let lostMs: number | undefined;
-    let hinted = false;
+    const { binding, clock, closing, policy } = this.#context;
+    const retries = new Retries(this.#context, "leader", { patienceMs: policy.maxElapsedMs });
     while (!left.aborted) {
-      const address = endpoints.leaderOrNext();
+      const { address } = retries;
       const startedMs = clock.nowMs();
       const served = await this.#serve(address, left).catch((thrown) => LogError.from(thrown));
       if (left.aborted) return;
       const reason = binding.failed(address, served);
-      const nowMs = clock.nowMs();
-      if (this.#isActive || nowMs - startedMs > SETTLED_MS) {
-        lostMs = undefined;
-        backoff.reset();
-      }
+      if (this.#isActive || clock.nowMs() - startedMs > SETTLED_MS) retries.reset();
       if (this.#isActive) this.#activation = newActivation();
       this.#isActive = false;
       const isReplaced = reason.code === "PRODUCER_FENCED";
@@ -105,15 +84,11 @@ export class GroupMember {
         this.#settings.lostTurn();
       }
       if (reason.code === "LOG_NOT_FOUND") this.#settings.lostTurn(reason);
-      lostMs ??= nowMs;
-      const isTooLong = nowMs - lostMs >= policy.maxElapsedMs;
       if (closing.aborted) return this.leave(LogError.from(closing.reason));
-      if (FINAL.has(reason.code) || isTooLong || !(policy.enabled || isReplaced))
-        return this.leave(reason);
-      // Skip the pause if the error names the leader, but not twice in a row: two nodes may name
-      // each other.
-      hinted = endpoints.leaderFailed(address, reason) && !hinted;
-      if (!hinted) await sleep(scheduler, backoff.next(), left).catch(() => undefined);
+      const end = retries.failed(address, reason);
+      // A replaced member waits for its next turn, which is not a retry.
+      if (end !== undefined && !isReplaced) return this.leave(end);
+      await retries.pause(reason, left);
     }
   }
 

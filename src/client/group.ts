@@ -1,23 +1,15 @@
 import { reasonOf } from "../common/error-reasons.ts";
-import { LogError } from "../common/errors.ts";
+import { copyError, LogError } from "../common/errors.ts";
 import { MAX_BATCH_RECORDS } from "../common/limits.ts";
 import { errorAbout, namingLog } from "../common/log-hints.ts";
 import type { Cancel } from "../common/ports.ts";
 import { Sequencer } from "../common/promises.ts";
-import { Scope, sleep, within } from "../common/scope.ts";
+import { Scope, within } from "../common/scope.ts";
 import type { GroupOpened } from "../wire/messages/log-messages.ts";
 import type { AppendAck } from "./append-buffer.ts";
-import { changed } from "./binding.ts";
-import {
-  Backoff,
-  CALL_OPTIONS,
-  type CallOptions,
-  type ClientContext,
-  openScope,
-  sawEnd,
-} from "./calls.ts";
+import { CALL_OPTIONS, type CallOptions, type ClientContext, openScope, sawEnd } from "./calls.ts";
 import { CONDITION_OPTIONS, conditionIn, type ConditionOptions } from "./conditions.ts";
-import { FINAL, GroupMember } from "./group-member.ts";
+import { GroupMember } from "./group-member.ts";
 import { sourceContext } from "./group-source.ts";
 import {
   appended,
@@ -31,7 +23,7 @@ import {
   spanOf,
   type Turn,
 } from "./group-turn.ts";
-import type { Results } from "./member-stream.ts";
+import type { MemberStream, Results } from "./member-stream.ts";
 import type { Mistakes, Names } from "./mistakes.ts";
 import { type AppendInput, type Codec, encodeInputs, type LogRecord, plainOr } from "./record.ts";
 import { TailIterator } from "./tail.ts";
@@ -47,6 +39,7 @@ import {
   type ReadOptions,
   startOffset,
 } from "./read-options.ts";
+import { gaveUp, isFinal, Retries } from "./retries.ts";
 
 export interface GroupOptions<V = Uint8Array> extends ReadOptions<V> {
   /**
@@ -488,23 +481,21 @@ export class LogGroup<V> implements GroupConsumer<V> {
   async #moveTo(next: number, signal: AbortSignal, mayGoBack = false): Promise<void> {
     let maybeMoved = false;
     try {
-      for (;;) {
-        const stream = await this.#member.active(signal);
-        signal.throwIfAborted();
+      await this.#untilAnswered(signal, async (stream) => {
         try {
           await within(signal, stream.commit(next, mayGoBack));
-          this.#committed = mayGoBack ? next : Math.max(next, this.#committed ?? 0);
-          return;
         } catch (thrown) {
-          const { code } = LogError.from(thrown);
-          maybeMoved ||= !FINAL.has(code) && code !== "PRODUCER_FENCED";
-          throwIfFinal(thrown, signal);
+          const error = LogError.from(thrown);
+          maybeMoved ||= !isFinal(error) && error.code !== "PRODUCER_FENCED";
+          throw error;
         }
-      }
+        this.#committed = mayGoBack ? next : Math.max(next, this.#committed ?? 0);
+      });
     } catch (thrown) {
       const error = LogError.from(thrown);
       const hint = error.hint ?? "the group may have moved: `balsa group list` shows where it is";
-      throw maybeMoved ? changed(error, error.message, { outcome: "unknown", hint }) : error;
+      const reported = maybeMoved ? copyError(error, { outcome: "unknown", hint }) : error;
+      throw errorAbout(this.#context.binding.name, reported);
     }
   }
 
@@ -517,11 +508,9 @@ export class LogGroup<V> implements GroupConsumer<V> {
   ): Promise<AppendAck> {
     checkAppendable(turn, span);
     const { next } = span;
-    const backoff = new Backoff(this.#context.policy, this.#context.random);
     let maybeWritten = false;
     try {
-      for (;;) {
-        const stream = await this.#member.active(signal);
+      return await this.#untilAnswered(signal, async (stream) => {
         try {
           const ack = await stream.append(results, next, signal);
           appended(turn, next);
@@ -529,25 +518,36 @@ export class LogGroup<V> implements GroupConsumer<V> {
           sawEnd(this.#context, ack.offset + results.recordCount);
           return ack;
         } catch (thrown) {
-          maybeWritten ||= signal.aborted || LogError.from(thrown).outcome === "unknown";
-          throwIfFinal(thrown, signal);
+          maybeWritten ||= LogError.from(thrown).outcome === "unknown";
+          throw thrown;
         }
-        await sleep(this.#context.scheduler, backoff.next(), signal);
-      }
+      });
     } catch (thrown) {
-      const { actualOffset, code, hint, message, outcome } = LogError.from(thrown);
-      if (!FINAL.has(code)) turn.givenUp ??= next;
-      const details = { hint, outcome: maybeWritten ? "unknown" : outcome, cause: thrown } as const;
-      const error = new LogError(code, message, { ...details, actualOffset });
-      throw errorAbout(this.#context.binding.name, error);
+      const error = LogError.from(thrown);
+      if (!isFinal(error)) turn.givenUp ??= next;
+      const outcome = maybeWritten ? "unknown" : error.outcome;
+      throw errorAbout(this.#context.binding.name, copyError(error, { outcome }));
     }
   }
-}
 
-/** Rethrows an error that a retry cannot fix. Others, such as a lost leader, may be temporary. */
-function throwIfFinal(thrown: unknown, signal: AbortSignal): void {
-  const error = LogError.from(thrown);
-  if (signal.aborted || FINAL.has(error.code)) throw error;
+  /** Repeats a request on the member's stream. The member itself looks for the next leader. */
+  async #untilAnswered<T>(
+    signal: AbortSignal,
+    request: (stream: MemberStream) => Promise<T>,
+  ): Promise<T> {
+    const retries = new Retries(this.#context, "leader");
+    for (;;) {
+      const stream = await this.#member.active(signal).catch((thrown: unknown) => {
+        throw gaveUp(LogError.from(thrown), retries.last);
+      });
+      signal.throwIfAborted();
+      try {
+        return await request(stream);
+      } catch (thrown) {
+        await retries.after(undefined, thrown, signal);
+      }
+    }
+  }
 }
 
 /** Encodes the inputs as the payload of one entry. Returns undefined if there are no inputs. */
@@ -561,10 +561,11 @@ function encodeResults<W>(
   try {
     return encodeInputs(inputs, codec, mistakes);
   } catch (thrown) {
-    const { code, message } = LogError.from(thrown);
+    const error = LogError.from(thrown);
     const isTooMuch = reasonOf(thrown) === "batchTooLarge" || inputs?.length > MAX_BATCH_RECORDS;
     if (!isTooMuch || !Array.isArray(records) || records.length < 2) throw thrown;
-    throw new LogError(code, `the results of ${records.length} records: ${message}`, {
+    throw copyError(error, {
+      message: `the results of ${records.length} records: ${error.message}`,
       hint:
         "nothing was written or committed; they must fit into one entry: " +
         `take fewer records with batches({ maxRecords: ${Math.ceil(records.length / 10)} })`,
@@ -579,7 +580,7 @@ function undecodable(
   error: LogError,
 ): LogError {
   const seek = namingLog(`\`balsa group seek ${group} --to ${offset + 1}\``, binding.name);
-  return new LogError(error.code, error.message, {
+  return copyError(error, {
     cause: error.cause,
     hint:
       `${seek} skips this record; in the program, ` +

@@ -2,10 +2,10 @@ import { LogError } from "../common/errors.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
 import { Scope, sleep, within } from "../common/scope.ts";
 import type { AppendAck } from "./append-buffer.ts";
-import { isFinal } from "./append-stream.ts";
 import type { Log } from "./log.ts";
 import { LogProducer, type Producer } from "./producer.ts";
 import type { AppendInput } from "./record.ts";
+import { mayPass } from "./retries.ts";
 import { TimeSlice } from "./time-slice.ts";
 
 /** Records that are written together or not at all. */
@@ -294,7 +294,7 @@ class Import {
 
 /** Whether the error can end by itself. A cluster that was replaced does not come back. */
 function isOutage(error: LogError): boolean {
-  return !isFinal(error) && error.code !== "CLUSTER_MISMATCH" && error.code !== "PRODUCER_FENCED";
+  return mayPass(error) && error.code !== "CLUSTER_MISMATCH" && error.code !== "PRODUCER_FENCED";
 }
 
 /** The rest of such an input would be written without its condition. */

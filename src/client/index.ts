@@ -32,7 +32,8 @@ export type { AppendOptions, Producer } from "./producer.ts";
 export type { Queue } from "./queue.ts";
 export type { QueueOptions, WorkOptions } from "./queue-options.ts";
 export { type Appendable, type AppendInput, type Codec, codecs, type LogRecord } from "./record.ts";
-export type { CallOptions, RetryOptions } from "./calls.ts";
+export type { CallOptions } from "./calls.ts";
+export type { RetryOptions } from "./retries.ts";
 export type {
   OpenJob,
   QueueDetails,

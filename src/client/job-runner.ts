@@ -1,4 +1,4 @@
-import { LogError } from "../common/errors.ts";
+import { copyError, LogError } from "../common/errors.ts";
 import { MAX_JOB_ERROR_BYTES } from "../common/limits.ts";
 import { messageAbout } from "../common/log-hints.ts";
 import type { JobOutcome } from "../wire/messages/log-messages.ts";
@@ -84,8 +84,8 @@ export class JobRunner<V> {
     try {
       return encodeInputs(returned, this.#resultCodec, this.#context.mistakes);
     } catch (cause) {
-      const { code, hint, message } = LogError.from(cause);
-      throw new LogError(code, `the results cannot be stored: ${message}`, { hint, cause });
+      const error = LogError.from(cause);
+      throw copyError(error, { message: `the results cannot be stored: ${error.message}`, cause });
     }
   }
 

@@ -1,5 +1,5 @@
 import { reasonOf } from "../common/error-reasons.ts";
-import { LogError } from "../common/errors.ts";
+import { copyError, LogError } from "../common/errors.ts";
 import { deletedLog } from "../common/log-errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
 import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
@@ -7,7 +7,7 @@ import type { Scheduler, SinceCongested } from "../common/ports.ts";
 import { Scope } from "../common/scope.ts";
 import type { Channel } from "../wire/call-network.ts";
 import type { WireConsistency } from "../wire/messages/log-messages.ts";
-import { changed, type ClusterBinding } from "./binding.ts";
+import type { ClusterBinding } from "./binding.ts";
 
 /** The client gives up on a node that does not resolve a name in this time: it may be paused. */
 const RESOLVE_TIMEOUT_MS = 3000;
@@ -78,7 +78,7 @@ export class LogBinding {
     if (error.code !== "LOG_NOT_FOUND")
       return errorAbout(this.name, this.#cluster.failed(address, error));
     if (reasonOf(error) !== "deletedLogId") return errorAbout(this.name, error);
-    return changed(error, deletedLog(this.name).message, {});
+    return copyError(error, { message: deletedLog(this.name).message });
   }
 
   async #resolve(address: string, signal: AbortSignal, isLocal: boolean): Promise<void> {
@@ -93,10 +93,10 @@ export class LogBinding {
     try {
       await ask("CONSISTENCY_LINEARIZABLE", isLocal ? MAJORITY_PATIENCE_MS : RESOLVE_TIMEOUT_MS);
     } catch (thrown) {
-      const { code, hint, message, retryable } = LogError.from(thrown);
-      if (!retryable && code !== "TIMEOUT") throw thrown;
+      const error = LogError.from(thrown);
+      if (!error.retryable && error.code !== "TIMEOUT") throw thrown;
       // Drop the leader that the error may name, because it is the leader of the default log.
-      const undecided = new LogError(code, message, { hint, cause: thrown });
+      const undecided = copyError(error, { leader: undefined, term: undefined });
       if (!isLocal) throw undecided;
       await ask("CONSISTENCY_LOCAL", RESOLVE_TIMEOUT_MS).catch((local: unknown) => {
         // A node that is behind may still have an earlier log of this name. If it runs an earlier

@@ -7,20 +7,18 @@ import { randomInteger } from "../common/ports.ts";
 import { Scope, sleep } from "../common/scope.ts";
 import { ClusterBinding } from "./binding.ts";
 import {
-  Backoff,
   CALL_OPTIONS,
   type CallOptions,
   checkCallOptions,
   type ClientContext,
   type ClientPorts,
-  type RetryOptions,
-  retryPolicy,
 } from "./calls.ts";
 import { Endpoints, type LeaderInfo } from "./endpoints.ts";
 import { type Log, LogHandle, OpenWriters } from "./log.ts";
 import { LogBinding } from "./log-binding.ts";
 import { createLogs, idIn, type LogOptions, type Logs } from "./logs.ts";
 import type { Names, Signatures } from "./mistakes.ts";
+import { isFinal, Retries, type RetryOptions, retryPolicy } from "./retries.ts";
 
 /** The settings of a client that do not depend on its network. */
 export interface ClientSettings {
@@ -89,7 +87,8 @@ export async function openClient(
   };
   const binding = new ClusterBinding({ network, scheduler, endpoints, clusterId, end });
   const shared = { endpoints, policy, closing: closing.signal, unanswered: { batches: 0 } };
-  const context = firstContext({ ...ports, ...shared }, binding);
+  const learnMembers = (address: string): Promise<boolean> => learnMembersAt(context, address);
+  const context = firstContext({ ...ports, ...shared, learnMembers }, binding);
   const news = new MemberNews();
   network.onMembersChanged?.((address) => news.announced(address));
   try {
@@ -185,14 +184,14 @@ async function firstContact(
   options: CallOptions,
 ): Promise<void> {
   checkCallOptions(options);
-  const { endpoints, clock, policy, scheduler } = context;
+  const { endpoints, clock, scheduler } = context;
   const startedMs = clock.nowMs();
   using scope = new Scope()
     .follow(options.signal)
     .limit(scheduler, options.timeoutMs ?? CONNECT_TIMEOUT_MS);
   let isOver = false;
   const ask = async (address: string): Promise<void> => {
-    const backoff = new Backoff(policy, context.random);
+    const retries = new Retries(context, "member");
     while (!isOver) {
       try {
         return await binding.check(address, scope.signal);
@@ -200,7 +199,8 @@ async function firstContact(
         const error = binding.failed(address, thrown);
         const isSilent = error.code === "UNAVAILABLE" && clock.nowMs() - startedMs >= SILENT_MS;
         if (!isSilent || isRefused(error.message)) throw error;
-        await sleep(scheduler, backoff.next(), scope.signal).catch(() => Promise.reject(error));
+        await retries.pause(error, scope.signal);
+        if (scope.signal.aborted) throw error;
       }
     }
   };
@@ -242,15 +242,17 @@ async function followMembers(context: ClientContext, news: MemberNews): Promise<
     const inTurn =
       asked === undefined ? addresses.indexOf(endpoints.anyMember()) : addresses.indexOf(asked) + 1;
     const first = announcer === undefined ? inTurn : Math.max(0, addresses.indexOf(announcer));
-    for (asked of [...addresses.slice(first), ...addresses.slice(0, first)]) {
-      // An older node does not support the call, and a node that is down may have been replaced.
-      const members = await membersBy(context, asked).catch(() => undefined);
-      if (closing.aborted) return;
-      if (members === undefined) continue;
-      endpoints.learned(members);
-      break;
-    }
+    for (asked of [...addresses.slice(first), ...addresses.slice(0, first)])
+      if (closing.aborted || (await learnMembersAt(context, asked))) break;
   }
+}
+
+/** Takes over the addresses that one node knows, and returns whether it has answered. */
+async function learnMembersAt(context: ClientContext, address: string): Promise<boolean> {
+  // An older node does not support the call, and a node that is down may have been replaced.
+  const members = await membersBy(context, address).catch(() => undefined);
+  if (members !== undefined) context.endpoints.learned(members);
+  return members !== undefined;
 }
 
 /**
@@ -302,8 +304,7 @@ function noAnswer(addresses: readonly string[], errors: readonly LogError[]): Lo
   const mismatch = errors.findLast(({ code }) => code === "CLUSTER_MISMATCH");
   if (mismatch !== undefined) return mismatch;
   const [first] = errors;
-  const final = ["INVALID_ARGUMENT", "PERMISSION_DENIED"];
-  const isCertain = (error: LogError) => final.includes(error.code) || reasonOf(error) === "noTls";
+  const isCertain = (error: LogError) => isFinal(error) || reasonOf(error) === "noTls";
   if (first !== undefined && errors.every(isCertain)) return first;
   const message = `no member answers at ${addresses.join(", ")}`;
   const other = errors.find((error) => !isRefused(error.message));

@@ -1,4 +1,4 @@
-import { LogError } from "../common/errors.ts";
+import { copyError, LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
 import { Scope } from "../common/scope.ts";
@@ -10,7 +10,6 @@ import type {
   JoinGroupResponse,
 } from "../wire/messages/log-messages.ts";
 import type { AppendAck } from "./append-buffer.ts";
-import { changed } from "./binding.ts";
 import type { ClientContext } from "./calls.ts";
 import { type AppendExpectation, wireCondition } from "./conditions.ts";
 import { ResultStream } from "./result-stream.ts";
@@ -106,8 +105,7 @@ export class MemberStream {
       return ack;
     } catch (thrown) {
       if (!(streamed instanceof LogError) || streamed.outcome !== "unknown") throw thrown;
-      const error = LogError.from(thrown);
-      throw changed(error, error.message, { outcome: "unknown" });
+      throw copyError(LogError.from(thrown), { outcome: "unknown" });
     } finally {
       this.#appends--;
     }
@@ -132,7 +130,13 @@ export class MemberStream {
     const request = { batch, recordCount, ...stamp, ...wireCondition(expect) };
     // A lost leader may never answer, so the call ends with the stream.
     using scope = new Scope().follow(signal).follow(this.#life.signal);
-    return await this.#channel.unary("Append", request, scope.signal, true);
+    scope.signal.throwIfAborted();
+    try {
+      return await this.#channel.unary("Append", request, scope.signal, true);
+    } catch (thrown) {
+      // The reason why the client stops waiting says nothing about the append.
+      throw scope.error === undefined ? thrown : copyError(scope.error, { outcome: "unknown" });
+    }
   }
 
   /** Leaves the group, so that another member can take over. */

@@ -1,14 +1,14 @@
-import { LogError } from "../common/errors.ts";
+import { copyError, LogError } from "../common/errors.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
-import type { FrameHeader } from "../common/frame.ts";
 import { afterCongestion, type Random, randomInteger } from "../common/ports.ts";
 import { Scope, sleep } from "../common/scope.ts";
 import type { Channel } from "../wire/call-network.ts";
-import { iterateFrames } from "../wire/records/frame-records.ts";
-import type { FoundAppend, OpenProducer, ProducerOpened } from "../wire/messages/log-messages.ts";
+import type { ProducerOpened } from "../wire/messages/log-messages.ts";
 import { type AppendBuffer, markWritten } from "./append-buffer.ts";
-import { AppendStream, type BatchSender, isFinal, LeaderLivenessCheck } from "./append-stream.ts";
-import { Backoff, type ClientContext } from "./calls.ts";
+import { AppendStream, type BatchSender, LeaderLivenessCheck } from "./append-stream.ts";
+import type { ClientContext } from "./calls.ts";
+import { committedAppends } from "./find-appends.ts";
+import { Retries } from "./retries.ts";
 
 /**
  * The client gives up on a node that does not open a name or stream in this time: it may be paused.
@@ -16,17 +16,16 @@ import { Backoff, type ClientContext } from "./calls.ts";
 const OPEN_TIMEOUT_MS = 3000;
 
 /**
- * A cluster elects a new leader within a few tenths of a second. For this long, the pauses between
- * attempts stay short, because doubling pauses would outlast the election.
+ * A stream is closed after a whole period without an acknowledgement. The next stream brings a new
+ * barrier, so the search for a lost acknowledgement never covers more than two idle periods.
  */
-const ELECTION_MS = 1000;
-const ELECTION_PAUSE_MS = 50;
+const IDLE_PERIOD_MS = 3000;
 
 /**
  * Keeps one stream to the leader open while there is something to append. When a stream is lost,
  * the session
  * 1. opens the next stream under a new epoch,
- * 2. reads the log to find out which of the unacknowledged batches were written,
+ * 2. asks the leader which of the unacknowledged batches were written,
  * 3. sends the other batches again, in order,
  * 4. allows new appends.
  *
@@ -43,15 +42,14 @@ export class ProducerSession {
   readonly #holder: number;
   /** The producer id. For a named producer, it is 0 until the leader has assigned one. */
   #producerId: number;
-  readonly #backoff: Backoff;
   readonly #closing = new Scope();
-  /** The time at which attempts began to fail. Undefined while appends are acknowledged. */
-  #failingSinceMs: number | undefined;
   #lastFailure: LogError | undefined;
   /** The address of the node that opened the latest stream. */
   #uploadsTo: string | undefined;
   /** True if the last stream ended because the leader temporarily accepts no appends. */
   #isRefused = false;
+  /** True if the last stream was closed because it was idle. All its appends were answered. */
+  #wasIdle = false;
   #epoch = 0;
   #running = false;
   /** Resolves with the next sequence when the name is opened for the first time. */
@@ -80,7 +78,6 @@ export class ProducerSession {
     this.#name = name;
     this.#holder = randomProducerId(context.random);
     this.#producerId = name === undefined ? this.#holder : 0;
-    this.#backoff = new Backoff(context.policy, context.random);
   }
 
   /** The error of the last attempt. Undefined once a stream is ready. */
@@ -129,25 +126,25 @@ export class ProducerSession {
 
   /** Opens one stream after another while there is work to do. Never rejects. */
   async #run(): Promise<void> {
-    const { binding, closing, policy, endpoints } = this.#context;
-    let hinted = false;
-    while (this.#isNeeded && !this.#closing.signal.aborted) {
-      const address = endpoints.leaderOrNext();
-      const served = await this.#serve(address).catch((thrown: unknown) => LogError.from(thrown));
+    const { binding, closing } = this.#context;
+    const { signal } = this.#closing;
+    const retries = new Retries(this.#context, "leader");
+    while (this.#isNeeded && !signal.aborted) {
+      const { address } = retries;
+      const served = await this.#serve(address, retries).catch((thrown) => LogError.from(thrown));
+      // The node is not to blame for a stream that the producer has closed.
+      if (this.#wasIdle || signal.aborted) continue;
       const reason = binding.failed(address, served);
-      const named = endpoints.leaderFailed(address, reason);
+      const end = retries.failed(address, reason);
       this.#buffer.dropAbandoned();
       if (!this.#isNeeded) break;
       if (this.#name !== undefined && reason.code === "SEQUENCE_CONFLICT") this.#end(reason);
       if (closing.aborted) this.#end(LogError.from(closing.reason));
-      if (!policy.enabled || isFinal(reason) || this.#ended !== undefined)
-        this.#rejectAll(this.#ended ?? reason);
-      this.#lastFailure = reason;
+      const final = this.#ended ?? end;
+      if (final !== undefined) this.#rejectAll(final);
+      this.#lastFailure = retries.last;
       this.#isRefused = reason.code === "BACKPRESSURE" || reason.code === "STORAGE_FULL";
-      // Skip the pause if the error names the leader, but not twice in a row: two nodes may name
-      // each other.
-      hinted = named && !hinted;
-      if (!hinted) await this.#pause(reason);
+      await retries.pause(reason, signal);
     }
     this.#running = false;
   }
@@ -157,24 +154,18 @@ export class ProducerSession {
     return begins || !this.#buffer.empty;
   }
 
-  #end({ code, message, hint }: LogError): void {
-    this.#ended = new LogError(code, message, { hint });
-  }
-
-  async #pause({ retryAfterMs = 0 }: LogError): Promise<void> {
-    const { clock, scheduler } = this.#context;
-    this.#failingSinceMs ??= clock.nowMs();
-    const electing = clock.nowMs() - this.#failingSinceMs < ELECTION_MS;
-    const pauseMs = this.#backoff.next(electing ? ELECTION_PAUSE_MS : undefined);
-    await sleep(scheduler, Math.max(pauseMs, retryAfterMs), this.#closing.signal).catch(
-      () => undefined,
-    );
+  #end(reason: LogError): void {
+    this.#ended = copyError(reason, { outcome: "failed" });
   }
 
   /** Opens a stream and appends on it. Resolves with the reason when the stream ends. */
-  async #serve(address: string): Promise<LogError> {
+  async #serve(address: string, retries: Retries): Promise<LogError> {
+    // Opening a name costs an entry, and an idle stream has left nothing that must be fenced.
+    const keepsEpoch = this.#wasIdle && this.#name !== undefined;
+    this.#wasIdle = false;
     const channel = await this.#context.binding.channel(address, this.#closing.signal);
-    const open = await this.#nextEpoch(channel, address);
+    if (!keepsEpoch) await this.#nextEpoch(channel, address);
+    const open = { producerId: this.#producerId, producerEpoch: this.#epoch };
     const stream = new AppendStream(
       this.#context,
       address,
@@ -198,23 +189,33 @@ export class ProducerSession {
       this.#lastFailure = undefined;
       this.#sender.stream = stream;
       this.#sender.schedule();
+      // A producer without retries never searches.
+      if (this.#context.policy.enabled)
+        this.#closeWhenIdle(stream, scope.signal).catch(() => undefined);
       return await stream.ended;
     } catch (thrown) {
       return LogError.from(thrown);
     } finally {
       this.#sender.stream = undefined;
-      if (stream.acknowledged) {
-        this.#backoff.reset();
-        this.#failingSinceMs = undefined;
-      }
+      if (stream.acknowledged) retries.reset();
       stream.cancel(new LogError("ABORTED", "the stream is not needed any more"));
     }
   }
 
-  async #nextEpoch(channel: Channel, address: string): Promise<OpenProducer> {
+  /** @throws LogError the reason of the signal, if the stream ends before it is idle */
+  async #closeWhenIdle(stream: AppendStream, signal: AbortSignal): Promise<void> {
+    let acknowledgedEnd: number;
+    do {
+      acknowledgedEnd = this.#buffer.acknowledgedEnd;
+      await sleep(this.#context.background, IDLE_PERIOD_MS, signal);
+    } while (!this.#buffer.empty || this.#buffer.acknowledgedEnd > acknowledgedEnd);
+    this.#wasIdle = true;
+    stream.close();
+  }
+
+  async #nextEpoch(channel: Channel, address: string): Promise<void> {
     if (this.#name === undefined) this.#epoch++;
     else await this.#openName(channel, address, this.#name);
-    return { producerId: this.#producerId, producerEpoch: this.#epoch };
   }
 
   /**
@@ -229,10 +230,9 @@ export class ProducerSession {
     const request = { name, holder: this.#holder, resumes: this.#producerId !== 0 };
     const opening = channel.unary("OpenName", request, scope.signal, true);
     const opened = await opening.catch((thrown: unknown) => {
-      const { code, hint, leader, message, term } = LogError.from(thrown);
       // Opening a name twice is harmless, so an unknown outcome can be reported as a failure.
-      const error = new LogError(code, message, { hint, leader, term });
-      if (code === "PRODUCER_FENCED") this.#end(error);
+      const error = copyError(LogError.from(thrown), { outcome: "failed" });
+      if (error.code === "PRODUCER_FENCED") this.#end(error);
       throw error;
     });
     if (this.#producerId !== 0 && opened.producerId !== this.#producerId)
@@ -264,14 +264,15 @@ export class ProducerSession {
   }
 
   /**
-   * Reads the log to find out which of the unacknowledged batches were written. A batch that is not
+   * Finds out which of the unacknowledged batches were written. A batch that is not
    * found below the barrier will never be written. Throws if this node cannot serve the read.
    */
   async #resolveUnknown(channel: Channel, barrier: number, signal: AbortSignal): Promise<void> {
     if (![...this.#buffer.sent()].some(({ maybeWritten }) => maybeWritten)) return;
     const from = Math.max(this.#buffer.acknowledgedEnd, this.#barrier);
+    const search = { producerId: this.#producerId, from, barrier };
     try {
-      for await (const found of this.#committedAppends(channel, from, barrier, signal))
+      for await (const found of committedAppends(channel, search, signal))
         this.#buffer.acknowledge(found.sequence, found.offset, found.term, found.index);
     } catch (thrown) {
       const error = LogError.from(thrown);
@@ -283,76 +284,11 @@ export class ProducerSession {
       }
       // That part of the log is gone. Only batches that were certainly not written are sent again.
       const message = "the log was trimmed before the append's outcome could be read";
-      const { logStartOffset } = error;
-      const lost = new LogError(error.code, message, { outcome: "unknown", logStartOffset });
+      const lost = copyError(error, { message, outcome: "unknown", hint: undefined });
       for (const batch of this.#buffer.sent())
         if (batch.maybeWritten) this.#buffer.reject(batch, lost);
     }
     for (const batch of this.#buffer.sent()) markWritten(batch, false);
-  }
-
-  /** Yields this producer's committed appends from the offset `from` up to the barrier. */
-  async *#committedAppends(
-    channel: Channel,
-    from: number,
-    barrier: number,
-    signal: AbortSignal,
-  ): AsyncGenerator<FoundAppend, void, void> {
-    try {
-      for await (const header of this.#committedHeaders(channel, from, barrier, signal)) {
-        const { producer, baseOffset: offset, term, index } = header;
-        if (producer?.id === this.#producerId)
-          yield { sequence: producer.sequence, offset, term, index };
-      }
-    } catch (thrown) {
-      if (LogError.from(thrown).code !== "PERMISSION_DENIED") throw thrown;
-      yield* this.#foundAppends(channel, from, barrier, signal);
-    }
-  }
-
-  /** Asks the node to find the committed appends, for a client that may append but not read. */
-  async *#foundAppends(
-    channel: Channel,
-    from: number,
-    barrier: number,
-    signal: AbortSignal,
-  ): AsyncGenerator<FoundAppend, void, void> {
-    for (let fromOffset = from; fromOffset < barrier; ) {
-      const request = { producerId: this.#producerId, fromOffset };
-      const found = await channel.unary("FindAppends", request, signal);
-      if (found.compactedTo > from) throw compacted(from, found.compactedTo);
-      yield* found.appends;
-      fromOffset = found.nextOffset;
-    }
-  }
-
-  /**
-   * Yields the headers of all committed entries from `from` up to the barrier. It waits until the
-   * node's high watermark reaches the barrier, because only then is a missing entry known to be
-   * missing.
-   */
-  async *#committedHeaders(
-    channel: Channel,
-    from: number,
-    barrier: number,
-    signal: AbortSignal,
-  ): AsyncGenerator<FrameHeader, void, void> {
-    if (from >= barrier) return;
-    const request = {
-      fromOffset: from,
-      consistency: "CONSISTENCY_LINEARIZABLE",
-      rawFrames: true,
-      maxBytes: 0,
-    } as const;
-    for await (const message of channel.serverStream("Tail", request, signal)) {
-      const { frames, compactedTo } = message;
-      if (compactedTo > from) throw compacted(from, compactedTo);
-      for (const { header } of iterateFrames(frames)) {
-        if (header.baseOffset >= barrier) return;
-        yield header;
-        if (header.baseOffset + header.recordCount >= barrier) return;
-      }
-    }
   }
 
   /** Resends the batches that are not in the log, in order and with the same sequences. */
@@ -364,21 +300,13 @@ export class ProducerSession {
     }
   }
 
-  #rejectAll({ code, message, leader, term, hint }: LogError): void {
-    const details = { leader, term, hint };
-    const unknown = new LogError(code, message, { ...details, outcome: "unknown" });
-    const failed = new LogError(code, message, details);
-    this.#buffer.rejectAll(failed, unknown);
+  #rejectAll(reason: LogError): void {
+    const failed = copyError(reason, { outcome: "failed" });
+    this.#buffer.rejectAll(failed, copyError(reason, { outcome: "unknown" }));
     if (this.#producerId !== 0) return;
     this.#beginning?.reject(failed);
     this.#beginning = undefined;
   }
-}
-
-/** The error for a compacted range, in which a missing record may have been written and removed. */
-function compacted(from: number, logStartOffset: number): LogError {
-  const message = `the log from offset ${from} on is compacted`;
-  return new LogError("OFFSET_TRIMMED", message, { logStartOffset });
 }
 
 /**

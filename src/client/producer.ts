@@ -1,5 +1,5 @@
 import { countHolding } from "../common/binary-search.ts";
-import { type ErrorCode, LogError } from "../common/errors.ts";
+import { copyError, type ErrorCode, LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
 import type { Cancel } from "../common/ports.ts";
 import { abortError, within } from "../common/scope.ts";
@@ -18,7 +18,6 @@ import {
   type CallOptions,
   checkCallOptions,
   type ClientContext,
-  gaveUp,
   openScope,
   sawEnd,
 } from "./calls.ts";
@@ -32,6 +31,7 @@ import { refuseOtherLog } from "./log-option.ts";
 import type { Names } from "./mistakes.ts";
 import { ProducerSession } from "./producer-session.ts";
 import { type Appendable, type Codec, encodeInputs, plainValues } from "./record.ts";
+import { gaveUp } from "./retries.ts";
 import { TimeSlice } from "./time-slice.ts";
 
 export interface AppendOptions extends CallOptions, ConditionOptions {
@@ -435,7 +435,7 @@ export class LogProducer<V> implements Producer<V> {
       : "it was never sent";
     const outcome = sent ? "unknown" : "failed";
     const cause = last ?? why.cause;
-    this.#buffer.giveUp(append, new LogError(why.code, why.message, { outcome, hint, cause }));
+    this.#buffer.giveUp(append, copyError(why, { outcome, hint, cause }));
   }
 
   async #wait(condition: () => boolean, options: CallOptions): Promise<void> {

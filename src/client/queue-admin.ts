@@ -18,9 +18,9 @@ import {
   type CallOptions,
   type ClientContext,
   openScope,
-  worthRetrying,
 } from "./calls.ts";
 import type { Signatures } from "./mistakes.ts";
+import { isFinal } from "./retries.ts";
 
 /** The calls of {@link Admin} that concern queues. */
 export interface QueueAdmin {
@@ -91,8 +91,7 @@ export function createQueueAdmin(context: ClientContext, atLeader: AtLeader): Qu
       );
     } catch (thrown) {
       const error = LogError.from(thrown);
-      const mayPass = worthRetrying(error) || error.code === "TIMEOUT";
-      if (!mayPass && reasonOf(error) !== "nodeTooOld") throw error;
+      if (isFinal(error) && reasonOf(error) !== "nodeTooOld") throw error;
       return await callCluster(context, "read", "Queues", { queue }, { ...options, signal });
     }
   };

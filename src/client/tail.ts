@@ -1,6 +1,6 @@
-import { LogError } from "../common/errors.ts";
+import { copyError, LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
-import { Scope, sleep } from "../common/scope.ts";
+import { Scope } from "../common/scope.ts";
 import { iterateFrames } from "../wire/records/frame-records.ts";
 import type {
   OffsetsResponse,
@@ -11,14 +11,11 @@ import type {
 import { lostBeginning } from "../wire/read-from.ts";
 import { arrivals } from "./arrivals.ts";
 import {
-  Backoff,
   callCluster,
   type CallOptions,
   checkCallOptions,
   type ClientContext,
-  gaveUp,
   sawEnd,
-  worthRetrying,
 } from "./calls.ts";
 import {
   type BatchesOptions,
@@ -30,6 +27,7 @@ import {
   type TailOptions,
 } from "./read-options.ts";
 import { addRecords, type Codec, codecs, decode, type LogRecord } from "./record.ts";
+import { Retries } from "./retries.ts";
 import { TimeSlice } from "./time-slice.ts";
 
 /** The options of a tail, with those that only views and groups use. */
@@ -73,6 +71,14 @@ export interface Tail<V = Uint8Array> extends AsyncIterable<LogRecord<V>>, Async
   readonly skipped: number;
   /** Ends the running loop. */
   close(): Promise<void>;
+}
+
+/** What one node has done for a tail. */
+interface Attempt {
+  /** The node has advanced the tail, or has no more records. */
+  isServed: boolean;
+  /** An answer has failed the client's checks. No node knows of that, so the program must. */
+  hasBadAnswer: boolean;
 }
 
 interface Unpacked {
@@ -235,42 +241,37 @@ export class TailIterator<V> implements Tail<V> {
 
   /** Reads from one stream after another. Each begins where the previous one broke off. */
   async *#resuming(signal: AbortSignal): AsyncGenerator<LogRecord[], void, void> {
-    const { binding, clock, policy, random, scheduler, endpoints } = this.#context;
-    const backoff = new Backoff(policy, random);
-    let lostMs: number | undefined;
-    const served = (): void => {
-      lostMs = undefined;
-      backoff.reset();
-    };
+    const { policy } = this.#context;
+    const retries = new Retries(this.#context, "member", { patienceMs: policy.maxElapsedMs });
     await this.#lookUp({ signal });
     while (!this.#done) {
-      const address = endpoints.anyMember();
+      const { address } = retries;
+      const from = this.#position;
+      const attempt: Attempt = { isServed: false, hasBadAnswer: false };
       try {
-        for await (const batch of this.#stream(address, signal, served)) {
+        for await (const batch of this.#stream(address, signal, attempt)) {
           if (batch.length > 0) yield batch;
           if (this.#done) return;
         }
         throw new LogError("UNAVAILABLE", "the node ended the stream");
       } catch (thrown) {
         const error = this.#naming(LogError.from(thrown));
-        if (signal.aborted) throw error;
+        if (signal.aborted) {
+          // The next tail with a short time limit shall not end at the same silent node.
+          if (error.code === "TIMEOUT" && !attempt.isServed) retries.failed(address, error);
+          throw error;
+        }
+        // A node may report the end of its log, and then that corruption hides the rest.
+        const isStuck = error.code === "CORRUPT" && this.#position === from;
+        if (attempt.isServed && !isStuck) retries.reset();
         if (await this.#skip(error)) continue;
-        const nowMs = clock.nowMs();
-        lostMs ??= nowMs;
-        this.#checkPatience(binding.failed(address, error), nowMs - lostMs);
-        endpoints.avoid(address);
+        const reason = this.#context.binding.failed(address, error);
+        const end = retries.failed(address, reason);
+        if (end !== undefined || attempt.hasBadAnswer) throw end ?? reason;
+        await retries.pause(reason, signal);
+        signal.throwIfAborted();
       }
-      await sleep(scheduler, backoff.next(), signal);
     }
-  }
-
-  /** @throws `error` if it is permanent, or if no node has served the tail for too long */
-  #checkPatience(error: LogError, lostForMs: number): void {
-    const { policy } = this.#context;
-    const passing = worthRetrying(error) || error.code === "TIMEOUT" || error.code === "ABORTED";
-    if (!policy.enabled || !passing) throw error;
-    if (lostForMs < policy.maxElapsedMs) return;
-    throw gaveUp(new LogError("TIMEOUT", "no node serves the tail"), error, lostForMs);
   }
 
   get #done(): boolean {
@@ -285,10 +286,10 @@ export class TailIterator<V> implements Tail<V> {
    * the offset that it was about to send.
    */
   #naming(error: LogError): LogError {
-    const { code, logStartOffset, hint } = error;
+    const { code, logStartOffset } = error;
     if (code !== "OFFSET_TRIMMED" || (logStartOffset ?? 0) <= (this.#position ?? 0)) return error;
     const message = `offset ${this.#position} is gone; the log starts at ${logStartOffset}`;
-    return new LogError(code, message, { logStartOffset, hint, cause: error });
+    return copyError(error, { message });
   }
 
   /** Moves the position past trimmed records if that is allowed, and returns whether it did. */
@@ -325,11 +326,11 @@ export class TailIterator<V> implements Tail<V> {
     await onSkipped?.(this.#skipped);
   }
 
-  /** Reads from one node. Calls `served` when the node advances the tail or has no more records. */
+  /** Reads from one node, and notes in `attempt` how that goes. */
   async *#stream(
     address: string,
     signal: AbortSignal,
-    served: () => void,
+    attempt: Attempt,
   ): AsyncGenerator<LogRecord[], void, void> {
     const { joinsMessages = false, maxBytes = DEFAULT_MAX_BYTES } = this.#options;
     const from = this.#position ?? 0;
@@ -343,11 +344,12 @@ export class TailIterator<V> implements Tail<V> {
         // An empty first message does not count, because the node may then fail to read.
         const isServed = ({ highWatermark, nextOffset }: TailResponse): boolean =>
           nextOffset > from || nextOffset >= highWatermark;
-        if (messages.some(isServed)) served();
+        attempt.isServed ||= messages.some(isServed);
         if (!this.#begun) await this.#begin(messages[0] as TailResponse);
         const { fault, next, records } = this.#unpack(messages);
         // Filter here too, because an older node filters only by prefix, or not at all.
         yield this.#keys === undefined ? records : records.filter(this.#keys.has);
+        attempt.hasBadAnswer = fault !== undefined;
         if (fault !== undefined) throw fault;
         if (next <= (this.#position ?? 0)) continue;
         // There are no more records before `next`, which may be the end of the tail.
@@ -466,6 +468,7 @@ function decodeInPlace<V>(record: LogRecord, codec: Codec<V>): LogRecord<V> {
   return changed as LogRecord<V>;
 }
 
-function refuseUndecodable(_record: LogRecord, { cause, code, hint, message }: LogError): never {
-  throw new LogError(code, message, { cause, hint: `${hint}; or skip it with onUndecodable` });
+function refuseUndecodable(_record: LogRecord, error: LogError): never {
+  const { cause, hint } = error;
+  throw copyError(error, { cause, hint: `${hint}; or skip it with onUndecodable` });
 }

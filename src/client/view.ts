@@ -1,4 +1,4 @@
-import { LogError } from "../common/errors.ts";
+import { copyError, LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
 import { Scope } from "../common/scope.ts";
 import { Semaphore } from "../common/semaphore.ts";
@@ -236,9 +236,7 @@ export class KeyValueView<V> implements View<V> {
             : { type: "put", key, value, offset };
     } catch (thrown) {
       if (!(thrown instanceof LogError) || thrown.code !== "OFFSET_TRIMMED") throw thrown;
-      const { code, logStartOffset, message } = thrown;
-      const details = { logStartOffset, hint: LIST_AGAIN, cause: thrown };
-      throw errorAbout(this.#context.binding.name, new LogError(code, message, details));
+      throw errorAbout(this.#context.binding.name, copyError(thrown, { hint: LIST_AGAIN }));
     }
   }
 

@@ -1,21 +1,18 @@
-import { LogError } from "../common/errors.ts";
+import { copyError, LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
-import { Scope, sleep } from "../common/scope.ts";
+import { Scope } from "../common/scope.ts";
 import type { JobId, JoinQueue, WorkResponse } from "../wire/messages/log-messages.ts";
-import { isFinal, LeaderLivenessCheck } from "./append-stream.ts";
-import { changed } from "./binding.ts";
-import { Backoff, type ClientContext, gaveUp } from "./calls.ts";
+import { LeaderLivenessCheck } from "./append-stream.ts";
+import type { ClientContext } from "./calls.ts";
 import { HeldJob } from "./job.ts";
 import type { JobRunner } from "./job-runner.ts";
+import { gaveUp, Retries, SETTLED_MS } from "./retries.ts";
 import { TimeSlice } from "./time-slice.ts";
 import { WorkStream } from "./work-stream.ts";
 
 /** The part of a worker's first message that is the same on all its streams. */
 export type WorkerSettings = Omit<JoinQueue, "queueId" | "workerId" | "held">;
-
-/** After a stream that lasted this long, the pauses between attempts begin at their shortest. */
-const SETTLED_MS = 1000;
 
 /**
  * One call of `work`. The worker keeps its jobs when a stream ends: it opens another one, names the
@@ -65,7 +62,7 @@ export class Worker<V> {
     const error = errorAbout(this.#context.binding.name, reason);
     for (const job of jobs) job.take(error);
     const isUnsure = jobs.some(({ outcome }) => outcome !== undefined);
-    throw isUnsure ? changed(error, error.message, { outcome: "unknown" }) : error;
+    throw isUnsure ? copyError(error, { outcome: "unknown" }) : error;
   }
 
   get #isDone(): boolean {
@@ -96,11 +93,10 @@ export class Worker<V> {
 
   /** Opens one stream after the other, and returns the reason why no further one is opened. */
   async #stayJoined(): Promise<LogError> {
-    const { binding, clock, endpoints, policy, random, scheduler } = this.#context;
-    const backoff = new Backoff(policy, random);
-    let address = endpoints.leaderOrNext();
-    let lostMs = clock.nowMs();
-    let hinted = false;
+    const { binding, clock, policy } = this.#context;
+    const limits = { patienceMs: policy.maxElapsedMs, maxPauseMs: this.#settings.leaseMs / 4 };
+    const retries = new Retries(this.#context, "leader", limits);
+    let { address } = retries;
     while (this.#life.error === undefined) {
       const startedMs = clock.nowMs();
       const ended = await this.#serve(address).catch((thrown) => LogError.from(thrown));
@@ -109,22 +105,14 @@ export class Worker<V> {
       if (this.#life.signal.aborted) break;
       if (this.#isDone) return ended;
       const reason = (this.#lastFailure = binding.failed(address, ended));
-      const nowMs = clock.nowMs();
-      if (wasJoined) lostMs = nowMs;
-      if (wasJoined && nowMs - startedMs > SETTLED_MS) backoff.reset();
-      if (isFinal(reason) || !policy.enabled) return reason;
-      if (nowMs - lostMs >= policy.maxElapsedMs)
-        return gaveUp(new LogError("TIMEOUT", "no leader answers"), reason, nowMs - lostMs);
+      if (wasJoined && clock.nowMs() - startedMs > SETTLED_MS) retries.reset();
+      else if (wasJoined) retries.renewPatience();
       // The leader keeps the jobs of a broken stream only briefly, so the worker tries it first.
-      if (wasJoined && reason.code === "UNAVAILABLE" && reason.leader === undefined) hinted = false;
-      else {
-        // Skip the pause if the error names the leader, but not twice in a row: two nodes may name
-        // each other.
-        hinted = endpoints.leaderFailed(address, reason) && !hinted;
-        address = endpoints.leaderOrNext();
-      }
-      const pauseMs = hinted ? 0 : backoff.next(this.#settings.leaseMs / 4);
-      if (pauseMs > 0) await sleep(scheduler, pauseMs, this.#life.signal).catch(() => undefined);
+      const stays = wasJoined && reason.code === "UNAVAILABLE" && reason.leader === undefined;
+      const end = retries.failed(stays ? undefined : address, reason);
+      if (end !== undefined) return end;
+      if (!stays) address = retries.address;
+      await retries.pause(reason, this.#life.signal);
     }
     return this.#life.error as LogError;
   }

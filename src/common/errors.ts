@@ -107,6 +107,25 @@ export class LogError extends Error {
   }
 }
 
+/** Copies an error with some fields replaced. By default, the original is the cause of the copy. */
+export function copyError(
+  error: LogError,
+  { message = error.message, ...changes }: LogErrorDetails & { readonly message?: string },
+): LogError {
+  // The type makes the compiler ask for every field that is added later.
+  const same: Required<LogErrorDetails> = {
+    outcome: error.outcome,
+    leader: error.leader,
+    term: error.term,
+    logStartOffset: error.logStartOffset,
+    actualOffset: error.actualOffset,
+    retryAfterMs: error.retryAfterMs,
+    hint: error.hint,
+    cause: error,
+  };
+  return new LogError(error.code, message, { ...same, ...changes });
+}
+
 /** A part of the message for a failed TLS handshake, unless the connection was just closed. */
 export const NO_TLS = "no TLS connection";
 

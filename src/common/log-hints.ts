@@ -1,5 +1,5 @@
 import { reasonOf, withReason } from "./error-reasons.ts";
-import { LogError } from "./errors.ts";
+import { copyError, type LogError } from "./errors.ts";
 import { DEFAULT_LOG_NAME } from "./log-id.ts";
 
 /** Commands that mean the default log unless they have `--log`. */
@@ -54,11 +54,10 @@ export function messageAbout(log: string | undefined, message: string): string {
 /** Returns a copy of the error that names its log in the message and in every advised command. */
 export function errorAbout(log: string | undefined, error: LogError): LogError {
   if (log === undefined || log === DEFAULT_LOG_NAME) return error;
-  const { actualOffset, cause, code, leader, logStartOffset, outcome, retryAfterMs, term } = error;
+  const { cause, code } = error;
   // This message already names the missing log, which may be the source of a group.
   const message = code === "LOG_NOT_FOUND" ? error.message : messageAbout(log, error.message);
   const hint = error.hint && namingLog(error.hint, log);
   if (message === error.message && hint === error.hint) return error;
-  const same = { actualOffset, cause, leader, logStartOffset, outcome, retryAfterMs, term };
-  return withReason(reasonOf(error), new LogError(code, message, { ...same, hint }));
+  return withReason(reasonOf(error), copyError(error, { message, hint, cause }));
 }

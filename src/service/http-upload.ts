@@ -1,6 +1,6 @@
 import { isAscii } from "node:buffer";
 import type { IncomingHttpHeaders } from "node:http";
-import { LogError, type Outcome } from "../common/errors.ts";
+import { copyError, LogError, type Outcome } from "../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
 import type { CursorOpened } from "../runtime/replica/cursors/cursors-api.ts";
 import { JsonObjects } from "../wire/records/json-objects.ts";
@@ -261,8 +261,8 @@ export class Upload {
   }
 }
 
-function mayBeJoined({ code, message, hint }: LogError): LogError {
-  return new LogError(code, message, { hint: `${JOINED_LINES}; otherwise, ${hint}` });
+function mayBeJoined(error: LogError): LogError {
+  return copyError(error, { hint: `${JOINED_LINES}; otherwise, ${error.hint}` });
 }
 
 function tooLarge(message: string, firstHint = ""): LogError {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { Backoff, retryPolicy } from "../../src/client/calls.ts";
+import { Backoff, retryPolicy } from "../../src/client/retries.ts";
 import { Endpoints } from "../../src/client/endpoints.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { seededRandom } from "../../src/common/ports.ts";

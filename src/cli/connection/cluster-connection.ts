@@ -1,6 +1,6 @@
 import type { ClientOptions } from "../../client/index.ts";
 import { notReachable } from "../../common/address.ts";
-import { LogError } from "../../common/errors.ts";
+import { copyError, LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { variablesIn } from "../../runtime/config/variables.ts";
 import { statusWithSegments } from "../../wire/answers/segment-pages.ts";
@@ -132,7 +132,7 @@ export class ClusterConnection {
     const nodeId = this.#advertisers.get(address);
     if (nodeId === undefined || error.code !== "UNAVAILABLE") return error;
     const { message, hint } = notReachable(nodeId, address, error.message);
-    return new LogError(error.code, message, { hint: error.hint ?? hint, cause: error });
+    return copyError(error, { message, hint: error.hint ?? hint });
   }
 
   /**

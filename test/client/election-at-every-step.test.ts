@@ -1,0 +1,50 @@
+import { describe, expect, it } from "vitest";
+import { cutOff, killed, type NodeFault, paused, startFaultRig } from "./fault-rig.ts";
+import { PUBLIC_CALLS, tryCall } from "./public-calls.ts";
+
+/** The leader has done the work for the client's latest message, and its answer is lost. */
+const LOSES_ANSWER = "killed before its answer arrives";
+
+const FAULTS: readonly (readonly [what: string, firstEndpoint: string, fault: NodeFault])[] = [
+  ["killed", "n2", killed],
+  [LOSES_ANSWER, "n1", killed],
+  ["cut off", "n1", cutOff],
+  ["paused", "n1", paused],
+];
+
+describe.each(FAULTS)("If the leader is %s, a client that begins at %s", (what, first, fault) => {
+  it.each(Object.entries(PUBLIC_CALLS))("succeeds at every step of %s", async (_name, call) => {
+    const rig = await startFaultRig();
+    const { cluster, simulation } = rig;
+    const failures: string[] = [];
+    let step = 0;
+    for (; ; step++) {
+      const leader = await rig.lead("n1");
+      const caller = rig.caller(...new Set([first, "n1", "n2", "n3"]));
+      const { link } = caller.host;
+      const messages: string[] = [];
+      let repair: (() => void) | undefined;
+      const strike = (): void => {
+        repair = fault(simulation, leader);
+      };
+      link.observer = {
+        sent(name) {
+          if (messages.push(name) !== step + 1) return;
+          if (what !== LOSES_ANSWER) return simulation.time.plan(0, strike);
+          // A request takes at most a millisecond.
+          simulation.time.plan(1, () => (link.isCut = (address) => address === "n1"));
+          simulation.time.plan(100, strike);
+        },
+      };
+      await cluster
+        .result(tryCall(rig, caller, call))
+        .catch((thrown) => failures.push(`at ${messages[step]} (${step}): ${String(thrown)}`));
+      caller.host.process.end();
+      if (messages.length <= step) break;
+      await cluster.until("the fault has begun", () => repair !== undefined);
+      repair?.();
+    }
+    expect(failures).toEqual([]);
+    expect(step).toBeGreaterThan(4);
+  });
+});

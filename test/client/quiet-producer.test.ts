@@ -1,0 +1,68 @@
+import { describe, expect, it } from "vitest";
+import { LogError } from "../../src/common/errors.ts";
+import { killed, startFaultRig } from "./fault-rig.ts";
+
+/** A producer appends one record, and is quiet while another one appends fifty. */
+async function quietProducer(name?: string) {
+  const { caller, cluster, simulation } = await startFaultRig();
+  const { connect, host } = caller("n1", "n2", "n3");
+  const producer = (await cluster.result(connect())).producer({ name });
+  const other = await cluster.result(caller("n2", "n3").connect());
+  const calls: string[] = [];
+  let losesAnswer = false;
+  host.link.observer = {
+    sent(call, _address, request) {
+      calls.push("fromOffset" in request ? `${call} from ${Number(request.fromOffset)}` : call);
+      if (!losesAnswer || !("open" in request) || request.open !== null) return;
+      losesAnswer = false;
+      simulation.time.plan(1, () => (host.link.isCut = (address) => address === "n1"));
+      simulation.time.plan(100, () => killed(simulation, cluster.host("n1")));
+    },
+  };
+  await cluster.result(producer.append("first"));
+  await cluster.result(other.producer().appendBatch(Array.from({ length: 50 }, () => "other")));
+  await simulation.runFor(7000);
+  calls.length = 0;
+  /** Appends a record whose acknowledgement is lost, and returns the searches for it. */
+  const searches = async (): Promise<string[]> => {
+    losesAnswer = true;
+    expect(await cluster.result(producer.append("second"))).toMatchObject({ offset: 51 });
+    expect(await cluster.result(other.offsets())).toMatchObject({ highWatermark: 52 });
+    return calls.filter((call) => call.includes(" from "));
+  };
+  return { calls, cluster, other, producer, searches };
+}
+
+describe("A producer that has been quiet", () => {
+  it.each([undefined, "named"])("lets the node search only new records (name %s)", async (name) => {
+    const { searches } = await quietProducer(name);
+    expect(await searches()).toEqual(["FindAppends from 51"]);
+  });
+
+  it("learns an outcome although a trim has passed its last acknowledgement", async () => {
+    const { cluster, other, searches } = await quietProducer();
+    await cluster.result(other.admin.trim(51));
+    expect(await searches()).toHaveLength(1);
+  });
+
+  it("reads the log itself if the node is too old to search", async () => {
+    const { cluster, searches } = await quietProducer();
+    const FindAppends = () => Promise.reject(new LogError("INVALID_ARGUMENT", "no such call"));
+    for (const { service } of cluster.simulation.hosts)
+      Object.assign(service?.handlers ?? {}, { FindAppends });
+    expect(await searches()).toEqual(["FindAppends from 51", "Tail from 51"]);
+  });
+
+  it("continues at its leader without opening its name again", async () => {
+    const { calls, cluster, producer } = await quietProducer("named");
+    await cluster.result(producer.append("second"));
+    expect(calls).toEqual(["AppendStream", "AppendStream"]);
+  });
+
+  it("is fenced if another program has taken its name meanwhile", async () => {
+    const { cluster, other, producer } = await quietProducer("named");
+    await cluster.result(other.producer({ name: "named" }).lastSequence);
+    const append = cluster.result(producer.append("second"));
+    await expect(append).rejects.toMatchObject({ code: "PRODUCER_FENCED", outcome: "failed" });
+  });
+});

@@ -56,6 +56,8 @@ export interface LogApi extends LogRef {
   trace(afterSeq?: number): readonly TraceEvent[];
   /** True while this node can serve appends or knows the leader. */
   readonly healthy: boolean;
+  /** The reason why this replica does not keep up with the others, if any. */
+  readonly behind?: string | undefined;
   /**
    * Calls `listener` at every change of role, leader or readiness. Returns a function that removes
    * the listener.

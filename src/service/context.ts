@@ -107,6 +107,8 @@ type StreamKind = (typeof STREAM_KINDS)[number];
  * long-lived signal would keep the memory of every call.)
  */
 export class OpenCalls {
+  /** Called whenever a call begins to need a leader. */
+  onLeaderNeeded: (() => void) | undefined;
   readonly #controllers = new Map<AbortSignal, AbortController>();
   readonly #streams = new Map<AbortSignal, StreamKind>();
   readonly #needLeader = new Set<AbortSignal>();
@@ -158,9 +160,14 @@ export class OpenCalls {
     return [...this.#readers.values()];
   }
 
-  /** Marks a call to be ended when this node loses contact with the leader. */
+  /** Marks a call to be ended when this node loses contact with the leader, or stays behind. */
   needLeader(signal: AbortSignal): void {
     if (this.#controllers.has(signal)) this.#needLeader.add(signal);
+    this.onLeaderNeeded?.();
+  }
+
+  get isLeaderNeeded(): boolean {
+    return this.#needLeader.size > 0;
   }
 
   /** Ends the calls that need a leader. */

@@ -53,9 +53,11 @@ export class ServedLogs {
     const calls = new OpenCalls();
     const context = { ...this.#shared, log, calls, metrics: new ServiceMetrics(registry, calls) };
     const endWatch = watchLeader(context);
+    const endLagWatch = watchLag(context);
     const end = (reason: LogError): void => {
       this.#served.delete(log);
       endWatch();
+      endLagWatch();
       calls.close(reason);
     };
     log.deleted.addEventListener("abort", () => end(LogError.from(log.deleted.reason)));
@@ -92,6 +94,34 @@ function watchLeader({ log, scheduler, calls }: ServiceContext): () => void {
   check();
   return () => {
     unsubscribe();
+    cancel?.();
+  };
+}
+
+/**
+ * Ends the calls that need a leader when this follower is behind at two checks in a row. With a
+ * full or hanging disk it still hears the leader, but its tails would never get another record.
+ * @returns a function that stops watching
+ */
+function watchLag({ log, scheduler, calls }: ServiceContext): () => void {
+  let cancel: Cancel | undefined;
+  const checkLater = (wasBehind: boolean): void => {
+    cancel ??= scheduler.after(LEADERLESS_PATIENCE_MS, () => {
+      cancel = undefined;
+      const { behind, healthy, nodeId } = log;
+      const isBehind = healthy && behind !== undefined && log.status().raft?.role === "follower";
+      if (isBehind && wasBehind)
+        calls.leaderLost(
+          new LogError("UNAVAILABLE", `${nodeId} is behind the leader: ${behind}`, {
+            hint: "tail from another node, or with consistency local",
+          }),
+        );
+      if (calls.isLeaderNeeded) checkLater(isBehind);
+    });
+  };
+  calls.onLeaderNeeded = () => checkLater(false);
+  return () => {
+    calls.onLeaderNeeded = undefined;
     cancel?.();
   };
 }

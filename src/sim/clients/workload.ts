@@ -1,5 +1,5 @@
 import { isDefaultLog, sequenceOf } from "../../common/log-id.ts";
-import { type Random, randomInteger } from "../../common/ports.ts";
+import { type Random, randomInteger, seededRandom } from "../../common/ports.ts";
 import type { SimHost } from "../cluster/host.ts";
 import type { SimLog } from "../cluster/sim-log.ts";
 import type { Simulation } from "../cluster/simulation.ts";
@@ -16,7 +16,7 @@ import { Reader } from "./reader.ts";
 import { Follower, KeyClient, SessionClient } from "./readers.ts";
 import { SingleCalls } from "./single-calls.ts";
 import { JobWorker, QueueOperator } from "./workers.ts";
-import { NamedWriter, PlainWriter } from "./writers.ts";
+import { NamedWriter, PlainWriter, QuietWriter } from "./writers.ts";
 
 /** The fraction of the clients' messages that are delayed for seconds. */
 const STUCK_SHARE = 0.001;
@@ -125,6 +125,7 @@ export class Workload {
     const { keys, logs, maintenance, names, settings } = operations.simulation.options;
     const programs: Worker[] = [
       new PlainWriter("p1", operations, fast),
+      new QuietWriter("q1", operations, fast, seededRandom(operations.simulation.seed ^ 0x9e_1e7)),
       new Importer("i1", operations, () => 4 * pace.maxPauseMs, false),
       new SessionClient("s1", operations, slower),
       new Follower("t1", operations, slower),

@@ -88,6 +88,23 @@ export class PlainWriter extends Writer {
   }
 }
 
+/** The fraction of a quiet writer's appends after which it rests. */
+const REST_SHARE = 0.3;
+/** The rests end before, around and after the time at which a producer closes an idle stream. */
+const REST_MS_MIN = 4000;
+const REST_MS_MAX = 8000;
+
+/** Appends a few batches, and then rests while the others write. */
+export class QuietWriter extends PlainWriter {
+  protected override async think(run: Run): Promise<void> {
+    const { operations, random } = this;
+    const restMs = random.next() < REST_SHARE ? randomInteger(random, REST_MS_MIN, REST_MS_MAX) : 0;
+    const endMs = operations.nowMs + restMs;
+    do await super.think(run);
+    while (operations.nowMs < endMs && !operations.stopped);
+  }
+}
+
 /** A named writer crashes within this time after its start. */
 const CRASH_WITHIN_MS = 10_000;
 /** The fraction of inputs that are appended only at an expected offset. */

@@ -75,6 +75,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/cli/wait.test.ts",
   "test/cli/watching.test.ts",
   "test/client/busy-member.test.ts",
+  "test/client/election-at-every-step.test.ts",
   "test/client/group-races.test.ts",
   "test/client/group-source.test.ts",
   "test/client/logs.test.ts",

@@ -34,6 +34,7 @@ import {
   type ClientContext,
   logIdOf,
   openScope,
+  unlessMade,
 } from "./calls.ts";
 import { turnToLeader } from "./find-leader.ts";
 import { sourceContext, storedSource } from "./group-source.ts";
@@ -352,7 +353,11 @@ function uncheckedAdmin(context: ClientContext): Admin {
     seekGroup: (group, from, options = {}) => seekGroup(context, group, from, options),
     async forgetName(kind, name, options) {
       const keeper = kind === "kafkaGroup" ? cluster : context;
-      await callCluster(keeper, "change", "ForgetName", { kind, name }, options);
+      const change = callCluster(keeper, "change", "ForgetName", { kind, name }, options);
+      await unlessMade(change, async () => {
+        const { names } = await confirmedNames(keeper, options ?? {});
+        return !names.some((one) => one.kind === kind && (one.name ?? name) === name);
+      });
     },
     segments: (options = {}) =>
       atMember(context, options, (channel, signal) =>
@@ -661,7 +666,7 @@ async function atMember<Answer>(
 
 /**
  * Fetches the status of all members. A node that is cut off takes the others to be down, so if it
- * sees no leader, the leader is asked instead.
+ * sees no leader or no majority, the leader is asked instead.
  */
 async function bestStatus(
   context: ClientContext,
@@ -669,8 +674,9 @@ async function bestStatus(
   fetch: () => Promise<readonly WireNodeStatus[]>,
 ): Promise<ClusterStatus> {
   const nodes = await fetch();
-  const has = (wanted: MemberRole): boolean => nodes.some(({ role }) => role === wanted);
-  const mayBeCutOff = has("down") && !has("leader") && context.policy.enabled;
+  const down = nodes.filter(({ role }) => role === "down").length;
+  const seesLeader = nodes.some(({ role }) => role === "leader");
+  const mayBeCutOff = context.policy.enabled && (seesLeader ? 2 * down > nodes.length : down > 0);
   const asksAgain = mayBeCutOff && (await turnToLeader(context, signal));
   return clusterStatus(asksAgain ? await fetch().catch(() => nodes) : nodes);
 }

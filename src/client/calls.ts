@@ -126,6 +126,25 @@ export async function callCluster<Name extends UnaryName>(
 }
 
 /**
+ * Waits for a change that the leader refuses if it has been made already, such as a deletion. After
+ * a lost answer, the refusal may be due to the client's own first attempt. The change counts as
+ * made if `isMade` confirms that, and the result is undefined.
+ */
+export async function unlessMade<T>(
+  change: Promise<T>,
+  isMade: () => Promise<boolean>,
+): Promise<T | undefined> {
+  try {
+    return await change;
+  } catch (thrown) {
+    const { code, outcome } = LogError.from(thrown);
+    const mayBeMade = code === "INVALID_ARGUMENT" && outcome === "unknown";
+    if (mayBeMade && (await isMade().catch(() => false))) return undefined;
+    throw thrown;
+  }
+}
+
+/**
  * Returns the id of the context's log, which is empty for the default log.
  * @throws LogError LOG_NOT_FOUND
  */

@@ -24,7 +24,8 @@ export async function askIfLeader(
 export async function turnToLeader(context: ClientContext, signal: AbortSignal): Promise<boolean> {
   const addresses = [...context.endpoints.addresses];
   const answers = await Promise.all(addresses.map((one) => askIfLeader(context, one, signal)));
-  const leader = addresses.find((_, at) => answers[at] !== undefined);
+  const newest = Math.max(...answers.map((answer) => answer?.term ?? 0));
+  const leader = addresses.find((_, at) => answers[at]?.term === newest);
   if (leader !== undefined) context.endpoints.prefer(leader);
   return leader !== undefined;
 }

@@ -5,6 +5,7 @@ import { unknownQueue } from "../common/log-errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
 import { nearest } from "../common/nearest.ts";
 import {
+  type OpenJob,
   type QueueDetails,
   queueDetailsOf,
   type QueueInfo,
@@ -18,6 +19,7 @@ import {
   type CallOptions,
   type ClientContext,
   openScope,
+  unlessMade,
 } from "./calls.ts";
 import type { Signatures } from "./mistakes.ts";
 import { isFinal } from "./retries.ts";
@@ -95,6 +97,19 @@ export function createQueueAdmin(context: ClientContext, atLeader: AtLeader): Qu
       return await callCluster(context, "read", "Queues", { queue }, { ...options, signal });
     }
   };
+  /** Whether the queue has reached all these jobs, and none of them still needs the change. */
+  const areChanged = async (
+    { queue, offsets }: { readonly queue: string; readonly offsets: readonly number[] },
+    needsChange: (job: OpenJob) => boolean,
+    options: CallOptions = {},
+  ): Promise<boolean> => {
+    const answer = await ask(queue, options);
+    const [found] = answer.queues;
+    if (found === undefined || answer.unconfirmed === true || offsets.length === 0) return false;
+    const { jobs, nextOffset } = queueDetailsOf(found, answer);
+    const unchanged = new Set(jobs.filter(needsChange).map(({ offset }) => offset));
+    return offsets.every((offset) => offset < nextOffset && !unchanged.has(offset));
+  };
   return {
     async queues(options = {}) {
       const answer = await ask(undefined, options);
@@ -115,17 +130,27 @@ export function createQueueAdmin(context: ClientContext, atLeader: AtLeader): Qu
       const offsets = offsetsIn(jobs, ["parked"]);
       const request = { queue: checkedName(queue), offsets, parked: jobs === "parked" };
       if (jobs.length === 0) return 0;
-      return (await callCluster(context, "change", "RetryJobs", request, options)).count;
+      const change = callCluster(context, "change", "RetryJobs", request, options);
+      const isMade = (): Promise<boolean> =>
+        areChanged(request, ({ state }) => state === "parked", options);
+      return (await unlessMade(change, isMade))?.count ?? new Set(offsets).size;
     },
     async dropJobs(queue, jobs, options) {
       const offsets = offsetsIn(jobs, ["parked", "lost"]);
       const which = { offsets, parked: jobs === "parked", lost: jobs === "lost" };
       const request = { queue: checkedName(queue), ...which };
       if (jobs.length === 0) return 0;
-      return (await callCluster(context, "change", "DropJobs", request, options)).count;
+      const change = callCluster(context, "change", "DropJobs", request, options);
+      const isMade = (): Promise<boolean> => areChanged(request, () => true, options);
+      return (await unlessMade(change, isMade))?.count ?? new Set(offsets).size;
     },
     async deleteQueue(name, options) {
-      await callCluster(context, "change", "DeleteQueue", { queue: checkedName(name) }, options);
+      const queue = checkedName(name);
+      const change = callCluster(context, "change", "DeleteQueue", { queue }, options);
+      await unlessMade(change, async () => {
+        const { queues, unconfirmed } = await ask(queue, options ?? {});
+        return queues.length === 0 && unconfirmed !== true;
+      });
     },
   };
 }

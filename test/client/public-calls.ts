@@ -37,7 +37,9 @@ async function workOnce(log: Log, name: string, offset: number, fails = false): 
     stop.abort();
     if (fails) throw new Error("the job fails");
   };
-  const options = { signal: stop.signal, maxAttempts: 1, onFailure: () => undefined };
+  // If the answer to a first join is lost, a job that was dealt meanwhile has used one attempt.
+  const maxAttempts = fails ? 1 : 2;
+  const options = { signal: stop.signal, maxAttempts, onFailure: () => undefined };
   await log.queue(name, { from: { offset } }).work(handler, options);
   expect(handled).toEqual([offset]);
 }
@@ -142,7 +144,7 @@ export const PUBLIC_CALLS: Readonly<Record<string, PublicCall>> = {
   },
 };
 
-/** Connects, makes the call and closes the client. Then it checks what the log has gained. */
+/** Connects, makes the call, and checks what the log has gained. */
 export async function tryCall(
   { orders }: FaultRig,
   { connect, host }: Caller,
@@ -152,7 +154,7 @@ export async function tryCall(
   await using producer = orders.producer();
   const { offset } = await producer.append({ key, value: "given" });
   await prepare?.(orders, key, offset);
-  const client = await connect();
-  await run({ client, host, log: client.log("orders"), key, offset }).finally(() => client.close());
+  await using client = await connect();
+  await run({ client, host, log: client.log("orders"), key, offset });
   expect(await valuesOf(orders, { from: { offset } })).toEqual(["given", ...writes]);
 }

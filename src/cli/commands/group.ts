@@ -173,7 +173,6 @@ async function endOfSource(
   log: Log,
   { group, source }: { readonly group: string; readonly source?: string | undefined },
 ): Promise<number> {
-  // This call waits for a leader, which `admin.names()` does not.
   const own = await log.offsets();
   const name = source ?? (await log.admin.names()).groups.find((one) => one.name === group)?.source;
   // If the source is deleted or hidden, the seek itself reports the error.

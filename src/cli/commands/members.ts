@@ -3,7 +3,7 @@ import { type ClusterArguments, clusterFlags, withClient } from "../connection/c
 import { defineCommand, type OutputArguments } from "../command.ts";
 import { EXIT } from "../failure.ts";
 import { noteOn } from "../members/member-text.ts";
-import { membersAfterElection, untilLeft, untilVoter } from "../members/until-changed.ts";
+import { untilLeft, untilVoter } from "../members/until-changed.ts";
 import { asTable, printObject, printRows } from "../output/output.ts";
 import { say, sayWhileWaiting } from "../output/terminal.ts";
 
@@ -68,7 +68,7 @@ async function change(
     if (promotes) await untilVoter(client, nodeId, args.timeout);
     const members =
       replaces === undefined
-        ? await membersAfterElection(admin, args.timeout)
+        ? await admin.members()
         : await untilLeft(admin, replaces, args.timeout);
     await printMembers(args, members);
   });

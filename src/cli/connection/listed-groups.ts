@@ -72,7 +72,5 @@ export async function checkOnlyTopic(client: Client, group: string, log: string)
 }
 
 async function positionsOf(client: Client, group: string): Promise<readonly ListedGroup[]> {
-  // This call waits for a leader, which `admin.names()` does not.
-  await client.offsets();
   return (await listGroups(client, client)).filter(({ kafka, name }) => kafka && name === group);
 }

@@ -74,7 +74,7 @@ export async function untilLeft(
   let progressMs = Date.now();
   let logsLeft = Number.POSITIVE_INFINITY;
   for (; ; await sleep(LOOK_EVERY_MS)) {
-    const members = await membersAfterElection(admin, timeoutMs);
+    const members = await admin.members({ timeoutMs });
     const found = members.find((one) => one.nodeId === nodeId);
     if (found?.role !== "is being removed") return members;
     const { awaitedBy } = found;
@@ -90,22 +90,6 @@ export async function untilLeft(
         "`balsa check` finds a log without a leader",
     );
   }
-}
-
-/**
- * Lists the members, and retries during an election. The change is already made, so an election
- * that follows it must not fail the command.
- */
-export async function membersAfterElection(
-  admin: Admin,
-  timeoutMs: number,
-): Promise<readonly ClusterMember[]> {
-  for (const endMs = Date.now() + timeoutMs; ; await sleep(LOOK_EVERY_MS))
-    try {
-      return await admin.members();
-    } catch (thrown) {
-      if (!LogError.from(thrown).retryable || Date.now() >= endMs) throw thrown;
-    }
 }
 
 /**

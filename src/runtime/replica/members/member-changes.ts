@@ -1,6 +1,6 @@
 import { assert } from "../../../common/assert.ts";
 import type { LogIndex, NodeId } from "../../../common/brand.ts";
-import { LogError } from "../../../common/errors.ts";
+import { copyError, LogError } from "../../../common/errors.ts";
 import {
   type Membership,
   membersOf,
@@ -369,10 +369,9 @@ export class MemberChanges implements MembersApi {
 }
 
 function undecided(cause: LogError): LogError {
-  const { code, leader, outcome, term } = cause;
   const message = "the leadership was lost before the change of the members ended";
   const hint = "`balsa members list` shows whether it was made";
-  return new LogError(code, message, { outcome, leader, term, hint, cause });
+  return copyError(cause, { message, hint });
 }
 
 function isConnected(

@@ -1,4 +1,5 @@
 import type { NodeId } from "../common/brand.ts";
+import type { NodeLimits } from "../common/node-limits.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import type { NodeOptions, NodePorts } from "../runtime/context.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../statemachine/settings.ts";
@@ -51,8 +52,16 @@ export interface SimulationOptions {
   readonly queues?: boolean | undefined;
   /** If true, nodes have the Kafka port, and the clients include Kafka clients. */
   readonly kafka?: boolean | undefined;
+  /** If omitted, the nodes have the limits of production, which no run reaches. */
+  readonly limits?: DrawnLimits | undefined;
   /** A test may replace what a node gets from the simulation. */
   readonly ports?: (nodeId: NodeId, ports: NodePorts) => NodePorts;
+}
+
+/** The limits of a node, with those budgets that are settings. */
+interface DrawnLimits extends NodeLimits {
+  readonly inflightBytes: number;
+  readonly remoteCacheBytes: number;
 }
 
 const ELECTION_TIMEOUT_MS_MIN = 500;
@@ -99,6 +108,37 @@ export function drawSimulationOptions(random: Random, nodes: number): Simulation
     scrubBytesPerSecond: oneOf(2048, 16_384),
     heartbeatIntervalMs: oneOf(HEARTBEAT_INTERVAL_MS, 150, 200),
     journalBytes: oneOf(64 << 10, 256 << 10, 1 << 20),
+  };
+}
+
+/** Draws limits that a few small records reach. A new limit does not compile until it is here. */
+export function drawLimits(random: Random): DrawnLimits {
+  const oneOf = chooser(random);
+  const streamPendingBytes = oneOf(256, 512, 2048);
+  return {
+    pendingBytes: oneOf(2, 2, 6) * streamPendingBytes,
+    streamPendingBytes,
+    unsentBytes: oneOf(256, 2048, 16_384),
+    outcomeBytes: oneOf(256, 1024, 8192),
+    roundBytes: oneOf(512, 2048, 16_384),
+    jobRecordBytes: oneOf(2048, 8192, 65_536),
+    elections: oneOf(1, 3),
+    snapshotsToPeer: oneOf(1, 2),
+    syncs: oneOf(1, 2, 4),
+    readFiles: oneOf(1, 2, 8),
+    cachedFrameBytes: oneOf(16_384, 65_536, 1 << 20),
+    cachedIndexBytes: oneOf(1024, 65_536),
+    cachedKeyBytes: oneOf(4096, 16_384),
+    orderedKeyBytes: oneOf(1024, 65_536),
+    recentPairs: oneOf(16, 128, 1024),
+    keyReads: oneOf(1, 2),
+    kafkaMemoryBytes: oneOf(16_384, 1 << 20),
+    kafkaOpenRequests: oneOf(1, 2, 8),
+    kafkaReadAheadBytes: oneOf(64, 1024),
+    kafkaReads: oneOf(1, 2),
+    kafkaLookups: oneOf(1, 2),
+    inflightBytes: oneOf(16_384, 65_536),
+    remoteCacheBytes: oneOf(4096, 1 << 20),
   };
 }
 
@@ -194,7 +234,9 @@ export function nodeOptions(
     maxInflightMessages,
     maxAppendEntriesBytes,
     maxUncommittedBytes,
-    maxInflightBytes: 1 << 20,
+    limits: options.limits,
+    maxInflightBytes: options.limits?.inflightBytes ?? 1 << 20,
+    remoteCacheBytes: options.limits?.remoteCacheBytes,
     scrubBytesPerSecond: options.scrubBytesPerSecond,
     // The limit is so low that files are closed and reopened all the time.
     namedLogFiles: 3,

@@ -7,9 +7,11 @@ import { parseMix } from "./faults/mixes.ts";
 import { type FaultKind, Nemesis } from "./faults/nemesis.ts";
 import { attendClosedLogs } from "./faults/closed-logs.ts";
 import { CLOCK_FAULTS } from "./faults/process-faults.ts";
+import { outlastFault } from "./lasting.ts";
 import type { Recovery, Refusal, RunRecord } from "./observations/history.ts";
 import type { SimHost } from "./cluster/host.ts";
 import { NamedLogs } from "./named-logs.ts";
+import type { ProgressRecord } from "./observations/progress-record.ts";
 import { ELECTION_TIMEOUT_MS_MAX, type Planted, type RunOptions } from "./options.ts";
 import { RareStates } from "./rare-states/rare-states.ts";
 import {
@@ -51,6 +53,9 @@ const ANSWERED_MS = 10_000;
  */
 const ELECTIONS_PER_FAULT = 8;
 
+/** Before a permanent fault, the random ones only stir the cluster up, so they get less time. */
+const PRELUDE_SHARE = 1 / 3;
+
 /** A process that ended itself and stayed down. */
 interface Halt {
   readonly nodeId: NodeId;
@@ -88,7 +93,7 @@ export async function runSimulation(
   planted: Planted = {},
   watch: (simulation: Simulation) => void = () => undefined,
 ): Promise<RunResult> {
-  const { seed, nodes, faultsMs } = options;
+  const { seed, nodes } = options;
   const { kinds } = parseMix(options.faults);
   const simulation = createSimulation(options, planted);
   const { hosts } = simulation;
@@ -108,8 +113,7 @@ export async function runSimulation(
   const nemesis = new Nemesis(simulation, { seed, kinds, skip: new Set(options.skip) });
   attendClosedLogs(nemesis);
   rareStates.watchFaults(nemesis.faults);
-  await simulation.runFor(faultsMs);
-  nemesis.stop();
+  const progress = await endureFaults(nemesis, workload, options);
   const { recovered, refusals, mustRecover } = await recoverOrRefuse(nemesis, workload);
   const isEqual = recovered.equalMs !== undefined;
   const namedLogs =
@@ -134,6 +138,7 @@ export async function runSimulation(
   if (hasCorruption) await scrubAll(simulation);
   const { logs, unread } = await readLogs(simulation, simulation.defaultLog);
   const hasCursors = simulation.options.names === true || simulation.options.kafka === true;
+  const pauses = simulation.pauses.finish();
   const record: RunRecord = {
     nodes: hosts.slice(0, nodes).map(({ nodeId }) => nodeId),
     ...operations.history,
@@ -145,10 +150,11 @@ export async function runSimulation(
     faults: nemesis.faults.filter(({ clientsOnly }) => clientsOnly !== true),
     refusals,
     recovery: mustRecover
-      ? { ...recovered, unrepaired, unread, unanswered: calls.unanswered }
+      ? { ...recovered, unrepaired, unread, unanswered: calls.unanswered, pauses }
       : undefined,
     names: hasCursors && isEqual ? namesOf(simulation, simulation.defaultLog) : undefined,
     repeatedNonces: simulation.encryption?.repeated ?? [],
+    progress,
     delays,
     retention: maintenance ? retention.record(operations.trims, sizes) : undefined,
     clocks: { stamps: stamps.stamps, apartMs },
@@ -160,6 +166,18 @@ export async function runSimulation(
   };
   rareStates.finish(record);
   return resultOf(options, record, nemesis, rareStates);
+}
+
+/** Runs until all faults have ended. Returns the progress under a permanent fault, if any. */
+async function endureFaults(
+  nemesis: Nemesis,
+  workload: Workload,
+  { faults, faultsMs }: RunOptions,
+): Promise<ProgressRecord | undefined> {
+  const hasPermanent = parseMix(faults).kinds.some(({ permanent }) => permanent === true);
+  await nemesis.simulation.runFor(hasPermanent ? faultsMs * PRELUDE_SHARE : faultsMs);
+  nemesis.stop();
+  return hasPermanent ? outlastFault(nemesis, workload) : undefined;
 }
 
 function resultOf(

@@ -239,7 +239,7 @@ const OLD_BUGS: readonly {
 ];
 
 /** Leaves out the features that are newer than those seeds, because they change the whole run. */
-const AS_THEN: Planted = { queues: false, keyIndex: undefined, kafka: false };
+const AS_THEN: Planted = { queues: false, keyIndex: undefined, kafka: false, limits: undefined };
 
 async function run(
   seed: number,

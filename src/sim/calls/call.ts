@@ -110,6 +110,7 @@ class NodeSide implements ServerDuplex<object, object> {
   readonly #window: Window;
   #listener: ServerListener<object> | undefined;
   #isPaused = false;
+  #endPause: (() => void) | undefined;
 
   constructor(connection: Connection, headers: CallHeaders, caller: SimCall) {
     this.#connection = connection;
@@ -147,12 +148,15 @@ class NodeSide implements ServerDuplex<object, object> {
   }
 
   pause(): void {
+    if (this.#isPaused || !this.#isOpen) return;
     this.#isPaused = true;
+    this.#endPause = this.#connection.listener.paused?.(this.#headers.name);
   }
 
   resume(): void {
     if (!this.#isPaused) return;
     this.#isPaused = false;
+    this.#endPause?.();
     this.#later(() => this.#read());
   }
 
@@ -178,6 +182,7 @@ class NodeSide implements ServerDuplex<object, object> {
   close(): void {
     if (this.cancelled) return;
     this.cancelled = true;
+    this.#endPause?.();
     for (const listener of this.#onClose) listener();
   }
 

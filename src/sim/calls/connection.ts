@@ -20,6 +20,8 @@ export interface Listener {
   readonly service: NodeService;
   /** Receives the name of each call whose request the node accepts. */
   readonly served?: (name: string) => void;
+  /** Called when the node pauses a stream. It returns the function that ends the pause. */
+  readonly paused?: (name: string) => () => void;
 }
 
 /** While a link is cut, TCP retransmits at this interval. */

@@ -16,6 +16,7 @@ import {
 import { withoutFinalLog } from "./final-log.ts";
 import { history } from "./histories.ts";
 import { oneLeader } from "./leaders.ts";
+import { progress } from "./progress.ts";
 import { newestOfKey, realTime } from "./real-time.ts";
 import { members } from "./members.ts";
 import { catalogue, logMembers, ownLog, titleOf } from "./named-logs.ts";
@@ -110,6 +111,7 @@ export const ALL_CHECKS: readonly Check[] = [
   oneLeader,
   durability,
   liveness,
+  progress,
   notEmpty,
   bounds,
   stability,

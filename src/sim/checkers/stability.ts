@@ -194,13 +194,15 @@ function hasMajority(nodes: readonly NodeId[], stretch: Stretch): boolean {
 
 /** A leader must be elected within this many election timeouts after the last fault. */
 const LEADER_DUE_TIMEOUTS = 3;
+/** Without faults, a node reads from a paused stream again within this time. */
+const LONGEST_PAUSE_MS = 10_000;
 
 export const liveness = defineCheck({
   name: "liveness",
   id: "K16 liveness",
   sentence:
-    "After the faults the cluster elects a leader, acknowledges appends and agrees in time, and " +
-    "every read that reached a running node was answered.",
+    "After the faults the cluster elects a leader, acknowledges appends and agrees in time, " +
+    "every read that reached a running node was answered, and no stream stays paused.",
   skips: ({ recovery }) =>
     recovery === undefined ? ["the run did not record how the cluster recovered"] : [],
   check({ faults = [], recovery, timing }, found) {
@@ -229,6 +231,12 @@ export const liveness = defineCheck({
       });
     }
     for (const request of recovery.unanswered ?? []) found.add(`${request} is never answered`, {});
+    for (const { call, fromMs, nodeId, untilMs } of recovery.pauses ?? [])
+      if (untilMs - Math.max(fromMs, healedMs) > LONGEST_PAUSE_MS)
+        found.add(`${nodeId} leaves a stream of ${call} paused`, {
+          timeMs: fromMs,
+          nodes: [nodeId],
+        });
     for (const file of recovery.unrepaired ?? [])
       found.add(`${file} is still corrupt, and another node could repair it`, {});
     for (const reason of recovery.unread ?? []) found.add(`cannot read the log of ${reason}`, {});

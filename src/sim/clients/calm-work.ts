@@ -1,3 +1,5 @@
+import type { Admin } from "../../client/admin.ts";
+import type { Job } from "../../client/job.ts";
 import type { Log } from "../../client/log.ts";
 import { LogError } from "../../common/errors.ts";
 import { isDefaultLog } from "../../common/log-id.ts";
@@ -6,6 +8,7 @@ import type { Fault } from "../observations/history.ts";
 import type { CalmWork } from "../observations/queues-record.ts";
 import type { Appender } from "./appender.ts";
 import type { Operations } from "./operations.ts";
+import type { Run } from "./program.ts";
 import { QUEUE_NAME, type QueueWork } from "./queue-work.ts";
 import { WorkerCalls } from "./worker-calls.ts";
 
@@ -44,8 +47,6 @@ export class CalmWorkers {
 
   /** Resolves when all programs have ended. The handover is added to `faults`. */
   async run(appender: Appender, faults: Fault[]): Promise<void> {
-    this.#work.order(this.#home, "accept loss");
-    this.#work.order(this.#home, "retry");
     const operator = async (log: Log): Promise<void> => {
       await this.#waitForJobs(log);
       for (let batch = 1; batch <= NEW_BATCHES; batch++) {
@@ -65,14 +66,8 @@ export class CalmWorkers {
   #worker(log: Log, host: ClientProcess): Promise<void> {
     const work = this.#work;
     const firstNew = this.#sourceEnd;
-    const handler = new WorkerCalls(work, this.#home, host).handler(async ({ offset }) => {
-      if (offset >= firstNew) await host.sleep(work.fateOf(offset) * WORK_MS_MAX);
-    });
-    return log.queue(QUEUE_NAME, { ...work.options, from: "end" }).work(handler, {
-      concurrency: 64,
-      maxAttempts: work.maxAttempts,
-      onTrimmed: "skip-to-start",
-      signal: this.#stop.signal,
+    return runHealthyWorker(work, this.#home, { log, host }, this.#stop.signal, async (job) => {
+      if (job.offset >= firstNew) await host.sleep(work.fateOf(job.offset) * WORK_MS_MAX);
     });
   }
 
@@ -83,11 +78,7 @@ export class CalmWorkers {
       const [queue] = await admin.queues();
       if (queue === undefined) continue;
       if (queue.oldestOffset >= this.#sourceEnd) return;
-      if (queue.parked === 0) continue;
-      await admin.retryJobs(QUEUE_NAME, "parked").catch((thrown: unknown) => {
-        if (LogError.from(thrown).code !== "OFFSET_TRIMMED") throw thrown;
-        return admin.dropJobs(QUEUE_NAME, "lost");
-      });
+      if (queue.parked > 0) await retryParked(this.#work, this.#home, admin);
     }
   }
 
@@ -116,4 +107,30 @@ export class CalmWorkers {
       host.process.end();
     }
   }
+}
+
+/** Runs a worker whose jobs all succeed, and which passes over those that retention has deleted. */
+export function runHealthyWorker(
+  work: QueueWork,
+  home: Operations,
+  { host, log }: Pick<Run, "host" | "log">,
+  signal: AbortSignal,
+  behave: (job: Job) => Promise<void>,
+): Promise<void> {
+  work.order(home, "accept loss");
+  const handler = new WorkerCalls(work, home, host).handler(behave);
+  return log.queue(QUEUE_NAME, { ...work.options, from: "end" }).work(handler, {
+    concurrency: 64,
+    maxAttempts: work.maxAttempts,
+    onTrimmed: "skip-to-start",
+    signal,
+  });
+}
+
+export async function retryParked(work: QueueWork, home: Operations, admin: Admin): Promise<void> {
+  work.order(home, "retry");
+  await admin.retryJobs(QUEUE_NAME, "parked").catch((thrown: unknown) => {
+    if (LogError.from(thrown).code !== "OFFSET_TRIMMED") throw thrown;
+    return admin.dropJobs(QUEUE_NAME, "lost");
+  });
 }

@@ -47,14 +47,14 @@ export class Workload {
   /** Undefined if the run has no Kafka clients. */
   readonly kafka: KafkaWork | undefined;
   /** The prefix of the clients' names, which makes records unique across all logs. */
-  readonly #prefix: string;
+  readonly prefix: string;
   #working = 0;
 
   constructor(simulation: Simulation, log = simulation.defaultLog, parent?: Workload) {
     const isDefault = isDefaultLog(log);
     const operations = (this.operations = new Operations(simulation, log));
     const calls = (this.calls = new SingleCalls(simulation, log.id));
-    this.#prefix = isDefault ? "" : `${log.name}${sequenceOf(log.id)}.`;
+    this.prefix = isDefault ? "" : `${log.name}${sequenceOf(log.id)}.`;
     const pace = new Pace(simulation.fork(), simulation.time);
     const clients = isDefault
       ? [...this.#createPrograms(pace), ...this.#createCareless(pace)]
@@ -63,14 +63,14 @@ export class Workload {
       simulation.options.queues === true ? (parent?.queue ?? new QueueWork(operations)) : undefined;
     const others = [...this.#createQueuePrograms(), ...this.#createForKeyIndex(pace)];
     if (simulation.options.kafka === true)
-      this.kafka = new KafkaWork(this.#prefix, operations, parent?.kafka);
+      this.kafka = new KafkaWork(this.prefix, operations, parent?.kafka);
     const ofKafka = this.kafka?.createPrograms(() => pace.maxPauseMs) ?? [];
     for (const client of [...clients, ...others, ...ofKafka]) {
       this.#working++;
       void client.run().then(() => this.#working--);
     }
-    this.last = new Appender(`${this.#prefix}last`, operations, calls, () => pace.maxPauseMs);
-    readAtElections(`${this.#prefix}w`, operations, calls);
+    this.last = new Appender(`${this.prefix}last`, operations, calls, () => pace.maxPauseMs);
+    readAtElections(`${this.prefix}w`, operations, calls);
     if (!isDefault) return;
     simulation.calls.stuckShare = STUCK_SHARE;
     simulation.watchers.push({ logCreated: (created) => this.#begin(created) });
@@ -107,13 +107,13 @@ export class Workload {
     const { calls, operations } = this;
     const slow = () => 4 * pace.maxPauseMs;
     const clients = [
-      new PlainWriter(`${this.#prefix}p1`, operations, () => pace.maxPauseMs),
-      new Follower(`${this.#prefix}t1`, operations, slow),
-      new Appender(`${this.#prefix}c1`, operations, calls, slow),
-      new Reader(`${this.#prefix}r1`, "linearizable", operations, calls, slow),
+      new PlainWriter(`${this.prefix}p1`, operations, () => pace.maxPauseMs),
+      new Follower(`${this.prefix}t1`, operations, slow),
+      new Appender(`${this.prefix}c1`, operations, calls, slow),
+      new Reader(`${this.prefix}r1`, "linearizable", operations, calls, slow),
     ];
     if (operations.simulation.options.names !== true) return clients;
-    const results = new GroupResults(`${this.#prefix}${SOURCED_GROUP_NAME}`, operations);
+    const results = new GroupResults(`${this.prefix}${SOURCED_GROUP_NAME}`, operations);
     return [...clients, ...[1, 2].map(() => new Processor(results, operations, slow))];
   }
 
@@ -149,8 +149,8 @@ export class Workload {
   #createQueuePrograms(): readonly Worker[] {
     const { operations, queue } = this;
     if (queue?.watch(operations) !== true) return [];
-    const workers = [1, 2].map((n) => new JobWorker(`${this.#prefix}j${n}`, operations, queue));
-    return [...workers, new QueueOperator(`${this.#prefix}queue operator`, operations, queue)];
+    const workers = [1, 2].map((n) => new JobWorker(`${this.prefix}j${n}`, operations, queue));
+    return [...workers, new QueueOperator(`${this.prefix}queue operator`, operations, queue)];
   }
 
   #createForKeyIndex(pace: Pace): readonly Worker[] {
@@ -160,10 +160,10 @@ export class Workload {
     const slower = () => 2 * pace.maxPauseMs;
     const isDefault = isDefaultLog(operations.log);
     const readers = (isDefault ? ["h1", "h2", "h3"] : ["h1"]).map(
-      (name) => new HistoryClient(`${this.#prefix}${name}`, operations, () => pace.maxPauseMs),
+      (name) => new HistoryClient(`${this.prefix}${name}`, operations, () => pace.maxPauseMs),
     );
     if (keyIndex === "switched")
-      return [...readers, new IndexSwitch(`${this.#prefix}switch`, operations, slower)];
+      return [...readers, new IndexSwitch(`${this.prefix}switch`, operations, slower)];
     return isDefault ? [...readers, new KeyClient("k1", operations, slower)] : readers;
   }
 

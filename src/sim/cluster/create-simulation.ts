@@ -2,6 +2,7 @@ import { type Random, seededRandom } from "../../common/ports.ts";
 import { type Feature, parseMix } from "../faults/mixes.ts";
 import {
   drawKeyIndex,
+  drawLimits,
   drawMaintenance,
   drawRemoteStorage,
   drawSimulationOptions,
@@ -51,6 +52,7 @@ export function createSimulation(
     logs: has("logs"),
     queues: has("queues"),
     kafka: has("kafka"),
+    limits: has("small limits") ? drawLimits(seededRandom(seed ^ 0x0011_3175)) : undefined,
     ...planted,
   });
 }

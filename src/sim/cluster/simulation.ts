@@ -14,6 +14,7 @@ import type { ClientProcess } from "../calls/client-process.ts";
 import type { Listener } from "../calls/connection.ts";
 import { SimCallNetwork } from "../calls/network.ts";
 import { type BoundarySide, type CrashPolicy, SimDisk } from "../disk/index.ts";
+import { PauseWatch } from "../observations/pause-watch.ts";
 import { SimulatedEncryption } from "./encryption.ts";
 import { type SimHost, SimProcess } from "./host.ts";
 import { SimNetwork } from "../network/network.ts";
@@ -66,6 +67,7 @@ export class Simulation {
   readonly calls: SimCallNetwork;
   /** The running programs that faults may hit. */
   readonly programs = new Set<ClientProcess>();
+  readonly pauses = new PauseWatch();
   readonly misdirected: MisdirectedCall[] = [];
   /** Undefined if old segments stay on the nodes. */
   readonly remoteStore: SimRemoteStore | undefined;
@@ -224,7 +226,8 @@ export class Simulation {
   /** Returns the node that serves calls at this address. The address of a node is its name. */
   listenerAt(address: string): Listener | undefined {
     const { process, service } = this.hosts.find(({ nodeId }) => nodeId === address) ?? {};
-    return process && service && { process, service };
+    if (process === undefined || service === undefined) return undefined;
+    return { process, service, paused: (call) => this.pauses.begin(address, process, call) };
   }
 
   /** Returns true if the link between two nodes is cut in at least one direction. */

@@ -112,12 +112,12 @@ function fullDisk(injection: FaultInjection): void {
  * Returns true if the node is creating a journal. It has just seen enough room for that, and the
  * write takes all the space that the fault leaves.
  */
-function createsJournal({ simulation }: FaultInjection, { disk }: SimHost): boolean {
+export function createsJournal({ simulation }: FaultInjection, { disk }: SimHost): boolean {
   if (!disk.files().includes(JOURNAL_PATH)) return false;
   return disk.readFile(JOURNAL_PATH).length < journalBytes(simulation.options);
 }
 
-function leaveFree({ disk }: SimHost, freeBytes: number): void {
+export function leaveFree({ disk }: SimHost, freeBytes: number): void {
   disk.capacityBytes = Number.MAX_SAFE_INTEGER;
   disk.capacityBytes = Number.MAX_SAFE_INTEGER - disk.freeBytes + freeBytes;
 }
@@ -156,7 +156,7 @@ function lastingStuckDisk(injection: FaultInjection): void {
  * Makes the disk hang. A hanging operation never returns, so the end of the fault kills and
  * restarts the process.
  */
-function hang(injection: FaultInjection, host: SimHost, facts: FaultFacts): () => void {
+export function hang(injection: FaultInjection, host: SimHost, facts: FaultFacts): () => void {
   for (const operation of ["sync", "write"] as const)
     host.disk.fault({ operation, effect: "hang", times: 10_000 });
   return injection.begin(facts, () => {

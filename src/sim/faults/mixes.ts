@@ -14,6 +14,7 @@ import {
 import { MEMBER_CHANGES } from "./member-changes.ts";
 import type { FaultKind } from "./nemesis.ts";
 import { NETWORK_FAULTS } from "./network-faults.ts";
+import { PERMANENT_FAULTS } from "./permanent-faults.ts";
 import { CLOCK_FAULTS, CRASH_POINT_FAULTS, PROCESS_FAULTS, TRANSFERS } from "./process-faults.ts";
 import { OLD_DENIAL } from "./stale-answer.ts";
 
@@ -54,6 +55,7 @@ export const FEATURES = [
   "queues",
   "key index",
   "kafka",
+  "small limits",
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 
@@ -136,13 +138,23 @@ export const FAULT_MIXES = {
     features: ["kafka"],
     drawn: ["compaction", "encryption", "logs"],
   },
+  /** After random faults that leave every node a voter, one fault stays for good. */
+  lasting: {
+    kinds: [...SAME_DISKS, ...TRANSFERS, ...PERMANENT_FAULTS],
+    features: ["small limits"],
+    drawn: FEATURES.filter((feature) => feature !== "members"),
+  },
   /** Each of these faults targets one rare case that random faults hardly ever reach. */
   aimed: { kinds: [LATE_SYNC, OLD_DENIAL, SNAPSHOT_AGAIN, POWER_LOSS_AFTER_INSTALLATION] },
 } as const satisfies Readonly<Record<string, Mix>>;
 
 type FaultMix = keyof typeof FAULT_MIXES;
 
-export const FAULT_KINDS: readonly FaultKind[] = [...EVERY_KIND, ...FAULT_MIXES.aimed.kinds];
+export const FAULT_KINDS: readonly FaultKind[] = [
+  ...EVERY_KIND,
+  ...PERMANENT_FAULTS,
+  ...FAULT_MIXES.aimed.kinds,
+];
 
 /**
  * Parses the name of a mix, or names of kinds separated by commas.
@@ -163,5 +175,6 @@ export function parseMix(text: string): Mix {
   if (kinds.some(({ changesMembers }) => changesMembers === true)) features.push("members");
   if (kinds.some(({ logs }) => logs === true)) features.push("logs");
   if (kinds.some(({ keyIndex }) => keyIndex === true)) features.push("key index");
+  if (kinds.some(({ permanent }) => permanent === true)) features.push("small limits");
   return { kinds, features };
 }

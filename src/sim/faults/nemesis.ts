@@ -14,6 +14,8 @@ export interface FaultKind {
   readonly weight: number;
   /** If true, the fault lasts until all faults end, and is the only fault of its simulation. */
   readonly lasting?: true;
+  /** If true, the fault begins after all others, and stays while clients must make progress. */
+  readonly permanent?: true;
   /**
    * If true, this can only be the first fault, in runs whose faults begin with the first start of
    * the nodes.
@@ -70,6 +72,7 @@ export class Nemesis {
   stopped = false;
   readonly #options: NemesisOptions;
   readonly #kinds: readonly FaultKind[];
+  readonly #permanent: readonly FaultKind[];
   readonly #schedule: Random;
   readonly #gapMsMax: number;
 
@@ -89,7 +92,8 @@ export class Nemesis {
         (kind.logs !== true || logs === true) &&
         (kind.changesMembers !== true || founders !== undefined),
     );
-    this.#kinds = this.#chooseKinds(possible);
+    this.#kinds = this.#chooseKinds(possible.filter(({ permanent }) => permanent !== true));
+    this.#permanent = possible.filter(({ permanent }) => permanent === true);
     simulation.watchers.push({
       ending: (host, how) => {
         if (how !== "halt") return;
@@ -120,6 +124,11 @@ export class Nemesis {
       this.restart(host);
     }
     this.#startMembers();
+  }
+
+  /** Injects one of the permanent faults, after `stop`. Another call of `stop` ends it. */
+  injectPermanent(): void {
+    this.#inject(++this.injections, this.#permanent);
   }
 
   /**

@@ -1,4 +1,7 @@
+import type { NodeId } from "../../common/brand.ts";
 import { randomInteger } from "../../common/ports.ts";
+import type { SimHost } from "../cluster/host.ts";
+import type { Simulation } from "../cluster/simulation.ts";
 import type { Link } from "../observations/history.ts";
 import type { NetworkConditions } from "../network/network.ts";
 import { bothWays, durationMs, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
@@ -49,11 +52,20 @@ function lastingCut(injection: FaultInjection): void {
   if (some.length > 0) injection.cutLinks(some);
 }
 
-/** Returns the links of a random node, in both directions or in one. */
-function around(injection: FaultInjection, which: "both" | "in" | "out" = "both"): readonly Link[] {
+type Direction = "both" | "in" | "out";
+
+/** Returns the links of a random node. */
+function around(injection: FaultInjection, which?: Direction): readonly Link[] {
   const centre = injection.victim()?.nodeId;
-  if (centre === undefined) return [];
-  return injection.simulation.hosts
+  return centre === undefined ? [] : linksOf(injection.simulation, centre, which);
+}
+
+export function linksOf(
+  { hosts }: Simulation,
+  centre: NodeId,
+  which: Direction = "both",
+): readonly Link[] {
+  return hosts
     .filter(({ nodeId }) => nodeId !== centre)
     .flatMap(({ nodeId }) => bothWays(centre, nodeId))
     .filter(({ from }) => which === "both" || (from === centre) === (which === "out"));
@@ -128,16 +140,21 @@ function changeConditions(injection: FaultInjection, change: Partial<NetworkCond
 
 /** Makes a node read so slowly that the messages to it pile up. */
 function slowReader(injection: FaultInjection): void {
-  const { simulation, random } = injection;
   const reader = injection.victim();
   if (reader === undefined) return injection.skip();
+  const end = narrowLinksTo(injection, reader);
+  injection.after(durationMs(injection.random), end);
+}
+
+/** Narrows the links to a node until the returned function is called. */
+export function narrowLinksTo(injection: FaultInjection, reader: SimHost): () => void {
+  const { simulation, random } = injection;
   const links = simulation.hosts
     .filter((host) => host !== reader)
     .map((host) => simulation.network.links.of(host.nodeId, reader.nodeId));
   const bytesPerMs = pick(random, [0.5, 2, 10]) ?? 2;
   for (const link of links) link.bytesPerMs = bytesPerMs;
-  const end = injection.begin({ hinders: true }, () => {
+  return injection.begin({ hinders: true }, () => {
     for (const link of links) link.bytesPerMs = undefined;
   });
-  injection.after(durationMs(random), end);
 }

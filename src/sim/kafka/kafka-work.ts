@@ -11,6 +11,13 @@ import { IdempotentWriter, SingleAttemptWriter } from "./writers.ts";
 /** The longest pause of the clients that work after the faults. */
 const CALM_THINK_MS = 20;
 
+interface SteadyKafkaProgram {
+  readonly name: string;
+  readonly program: KafkaProgram;
+  /** Returns the times at which its appends or commits were acknowledged. */
+  readonly stepsMs: () => readonly number[];
+}
+
 /** The Kafka clients of one log. */
 export class KafkaWork {
   readonly #prefix: string;
@@ -39,6 +46,32 @@ export class KafkaWork {
       ...programs,
       new SingleAttemptWriter(`${prefix}p2`, topic, () => 2 * pauseMs()),
       new KafkaMember(`${prefix}m2`, topic, thinkMs),
+    ];
+  }
+
+  /** Creates a producer and a member of the group, which work until `signal` aborts. */
+  createSteadyPrograms(pauseMs: number, signal: AbortSignal): readonly SteadyKafkaProgram[] {
+    const topic = this.#topic;
+    const writer = `${this.#prefix}steady-producer`;
+    const member = `${this.#prefix}steady-member`;
+    const think = () => pauseMs;
+    const isDone = () => signal.aborted;
+    const appendedMs = () =>
+      topic.operations.appends
+        .filter(({ client, outcome }) => client.startsWith(writer) && outcome === "acknowledged")
+        .flatMap(({ settledMs }) => settledMs ?? []);
+    const committedMs = () => topic.record.commits.flatMap((one) => one.acknowledgedMs ?? []);
+    return [
+      {
+        name: writer,
+        program: new IdempotentWriter(writer, topic, think, isDone),
+        stepsMs: appendedMs,
+      },
+      {
+        name: member,
+        program: new KafkaMember(member, topic, think, isDone),
+        stepsMs: committedMs,
+      },
     ];
   }
 

@@ -2,6 +2,7 @@ import type { NodeId } from "../../common/brand.ts";
 import type { LogId, NamedLog } from "../../common/log-id.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import type { Backlog, MisdirectedCall, ProgramsRecord } from "./programs-record.ts";
+import type { ProgressRecord, StreamPause } from "./progress-record.ts";
 import type { QueuesRecord } from "./queues-record.ts";
 import type { CursorKind } from "../../statemachine/cursors.ts";
 
@@ -205,6 +206,10 @@ export interface Fault {
    * node votes in no log.
    */
   readonly wipedLog?: { readonly nodeId: NodeId; readonly logId?: LogId } | undefined;
+  /** A node that cannot open one named log. */
+  readonly unusableLog?: { readonly nodeId: NodeId; readonly logId: LogId } | undefined;
+  /** The log to which producers append as fast as they can. */
+  readonly flooded?: LogId | undefined;
   /** The nodes that got an older copy of their disk. Once that is noticed, they do not vote. */
   readonly wentBack?: readonly NodeId[] | undefined;
   /** Nodes whose disk did not answer during a lasting fault. */
@@ -239,6 +244,8 @@ export interface Recovery {
   readonly equalMs: number | undefined;
   /** Requests that a running node received and never answered. */
   readonly unanswered?: readonly string[] | undefined;
+  /** The periods in which a node did not read from a stream. */
+  readonly pauses?: readonly StreamPause[] | undefined;
   /** The checkpoints and compacted files that were not repaired, each as `n1: <file>`. */
   readonly unrepaired?: readonly string[] | undefined;
   /** Nodes whose log cannot be read, and why. */
@@ -348,6 +355,8 @@ export interface RunRecord {
   readonly faults?: readonly Fault[] | undefined;
   readonly refusals?: readonly Refusal[] | undefined;
   readonly recovery?: Recovery | undefined;
+  /** Undefined if no fault stayed for good. */
+  readonly progress?: ProgressRecord | undefined;
   readonly delays?: Delays | undefined;
   readonly bounds?:
     | {

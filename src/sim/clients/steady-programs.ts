@@ -1,0 +1,151 @@
+import type { AppendAck } from "../../client/append-buffer.ts";
+import type { AppendOptions, Producer } from "../../client/producer.ts";
+import { LogError } from "../../common/errors.ts";
+import { type Random, randomInteger } from "../../common/ports.ts";
+import { type DrawnBatch, drawBatch, nameOfRead } from "./batch.ts";
+import { retryParked, runHealthyWorker } from "./calm-work.ts";
+import { GroupResults } from "./groups.ts";
+import { noteChange } from "./log-keeper.ts";
+import type { Operations } from "./operations.ts";
+import type { Run } from "./program.ts";
+import type { QueueWork } from "./queue-work.ts";
+
+/** The only run of a program that has the default options, never crashes, and is not restarted. */
+export interface SteadyRun extends Run {
+  readonly name: string;
+  readonly operations: Operations;
+  readonly random: Random;
+  /** Aborts when the program shall end. */
+  readonly signal: AbortSignal;
+  /** Records that the program has finished a step of its work. */
+  readonly step: () => void;
+}
+
+export type SteadyProgram = (run: SteadyRun) => Promise<void>;
+
+export const STEADY_PAUSE_MS_MAX = 1000;
+/** The program whose records the group answers with results. */
+export const STEADY_WRITER = "steady-writer";
+
+/** Repeats `work` with pauses until the program shall end. */
+async function repeat(run: SteadyRun, work: (round: number) => Promise<unknown>): Promise<void> {
+  for (let round = 1; !run.signal.aborted; round++) {
+    await work(round);
+    run.step();
+    await run.host.sleep(randomInteger(run.random, 1, STEADY_PAUSE_MS_MAX));
+  }
+}
+
+function draw({ name, operations, random }: SteadyRun, round: number): DrawnBatch {
+  return drawBatch(name, round, random, operations.keys);
+}
+
+async function append(
+  { name, operations }: SteadyRun,
+  producer: Producer,
+  drawn: DrawnBatch,
+  options?: AppendOptions,
+): Promise<void> {
+  const operation = operations.beginAppend(name, drawn);
+  try {
+    const [first] = await producer.appendBatch(drawn.inputs, options);
+    operations.acknowledge(operation, (first as AppendAck).offset);
+  } catch (thrown) {
+    const error = LogError.from(thrown);
+    operations.reject(operation, error);
+    // A retention of seconds may delete the place at which a lost answer must be looked up.
+    if (error.code !== "OFFSET_TRIMMED" && error.code !== "EXPECTATION_FAILED") throw thrown;
+  }
+}
+
+export const write: SteadyProgram = (run) => {
+  const producer = run.log.producer();
+  return repeat(run, (round) => append(run, producer, draw(run, round)));
+};
+
+const FLOOD_IN_FLIGHT = 6;
+
+/** Appends without a pause. It may be slowed down, but it must get its turns, too. */
+export const flood: SteadyProgram = async (run) => {
+  const producer = run.log.producer({ batchRecords: 1 });
+  let round = 0;
+  const lane = async (): Promise<void> => {
+    while (!run.signal.aborted) {
+      await append(run, producer, draw(run, ++round));
+      run.step();
+    }
+  };
+  await Promise.all(Array.from({ length: FLOOD_IN_FLIGHT }, lane));
+};
+
+export const follow: SteadyProgram = async ({ log, signal, step }) => {
+  for await (const _record of log.tail({ from: "end", onTrimmed: "skip-to-start", signal })) step();
+};
+
+/** Reads the newest records, as a command does that is run again and again. */
+export const readToEnd: SteadyProgram = (run) =>
+  repeat(run, async () => {
+    const { highWatermark } = await run.log.offsets();
+    const from = { offset: Math.max(0, highWatermark - 3) };
+    for await (const _record of run.log.tail({ from, to: "end", onTrimmed: "skip-to-start" }));
+  });
+
+/** Reads a key, and changes it on the condition that nobody else has. */
+export const changeKeys: SteadyProgram = (run) => {
+  const producer = run.log.producer();
+  const view = run.log.view();
+  return repeat(run, async (round) => {
+    const drawn = draw(run, round);
+    const key = drawn.keys?.[0];
+    if (key === undefined) return;
+    const lastKeyOffset = (await view.entry(key))?.offset ?? null;
+    await append(run, producer, drawn, { expect: { lastKeyOffset } });
+  });
+};
+
+/** The only member of a group, which commits its position together with its results. */
+export const consume: SteadyProgram = async ({ log, name, operations, signal, step }) => {
+  const results = new GroupResults(name, operations);
+  const group = log.group("steady", { from: "end", onTrimmed: "skip-to-start", signal });
+  for await (const batch of group.batches()) {
+    const input = batch.findLast((record) => nameOfRead(record).includes(STEADY_WRITER));
+    if (input === undefined) continue;
+    const { drawn, operation } = results.of(input.offset);
+    try {
+      const [first] = await group.append(drawn.inputs, { commit: batch });
+      const { offset } = first as AppendAck;
+      if (offset >= 0) operations.acknowledge(operation, offset);
+      step();
+    } catch (thrown) {
+      // The member has lost its lease, and gets the records again when it has joined again.
+      if (LogError.from(thrown).code !== "PRODUCER_FENCED") throw thrown;
+    }
+  }
+};
+
+export function workOn(queue: QueueWork): SteadyProgram {
+  return async (run) => {
+    const { log, operations, signal, step } = run;
+    // The jobs that earlier workers have parked may fill the window.
+    const unpark = async (): Promise<void> => {
+      const [{ parked = 0 } = {}] = await log.admin.queues();
+      if (parked > 0) await retryParked(queue, operations, log.admin);
+    };
+    await Promise.all([
+      runHealthyWorker(queue, operations, run, signal, async () => step()),
+      repeat({ ...run, step: () => undefined }, unpark),
+    ]);
+  };
+}
+
+/** The operator creates this log after the fault has begun. */
+const LATE_LOG = { name: "late", round: 8 } as const;
+
+export const operate: SteadyProgram = (run) =>
+  repeat(run, async (round) => {
+    const { simulation } = run.operations;
+    const { logs } = run.client;
+    const { name } = LATE_LOG;
+    await logs.list();
+    if (round === LATE_LOG.round) await noteChange(simulation, { name }, () => logs.create(name));
+  });

@@ -1,0 +1,118 @@
+import { setMaxListeners } from "node:events";
+import { LogError } from "../../common/errors.ts";
+import { isDefaultLog, type LogId } from "../../common/log-id.ts";
+import { randomInteger } from "../../common/ports.ts";
+import { ClientProcess } from "../calls/client-process.ts";
+import type { ClientProgress } from "../observations/progress-record.ts";
+import * as programs from "./steady-programs.ts";
+import type { Workload } from "./workload.ts";
+
+/** No client may go longer without a step. That allows for a lost connection and an election. */
+const STEP_LIMIT_MS = 10_000;
+/** A queue may first wait for the lease of a worker that held jobs when the random faults ended. */
+const WORKER_LIMIT_MS = 15_000;
+/** Kafka's clients ask a random node for the leader, so they may ask the broken one many times. */
+const KAFKA_LIMIT_MS = 20_000;
+const FLOODING_PRODUCERS = 4;
+
+/** The clients whose progress is judged while one fault stays. Each log gets one of each kind. */
+export class SteadyWork {
+  readonly #workload: Workload;
+  readonly #clients = new Map<Workload, ClientProgress[]>();
+  readonly #stop = new AbortController();
+  #running = 0;
+
+  constructor(workload: Workload) {
+    this.#workload = workload;
+    setMaxListeners(0, this.#stop.signal);
+  }
+
+  /** The progress of all clients, except those of a log whose deletion was under way. */
+  get clients(): readonly ClientProgress[] {
+    return [...this.#clients].flatMap(([{ operations }, all]) =>
+      operations.mayBeDeleted ? [] : all,
+    );
+  }
+
+  get done(): boolean {
+    return this.#running === 0;
+  }
+
+  /** Starts the clients of each log that has none yet. */
+  coverLogs(): void {
+    for (const workload of [this.#workload, ...this.#workload.named.values()])
+      if (!this.#clients.has(workload) && !workload.operations.mayBeDeleted) this.#cover(workload);
+  }
+
+  flood(logId: LogId): void {
+    const workload = [...this.#clients.keys()].find((one) => one.operations.log.id === logId);
+    for (let number = 1; number <= FLOODING_PRODUCERS; number++)
+      this.#start(workload ?? this.#workload, `flood${number}`, programs.flood);
+  }
+
+  stop(): void {
+    this.#stop.abort();
+  }
+
+  #cover(workload: Workload): void {
+    const { kafka, operations, queue } = workload;
+    const { keyIndex, keys, logs } = operations.simulation.options;
+    this.#clients.set(workload, []);
+    this.#start(workload, programs.STEADY_WRITER, programs.write);
+    this.#start(workload, "steady-tail", programs.follow);
+    this.#start(workload, "steady-reader", programs.readToEnd);
+    this.#start(workload, "steady-group", programs.consume);
+    if (keys !== undefined && keyIndex !== "switched")
+      this.#start(workload, "steady-keys", programs.changeKeys);
+    if (queue?.home === operations)
+      this.#start(workload, "steady-worker", programs.workOn(queue), WORKER_LIMIT_MS);
+    if (logs === true && isDefaultLog(operations.log))
+      this.#start(workload, "steady-operator", programs.operate);
+    const ofKafka = kafka?.createSteadyPrograms(programs.STEADY_PAUSE_MS_MAX, this.#stop.signal);
+    for (const { name, program, stepsMs } of ofKafka ?? [])
+      this.#watch(workload, program.run(), {
+        client: name,
+        limitMs: KAFKA_LIMIT_MS,
+        startedMs: operations.nowMs,
+        get stepsMs() {
+          return stepsMs();
+        },
+      });
+  }
+
+  #start(
+    workload: Workload,
+    role: string,
+    program: programs.SteadyProgram,
+    limitMs = STEP_LIMIT_MS,
+  ): void {
+    const { operations, prefix } = workload;
+    const { simulation } = operations;
+    const name = `${prefix}${role}`;
+    const random = simulation.fork();
+    const host = new ClientProcess(simulation, random);
+    const stepsMs: number[] = [];
+    const step = (): void => void stepsMs.push(operations.nowMs);
+    const main = async (): Promise<void> => {
+      const nodes = simulation.members.map(({ nodeId }) => nodeId);
+      const last = nodes.splice(0, randomInteger(random, 0, nodes.length - 1));
+      const client = await host.connect({ endpoints: [...nodes, ...last] });
+      const log = isDefaultLog(operations.log) ? client : client.log(operations.log.name);
+      const { signal } = this.#stop;
+      await program({ client, log, host, name, operations, random, signal, step });
+      await client.close();
+    };
+    const ended = main().finally(() => host.process.end());
+    this.#watch(workload, ended, { client: name, limitMs, startedMs: operations.nowMs, stepsMs });
+  }
+
+  #watch(workload: Workload, ended: Promise<void>, progress: ClientProgress): void {
+    const failed = (thrown: unknown): void => {
+      const { code, message } = LogError.from(thrown);
+      progress.error = { timeMs: workload.operations.nowMs, text: `${code}: ${message}` };
+    };
+    this.#clients.get(workload)?.push(progress);
+    this.#running++;
+    void ended.catch(failed).then(() => this.#running--);
+  }
+}

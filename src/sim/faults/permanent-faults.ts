@@ -1,0 +1,163 @@
+import { HARD_STATE_FILE, IDENTITY_FILE, nameOf } from "../../storage/disk/layout.ts";
+import { ClientProcess } from "../calls/client-process.ts";
+import type { SimHost } from "../cluster/host.ts";
+import type { Fault as DiskFault } from "../disk/index.ts";
+import { lowBytes } from "../options.ts";
+import { createsJournal, hang, leaveFree } from "./disk-faults.ts";
+import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
+import { linksOf, narrowLinksTo } from "./network-faults.ts";
+
+/**
+ * Faults that begin when the random ones have ended, and stay while the progress of the clients is
+ * judged. They end only so that the other checks can compare all copies of the logs.
+ */
+export const PERMANENT_FAULTS: readonly FaultKind[] = [
+  { name: "stays-dead", weight: 2, permanent: true, inject: ofNode(die) },
+  { name: "stays-paused", weight: 1, permanent: true, inject: ofNode(pause) },
+  { name: "stays-cut-off", weight: 3, permanent: true, inject: ofNode(cutOff) },
+  { name: "stays-slow", weight: 3, permanent: true, inject: ofNode(slowDown) },
+  { name: "stays-stuck", weight: 1, permanent: true, inject: ofNode(hangDisk) },
+  { name: "stays-full", weight: 4, permanent: true, inject: ofNode(fillDisk) },
+  { name: "unusable-log", weight: 4, permanent: true, logs: true, inject: ofNode(ruinLog) },
+  { name: "unusable-keys", weight: 4, permanent: true, keyIndex: true, inject: ofNode(failKeys) },
+  { name: "stalled-readers", weight: 1, permanent: true, inject: stallReaders },
+  { name: "flood", weight: 2, permanent: true, inject: flood },
+];
+
+/** Breaks one node, provided that the others are a majority. */
+function ofNode(begin: (injection: FaultInjection, host: SimHost) => void): FaultKind["inject"] {
+  return (injection) => {
+    const { membership, running } = injection.simulation;
+    const host = injection.victim();
+    const others = running.filter((one) => one !== host && one.node?.defaultLog.status().voter);
+    if (host === undefined || 2 * others.length <= membership.voters.length)
+      return injection.skip();
+    injection.simulation.record("stays broken", host);
+    begin(injection, host);
+  };
+}
+
+function die(injection: FaultInjection, host: SimHost): void {
+  injection.endProcess(host, injection.random.next() < 0.5 ? "kill" : "power loss");
+}
+
+function pause(injection: FaultInjection, { nodeId, process }: SimHost): void {
+  process.pause();
+  injection.begin({ stopped: [nodeId] }, () => process.resume());
+}
+
+/** Cuts the node off from one or all of its peers. Clients still reach it, and can be misled. */
+function cutOff(injection: FaultInjection, { nodeId }: SimHost): void {
+  const { random, simulation } = injection;
+  const links = linksOf(simulation, nodeId, pick(random, ["both", "in", "out"] as const));
+  const peers = simulation.members.filter((host) => host.nodeId !== nodeId);
+  const only = random.next() < 0.3 ? pick(random, peers)?.nodeId : undefined;
+  injection.cutLinks(links.filter(({ from, to }) => [from, to].includes(only ?? nodeId)));
+}
+
+/** Slows the node's disk, or its reading from the other nodes. */
+function slowDown(injection: FaultInjection, host: SimHost): void {
+  const { random } = injection;
+  if (random.next() < 0.3) return void narrowLinksTo(injection, host);
+  const delayMs = pick(random, [50, 200, 800]) ?? 50;
+  failAlways(host, ["sync", "syncDirectory", "write"], { effect: "slow", delayMs });
+  injection.begin({ hinders: true });
+}
+
+function hangDisk(injection: FaultInjection, host: SimHost): void {
+  hang(injection, host, { lasting: true, stuck: [host.nodeId] });
+}
+
+const REFILL_EVERY_MS = 20;
+
+/** Keeps the free space below the low mark, as another program would that takes what is freed. */
+function fillDisk(injection: FaultInjection, host: SimHost): void {
+  const { options, time } = injection.simulation;
+  let isOver = false;
+  const refill = (): void => {
+    if (isOver) return;
+    leaveFree(host, Math.floor(0.75 * lowBytes(options)));
+    time.plan(REFILL_EVERY_MS, refill);
+  };
+  const mayHalt = createsJournal(injection, host) ? [host.nodeId] : undefined;
+  injection.begin({ hinders: true, mayHalt }, () => {
+    isOver = true;
+    host.disk.capacityBytes = Number.POSITIVE_INFINITY;
+  });
+  refill();
+}
+
+/**
+ * Overwrites all copies of a file without which a named log cannot be opened. The node may not
+ * halt. In the end the files get their bytes back, and the log must then have all its entries.
+ */
+function ruinLog(injection: FaultInjection, host: SimHost): void {
+  const { random, simulation } = injection;
+  const { disk, nodeId } = host;
+  const opened = simulation.liveLogs.filter((one) => one.on(host)?.healthy === true);
+  const log = pick(random, opened);
+  if (log === undefined) return injection.skip();
+  injection.endProcess(host, "power loss");
+  const name = random.next() < 0.5 ? HARD_STATE_FILE : IDENTITY_FILE;
+  const paths = log.filesOn(host).filter((path) => nameOf(path).startsWith(name));
+  const intact = new Map(paths.map((path) => [path, disk.readFile(path)]));
+  for (const [path, { length }] of intact) disk.patch(path, 0, new Uint8Array(length).fill(0xa5));
+  simulation.record("files overwritten", host, { files: paths.join(" ") });
+  injection.begin({ unusableLog: { nodeId, logId: log.id } }, () => {
+    if (host.process.alive) injection.endProcess(host, "kill");
+    for (const [path, bytes] of intact) if (disk.files().includes(path)) disk.put(path, bytes);
+  });
+  simulation.start(host);
+}
+
+/** Lets every use of a key file fail. The node is restarted, so that it has none in its cache. */
+function failKeys(injection: FaultInjection, host: SimHost): void {
+  failAlways(host, ["create", "open", "read"], { effect: "fail", path: /\/keys\// });
+  injection.begin({});
+  if (injection.random.next() < 0.7) return;
+  injection.endProcess(host, "kill");
+  injection.simulation.start(host);
+}
+
+function failAlways(
+  { disk }: SimHost,
+  operations: readonly DiskFault["operation"][],
+  fault: Omit<DiskFault, "operation">,
+): void {
+  for (const operation of operations) disk.fault({ ...fault, operation, times: Infinity });
+}
+
+const STALLED_TAILS = 3;
+
+/** Opens tails of every log on every node, and reads none of their messages. */
+function stallReaders(injection: FaultInjection): void {
+  const { random, simulation } = injection;
+  const reader = new ClientProcess(simulation, random);
+  const network = reader.openNetwork();
+  for (const host of simulation.running)
+    for (const log of simulation.logs)
+      for (let count = 0; count < STALLED_TAILS; count++) {
+        const request = {
+          fromOffset: log.on(host)?.recoveredReplica?.reader.logStartOffset ?? 0,
+          consistency: "CONSISTENCY_LOCAL",
+          maxBytes: 0,
+          rawFrames: true,
+        } as const;
+        const channel = network.channel(host.nodeId, simulation.clusterId, log.id);
+        const tail = channel.serverStream("Tail", request, new AbortController().signal);
+        tail.next().catch(() => undefined);
+      }
+  reader.process.pause();
+  injection.begin({ clientsOnly: true }, () => reader.process.end());
+}
+
+/** A flood costs a run in proportion to its commits, so the links are slowed to this meanwhile. */
+const FLOODED_LINKS = { delayMsMin: 40, delayMsMax: 80 } as const;
+
+/** Chooses the log to which the flooding producers of `SteadyWork` append. */
+function flood(injection: FaultInjection): void {
+  const { network } = injection.simulation;
+  const before = network.conditions;
+  network.conditions = { ...before, ...FLOODED_LINKS };
+  injection.begin({ flooded: injection.anyLog().id }, () => (network.conditions = before));
+}

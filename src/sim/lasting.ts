@@ -1,0 +1,56 @@
+import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import { randomInteger } from "../common/ports.ts";
+import { SteadyWork } from "./clients/steady-work.ts";
+import type { Workload } from "./clients/workload.ts";
+import type { Simulation } from "./cluster/simulation.ts";
+import type { Nemesis } from "./faults/nemesis.ts";
+import type { ProgressRecord } from "./observations/progress-record.ts";
+
+/** The fault stays for longer than a call waits by default, so that a client may give up. */
+const PERIOD_MS = 32_000;
+/** The fault begins within this time after the random ones, often before all have caught up. */
+const BEGIN_WITHIN_MS = 3000;
+const START_MS = 10_000;
+/** A call that began before the clients were stopped ends within this time. */
+const END_MS = 35_000;
+
+/**
+ * Lets one fault stay after the random ones, and records the progress of new clients meanwhile.
+ * The clients of the random faults are stopped, because they crash, hang and give up on purpose.
+ */
+export async function outlastFault(nemesis: Nemesis, workload: Workload): Promise<ProgressRecord> {
+  const { simulation } = nemesis;
+  workload.stop();
+  // A cluster can be founded only while all its nodes run.
+  const hasFormed = () => simulation.members.every(({ node }) => node?.defaultLog.healthy === true);
+  await simulation.runUntil(hasFormed, START_MS);
+  const work = new SteadyWork(workload);
+  work.coverLogs();
+  await simulation.runFor(randomInteger(simulation.fork(), 0, BEGIN_WITHIN_MS));
+
+  const fromMs = simulation.time.nowMs;
+  nemesis.injectPermanent();
+  const { flooded } = nemesis.faults.at(-1) ?? {};
+  if (flooded !== undefined) work.flood(flooded);
+  await simulation.runUntil(() => {
+    work.coverLogs();
+    return false;
+  }, PERIOD_MS);
+  const untilMs = simulation.time.nowMs;
+  const elections = electionsSince(simulation, fromMs);
+
+  work.stop();
+  await simulation.runUntil(() => work.done, END_MS);
+  nemesis.stop();
+  return { fromMs, untilMs, clients: work.clients, elections };
+}
+
+function electionsSince({ events }: Simulation, fromMs: number): ReadonlyMap<string, number> {
+  const counts = new Map<string, number>();
+  for (const event of events) {
+    if (event.time < fromMs || !("event" in event) || event.event !== "election.won") continue;
+    const { log = DEFAULT_LOG_NAME } = event;
+    counts.set(log, (counts.get(log) ?? 0) + 1);
+  }
+  return counts;
+}

@@ -1,0 +1,30 @@
+import type { NodeId } from "../../common/brand.ts";
+
+/** What happened in the period in which one fault stayed. */
+export interface ProgressRecord {
+  readonly fromMs: number;
+  readonly untilMs: number;
+  readonly clients: readonly ClientProgress[];
+  /** The number of elections that were won in this period, by the name of the log. */
+  readonly elections: ReadonlyMap<string, number>;
+}
+
+/** The progress of one client that does not depend on the broken part. */
+export interface ClientProgress {
+  readonly client: string;
+  /** The longest time that the client may go without a step. */
+  readonly limitMs: number;
+  readonly startedMs: number;
+  /** The times at which it finished a step of its work, in ascending order. */
+  readonly stepsMs: readonly number[];
+  /** The error with which the client ended. */
+  error?: { readonly timeMs: number; readonly text: string };
+}
+
+/** A period in which a node did not read from the stream of a client. */
+export interface StreamPause {
+  readonly nodeId: NodeId;
+  readonly call: string;
+  readonly fromMs: number;
+  readonly untilMs: number;
+}

@@ -1,6 +1,6 @@
 import type { Holder } from "../common/budget.ts";
 import { LogError } from "../common/errors.ts";
-import type { PendingAppends } from "../service/append.ts";
+import type { PendingAppends } from "../service/pending-appends.ts";
 import type { KafkaBudgets } from "./budgets.ts";
 import type { AdminCall, KafkaCaller, KafkaSession, LastRead, RequestControl } from "./context.ts";
 import { MessageSplitter } from "./message-splitter.ts";

@@ -6,8 +6,9 @@ import { MAX_BATCH_RECORDS, MAX_MESSAGE_BYTES, MAX_RECEIVED_NUMBER } from "../co
 import { randomInteger } from "../common/ports.ts";
 import { deferred } from "../common/promises.ts";
 import type { LogApi } from "../runtime/node-api.ts";
-import { APPEND_OVERHEAD_BYTES, appendOrRefuse } from "../service/append.ts";
+import { appendOrRefuse } from "../service/append.ts";
 import type { ServiceContext } from "../service/context.ts";
+import type { Release } from "../service/pending-appends.ts";
 import { countRecords, encodeRecordBatch } from "../wire/records/record-batch.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
 import { checkDuplicate } from "./duplicates.ts";
@@ -57,8 +58,8 @@ class PartitionAppend {
   readonly #context: KafkaContext;
   readonly #request: Request;
   readonly #call: KafkaCall;
-  /** What this batch counts among the node's unanswered appends. */
-  #pendingBytes = 0;
+  /** Undefined until the batch counts among the node's unanswered appends. */
+  #release: Release | undefined;
 
   constructor(context: KafkaContext, request: Request, call: KafkaCall) {
     this.#context = context;
@@ -92,7 +93,7 @@ class PartitionAppend {
       const error = code === "UNKNOWN_SERVER_ERROR" ? "REQUEST_TIMED_OUT" : code;
       return { index, error, baseOffset: -1, logStartOffset };
     } finally {
-      this.#context.service.pending.remove(this.#pendingBytes);
+      this.#release?.();
     }
   }
 
@@ -132,8 +133,7 @@ class PartitionAppend {
 
   #encode({ producer, recordCount }: SealedBatch, plain: Uint8Array): Translated {
     const payload = encodeRecordBatch(readRecords(plain, recordCount));
-    this.#pendingBytes = payload.length + APPEND_OVERHEAD_BYTES;
-    this.#context.service.pending.add(this.#pendingBytes);
+    this.#release = this.#context.service.pending.reserve(payload);
     return { payload, recordCount: countRecords(payload), producer };
   }
 

@@ -23,9 +23,7 @@ import type { Received } from "../wire/method.ts";
 import { countRecords } from "../wire/records/record-batch.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import type { ServiceContext } from "./context.ts";
-
-/** The memory counted for an append besides its batch. It bounds a flood of empty records. */
-export const APPEND_OVERHEAD_BYTES = 128;
+import type { PendingAppends, PendingShare, Release } from "./pending-appends.ts";
 
 /** Handles `Append`: writes one atomic batch, and answers when a majority has synced it. */
 export async function append(
@@ -62,22 +60,16 @@ async function submit(
   const { batch, recordCount: claimed, producerId, producerEpoch, producerSequence } = request;
   const expect = expectationOf(request);
   const recordCount = checkBatch(batch, claimed, producerSequence);
-  if (pending.full)
-    throw new LogError("BACKPRESSURE", "too many bytes wait for a majority", {
-      hint: "send again a little later",
-    });
   if (producerId !== 0) log.replica().proposals.openProducer(producerId, producerEpoch);
   const producer =
     producerId === 0
       ? undefined
       : { id: producerId, epoch: producerEpoch, sequence: producerSequence };
-  const bytes = batch.length + APPEND_OVERHEAD_BYTES;
-  pending.add(bytes);
+  const release = pending.reserveSingle(batch);
   const span = continueSpan?.(request.traceparent, log.name);
   const result = await new Promise<AppendAck | LogError>((resolve) => {
     appendOrRefuse(log, { payload: batch, recordCount, producer, expect, span }, resolve);
-  });
-  pending.remove(bytes);
+  }).finally(release);
   span?.end(result instanceof LogError ? result : undefined);
   metrics.answered(result, recordCount, batch.length);
   return result;
@@ -104,6 +96,7 @@ interface WaitingAppend {
   /** The size of the batch. The batch itself is not kept here. */
   readonly bytes: number;
   readonly span: AppendSpan | undefined;
+  readonly release: Release;
 }
 
 /**
@@ -117,20 +110,19 @@ class AppendStream {
   readonly #call: Call;
   readonly #acks: AppendAcks;
   #opened: Opened | undefined;
-  /** The pending appends of all calls. The next two fields count only those of this stream. */
-  readonly #allPending: PendingAppends;
-  #pending = 0;
-  #pendingBytes = 0;
+  readonly #pending: PendingAppends;
+  readonly #share: PendingShare = { bytes: 0 };
   /** The reason why the stream accepts no more appends. Undefined while it accepts them. */
   #ending: LogError | undefined;
   #inputEnded = false;
   #ended = false;
   #writesBlocked = false;
+  #isPaused = false;
   #stopWatching: () => void = () => undefined;
 
-  constructor(context: ServiceContext, allPending: PendingAppends, call: Call) {
+  constructor(context: ServiceContext, pending: PendingAppends, call: Call) {
     this.#context = context;
-    this.#allPending = allPending;
+    this.#pending = pending;
     this.#call = call;
     this.#acks = new AppendAcks((message) => this.#write(message));
   }
@@ -145,14 +137,14 @@ class AppendStream {
       },
       drain: () => {
         this.#writesBlocked = false;
-        this.#proceed();
+        this.#pauseOrResume();
       },
     });
     const { calls, log } = this.#context;
     const unsubscribe = log.onChange(() => this.#checkLeadership());
     this.#stopWatching = () => {
       unsubscribe();
-      this.#allPending.forget(this.#proceed);
+      this.#pending.forget(this.#pauseOrResume);
     };
     const signal = calls.track(call, "append");
     const stop = () => {
@@ -173,7 +165,7 @@ class AppendStream {
       this.#context.log.unexpected(thrown);
       this.#refuse(visibleError(thrown));
     }
-    if (this.#full) this.#pause();
+    this.#pauseOrResume();
   }
 
   #open(open: OpenProducer | null): void {
@@ -211,16 +203,12 @@ class AppendStream {
       return;
     }
     const { producerId, producerEpoch } = this.#opened;
-    const { length } = batch;
-    const bytes = length + APPEND_OVERHEAD_BYTES;
-    this.#pending++;
-    this.#pendingBytes += bytes;
-    this.#allPending.add(bytes);
     const { continueSpan, log } = this.#context;
     const { proposals } = log.replica();
     const producer = { id: producerId, epoch: producerEpoch, sequence };
     const span = continueSpan?.(traceparent, log.name);
-    const waiting = { sequence, recordCount, bytes: length, span };
+    const release = this.#pending.reserve(batch, this.#share);
+    const waiting = { sequence, recordCount, bytes: batch.length, span, release };
     proposals.append({ payload: batch, recordCount, producer, expect, span }, (result) =>
       this.#answer(waiting, result),
     );
@@ -236,10 +224,7 @@ class AppendStream {
     const { sequence, recordCount, span } = append;
     this.#context.metrics.answered(result, recordCount, append.bytes);
     span?.end(result instanceof LogError ? result : undefined);
-    const bytes = append.bytes + APPEND_OVERHEAD_BYTES;
-    this.#pending--;
-    this.#pendingBytes -= bytes;
-    this.#allPending.remove(bytes);
+    append.release();
     if (this.#ended) return;
     if (result instanceof LogError) {
       this.#acks.fail(sequence, result);
@@ -250,7 +235,7 @@ class AppendStream {
       this.#acks.acknowledge(sequence, result);
       this.#endIfDone();
     }
-    if (!this.#full) this.#proceed();
+    this.#pauseOrResume();
   }
 
   #checkLeadership(): void {
@@ -268,7 +253,7 @@ class AppendStream {
   }
 
   #endIfDone(): void {
-    if (this.#ended || this.#pending > 0) return;
+    if (this.#ended || this.#share.bytes > 0) return;
     if (this.#ending === undefined && !this.#inputEnded) return;
     this.#acks.flush();
     this.#leave();
@@ -284,23 +269,20 @@ class AppendStream {
     if (this.#ended || this.#call.cancelled) return;
     if (this.#call.write(message)) return;
     this.#writesBlocked = true;
-    this.#pause();
+    this.#pauseOrResume();
   }
 
-  get #full(): boolean {
-    return (
-      this.#pendingBytes >= this.#context.node.limits.streamPendingBytes || this.#allPending.full
-    );
-  }
-
-  #pause(): void {
-    this.#call.pause();
-    if (this.#allPending.full) this.#allPending.whenRoom(this.#proceed);
-  }
-
-  readonly #proceed = (): void => {
-    if (this.#ended || this.#writesBlocked || this.#full) return;
-    this.#call.resume();
+  /** Decides whether the stream is read. It is called whenever one of the reasons may change. */
+  readonly #pauseOrResume = (): void => {
+    if (this.#ended) return;
+    const pending = this.#pending;
+    // The stream may have no answer of its own left that would wake it.
+    if (pending.full) pending.whenRoom(this.#pauseOrResume);
+    const mustPause = this.#writesBlocked || pending.full || pending.isUsedUp(this.#share);
+    if (mustPause === this.#isPaused) return;
+    this.#isPaused = mustPause;
+    if (mustPause) this.#call.pause();
+    else this.#call.resume();
   };
 }
 
@@ -418,48 +400,4 @@ function leadershipLost(log: LogApi, term: Term): LogError | undefined {
     term: raft?.currentTerm,
     leader: leaderId === undefined ? undefined : clientAddresses.get(leaderId),
   });
-}
-
-/**
- * Counts the bytes of unanswered appends over all calls of this node. While the count is at its
- * limit, streams stop reading and the node refuses single appends.
- */
-export class PendingAppends {
-  readonly #maxBytes: number;
-  readonly #waiting = new Set<() => void>();
-  #bytes = 0;
-
-  constructor(maxBytes: number) {
-    this.#maxBytes = maxBytes;
-  }
-
-  get bytes(): number {
-    return this.#bytes;
-  }
-
-  get full(): boolean {
-    return this.#bytes >= this.#maxBytes;
-  }
-
-  add(bytes: number): void {
-    this.#bytes += bytes;
-  }
-
-  remove(bytes: number): void {
-    const wasFull = this.full;
-    this.#bytes -= bytes;
-    if (!wasFull || this.full) return;
-    const waiting = [...this.#waiting];
-    this.#waiting.clear();
-    for (const proceed of waiting) proceed();
-  }
-
-  /** Calls `proceed` once, when the pending bytes fall below the limit. */
-  whenRoom(proceed: () => void): void {
-    this.#waiting.add(proceed);
-  }
-
-  forget(proceed: () => void): void {
-    this.#waiting.delete(proceed);
-  }
 }

@@ -17,7 +17,7 @@ import {
 } from "../wire/call-network.ts";
 import type { Received } from "../wire/method.ts";
 import * as admin from "./admin.ts";
-import { append, appendStream, PendingAppends } from "./append.ts";
+import { append, appendStream } from "./append.ts";
 import type { ServiceContext } from "./context.ts";
 import { MemberStatusClient } from "./member-status.ts";
 import { getStream } from "./get-stream.ts";
@@ -25,6 +25,7 @@ import { getKey } from "./keys.ts";
 import { createLog, deleteLog, listLogs, resolveLog } from "./logs.ts";
 import { changeMember, members, preferLeaders } from "./members.ts";
 import { forgetName, joinGroup, names, openName, seekGroup } from "./cursors.ts";
+import { PendingAppends } from "./pending-appends.ts";
 import { deleteQueue, dropJobs, queues, retryJobs } from "./queues.ts";
 import { entry, findAppends, locate, offsets, read } from "./read.ts";
 import { ServedLogs } from "./served-logs.ts";
@@ -80,7 +81,7 @@ export class NodeService {
     const shared = { ...options, node, members, keyReads, http: {}, kafka: {} };
     this.logs = new ServedLogs(shared, metrics);
     this.context = this.logs.defaultContext;
-    this.pending = new PendingAppends(node.limits.pendingBytes);
+    this.pending = new PendingAppends(node.limits);
     this.handlers = handlersOf(this.logs, this.pending);
     this.#network = network;
   }

@@ -11,10 +11,11 @@ import { type BatchRecord, encodeRecordBatch, recordSize } from "../wire/records
 import { batchRecordOf } from "../wire/records/record-lines.ts";
 import { LineSplitter } from "../wire/records/line-splitter.ts";
 import { ObjectSplitter } from "../wire/records/object-splitter.ts";
-import { append, type PendingAppends } from "./append.ts";
+import { append } from "./append.ts";
 import type { ServiceContext } from "./context.ts";
 import { HttpError, ignoredHeaders, mediaTypeIn } from "./http-headers.ts";
 import { type AppendQuery, type Condition, invalid, OBJECTS_PARAMETER } from "./http-query.ts";
+import type { PendingAppends } from "./pending-appends.ts";
 
 /** A request within these limits is one batch, so it is written completely or not at all. */
 const BATCH_RECORDS = 10_000;

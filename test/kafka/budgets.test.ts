@@ -14,7 +14,7 @@ import { METADATA } from "../../src/kafka/protocol/connect.ts";
 import { FETCH, PRODUCE } from "../../src/kafka/protocol/data.ts";
 import { MAX_BATCH_HEADERS } from "../../src/kafka/records/records.ts";
 import { MAX_REQUEST_ELEMENTS } from "../../src/kafka/protocol/fields.ts";
-import { PendingAppends } from "../../src/service/append.ts";
+import { PendingAppends } from "../../src/service/pending-appends.ts";
 import { batchAround, bodyOf, bodyWithHeaders } from "../support/kafka-messages.ts";
 import { batchOf, KafkaCluster, produce, produceRequest } from "./kafka-cluster.ts";
 
@@ -32,7 +32,7 @@ function request(size: number, key: number = FETCH.key, sent = size): Buffer {
 /** Connections without a node, whose time and handler belong to the test. */
 class Port {
   nowMs = 0;
-  readonly pending = new PendingAppends(1);
+  readonly pending = new PendingAppends({ ...NODE_LIMITS, pendingBytes: 1 });
   readonly #deferred: (() => void)[] = [];
   readonly budgets = new KafkaBudgets(
     NODE_LIMITS,
@@ -146,10 +146,10 @@ describe("the memory of all connections", () => {
   it("does not grow while appends have no room", () => {
     const port = new Port();
     const { connection, socket } = port.connect();
-    port.pending.add(1);
+    const release = port.pending.reserve(new Uint8Array(1));
     connection.receive(request(2 * MIB, PRODUCE.key, MIB));
     expect(socket.isPaused).toBe(true);
-    port.pending.remove(1);
+    release();
     expect(socket.isPaused).toBe(false);
   });
 
@@ -264,11 +264,11 @@ describe("compressed batches", () => {
     const all = Array.from({ length: 10 }, () => produce(cluster.connect(leader), compressed));
     await cluster.simulation.runFor(100);
     expect(begun).toBe(MAX_KAFKA_DECOMPRESSIONS);
-    pending?.add(100 * MIB);
+    const release = pending?.reserve(new Uint8Array(NODE_LIMITS.pendingBytes));
     first.resolve(body);
     await cluster.simulation.runFor(100);
     expect(begun).toBe(MAX_KAFKA_DECOMPRESSIONS);
-    pending?.remove(100 * MIB);
+    release?.();
     expect(new Set(await cluster.result(Promise.all(all))).size).toBe(10);
     expect(pending?.bytes).toBe(0);
   });

@@ -1,0 +1,85 @@
+import { LogError } from "../common/errors.ts";
+import type { NodeLimits } from "../common/node-limits.ts";
+
+/** The memory counted for an append besides its batch. It bounds a flood of empty records. */
+const APPEND_OVERHEAD_BYTES = 128;
+
+/** Gives a reservation back. It must be called once, when the append is answered. */
+export type Release = () => void;
+
+/** The part of the unanswered appends that belongs to one stream. */
+export interface PendingShare {
+  bytes: number;
+}
+
+type PendingLimits = Pick<NodeLimits, "pendingBytes" | "streamPendingBytes">;
+
+/**
+ * Counts the bytes of unanswered appends over all calls and ports of this node. While the count is
+ * at its limit, streams are not read.
+ */
+export class PendingAppends {
+  readonly #limits: PendingLimits;
+  /** The callers that wait for room, beginning with the one that has waited longest. */
+  readonly #waiting = new Set<() => void>();
+  readonly #singles: PendingShare = { bytes: 0 };
+  #bytes = 0;
+
+  constructor(limits: PendingLimits) {
+    this.#limits = limits;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get full(): boolean {
+    return this.#bytes >= this.#limits.pendingBytes;
+  }
+
+  isUsedUp(share: PendingShare): boolean {
+    return share.bytes >= this.#limits.streamPendingBytes;
+  }
+
+  /** Counts a batch, even beyond the limits, because it is in memory already. */
+  reserve(batch: Uint8Array, share: PendingShare = { bytes: 0 }): Release {
+    const bytes = batch.length + APPEND_OVERHEAD_BYTES;
+    this.#bytes += bytes;
+    share.bytes += bytes;
+    return () => {
+      this.#bytes -= bytes;
+      share.bytes -= bytes;
+      if (this.#waiting.size > 0) this.#offerRoom();
+    };
+  }
+
+  /**
+   * Counts an append that came in a call of its own. Such appends cannot wait in line, so busy
+   * streams would never leave them room. Together they may therefore always have one stream's share.
+   * @throws LogError BACKPRESSURE
+   */
+  reserveSingle(batch: Uint8Array): Release {
+    if (this.full && this.isUsedUp(this.#singles))
+      throw new LogError("BACKPRESSURE", "too many bytes wait for a majority", {
+        hint: "send again a little later",
+      });
+    return this.reserve(batch, this.#singles);
+  }
+
+  /** Calls `proceed` once, when the node has room again. The node must be full now. */
+  whenRoom(proceed: () => void): void {
+    this.#waiting.add(proceed);
+  }
+
+  forget(proceed: () => void): void {
+    this.#waiting.delete(proceed);
+  }
+
+  #offerRoom(): void {
+    for (const proceed of this.#waiting) {
+      if (this.full) return;
+      this.#waiting.delete(proceed);
+      proceed();
+    }
+  }
+}

@@ -54,7 +54,7 @@ const FAULTS: Decisions = {
   // The protocol hides the first ones, and the last ones are faults of clients.
   "needs nobody": `
     duplication reorder short-write late-sync old-denial transfer resign demote-member
-    remove-member recreate-unseen
+    remove-member recreate-unseen stalled-readers flood
     client-crash client-pause client-slow client-cut narrow-link address-taken cluster-replaced`,
   // This shows only while the clocks differ. No node can know that all are equally wrong.
   clock: "clock-jump clock-years-ahead all-clocks-wrong",
@@ -63,20 +63,21 @@ const FAULTS: Decisions = {
     power-loss kill restart pause stall crash-at-disk-operation crash-at-place crash-in-recovery
     crash-at-upkeep crash-in-first-start crash-at-store crash-at-catalogue end-in-transfer absence
     power-loss-after-installation crash-after-truncation write-error sync-error read-error
-    isolate one-way-in one-way-out pair-cut ring flapping lasting-cut`,
+    isolate one-way-in one-way-out pair-cut ring flapping lasting-cut
+    stays-dead stays-paused stays-cut-off`,
   "members: balsa_raft_voter":
     "old-backup older-start lost-hard-state wipe lost-unseen-log older-log lost-log lost-log-list",
   "ready: balsa_node_ready":
-    "add-member promote-member replace-member replace-disk change-all-voters replace-in-place",
+    "add-member promote-member replace-member replace-disk change-all-voters replace-in-place unusable-log",
   "lag: balsa_peer_lag_entries": "stream-break loss delay slow-reader snapshot-again incoming-rot",
-  "disk: balsa_disk_low": "full-disk",
+  "disk: balsa_disk_low": "full-disk stays-full",
   "corruption: balsa_raft_damaged": `bit-rot missing-file truncated-file damage-beside-laggard
     journal-rot journal-extent lost-journal-slot`,
   "groups: balsa_group_stopped": "cluster-restored",
-  diskSlow: "slow-disk slow-move",
-  diskStalled: "stuck-disk lasting-stuck-disk",
+  diskSlow: "slow-disk slow-move stays-slow",
+  diskStalled: "stuck-disk lasting-stuck-disk stays-stuck",
   fileCorrupt: "checkpoint-rot compacted-rot manifest-rot missing-snapshot",
-  keyIndex: "key-index-rot",
+  keyIndex: "key-index-rot unusable-keys",
   remoteDelayed: "store-trouble",
 };
 

@@ -212,13 +212,14 @@ describe("AppendStream", () => {
   });
 });
 
-/** A call whose client reads nothing, so every write reports a full buffer. */
-class UnreadCall {
+/** A call whose messages come from the test. Unless it `reads`, every write reports a full buffer. */
+class ScriptedCall {
   readonly logId = DEFAULT_LOG.id;
   readonly written: unknown[] = [];
   readonly cancelled = false;
   listener: ServerListener<AppendStreamRequest> | undefined;
   isPaused = false;
+  reads = false;
 
   listen(listener: ServerListener<AppendStreamRequest>): void {
     this.listener = listener;
@@ -226,7 +227,7 @@ class UnreadCall {
 
   write(message: unknown): boolean {
     this.written.push(message);
-    return false;
+    return this.reads;
   }
 
   pause(): void {
@@ -292,7 +293,7 @@ describe("A flood of appends", () => {
   it("is not read while the client does not read its acknowledgements", async () => {
     const node = new FakeNode("n1");
     node.lead(1);
-    const call = new UnreadCall();
+    const call = new ScriptedCall();
     serviceOf(node).handlers.AppendStream(call);
     call.listener?.message({ ...OPEN, appends: [append(0, "a")] });
     await until(() => call.written.length === 2);
@@ -300,6 +301,43 @@ describe("A flood of appends", () => {
     expect(call.isPaused).toBe(true);
     call.listener?.drain();
     expect(call.isPaused).toBe(false);
+  });
+
+  /** Lets three streams each use up their own share, so that the node is full without the first. */
+  async function overloaded() {
+    const node = new FakeNode("n1");
+    node.limits = { ...NODE_LIMITS, streamPendingBytes: 100, pendingBytes: 200 };
+    node.lead(1);
+    node.autoCommit = false;
+    const service = serviceOf(node);
+    const calls = [1, 2, 3].map((producerId) => {
+      const call = new ScriptedCall();
+      call.reads = true;
+      service.handlers.AppendStream(call);
+      call.listener?.message({ open: { producerId, producerEpoch: 1 }, appends: [append(0, "a")] });
+      return call;
+    });
+    await until(() => node.nextOffset === 3);
+    return { node, service, paused: () => calls.map(({ isPaused }) => isPaused) };
+  }
+
+  it("leaves no stream paused that got its last answer while the node was full", async () => {
+    const { node, service, paused } = await overloaded();
+    expect(paused()).toEqual([true, true, true]);
+    node.commitAll();
+    expect(paused()).toEqual([false, false, false]);
+    expect(service.pending.bytes).toBe(0);
+  });
+
+  it("leaves single appends the share of one stream, and no more", async () => {
+    const { node, service } = await overloaded();
+    const request = { ...append(0, "b"), producerId: 0, producerEpoch: 0, producerSequence: 0 };
+    const single = () => service.handlers.Append(request, new ScriptedCall());
+    const first = single();
+    await expect(single()).rejects.toMatchObject({ code: "BACKPRESSURE" });
+    await until(() => node.nextOffset === 4);
+    node.commitAll();
+    expect(await first).toMatchObject({ offset: 3 });
   });
 
   it("frees its memory when the client disconnects", async () => {

@@ -23,7 +23,7 @@ export interface SteadyRun extends Run {
 
 export type SteadyProgram = (run: SteadyRun) => Promise<void>;
 
-export const STEADY_PAUSE_MS_MAX = 1000;
+export const STEADY_PAUSE_MS_MAX = 2000;
 /** The program whose records the group answers with results. */
 export const STEADY_WRITER = "steady-writer";
 
@@ -65,13 +65,15 @@ export const write: SteadyProgram = (run) => {
 
 const FLOOD_IN_FLIGHT = 6;
 
-/** Appends without a pause. It may be slowed down, but it must get its turns, too. */
+/** Appends without a pause. The node may refuse it, but must not leave it without an answer. */
 export const flood: SteadyProgram = async (run) => {
   const producer = run.log.producer({ batchRecords: 1 });
   let round = 0;
   const lane = async (): Promise<void> => {
     while (!run.signal.aborted) {
-      await append(run, producer, draw(run, ++round));
+      await append(run, producer, draw(run, ++round)).catch((thrown: unknown) => {
+        if (LogError.from(thrown).code !== "BACKPRESSURE") throw thrown;
+      });
       run.step();
     }
   };
@@ -139,7 +141,7 @@ export function workOn(queue: QueueWork): SteadyProgram {
 }
 
 /** The operator creates this log after the fault has begun. */
-const LATE_LOG = { name: "late", round: 8 } as const;
+const LATE_LOG = { name: "late", round: 9 } as const;
 
 export const operate: SteadyProgram = (run) =>
   repeat(run, async (round) => {

@@ -38,6 +38,13 @@ const NAMES = [
 ] as const;
 const FORMED = "0@0";
 
+export const PROGRESS = {
+  fromMs: 1000,
+  untilMs: 3000,
+  clients: [{ client: "writer", limitMs: 1000, startedMs: 0, stepsMs: [1900, 2900] }],
+  elections: new Map([["default", 1]]),
+};
+
 export const PROGRAMS = { deliveries: [], imports: [], printed: [], surprises: [] };
 
 export const PROMPT = { heartbeatIntervalMs: 100, appendMs: 3, readMs: 3, commitMs: 25 };
@@ -76,6 +83,7 @@ export function goodRun(): BreakableRun {
     repeatedNonces: [],
     refusals: [],
     programs: PROGRAMS,
+    progress: PROGRESS,
     misdirected: [],
     names: NODES.map((nodeId) => ({ nodeId, appliedIndex: 6, names: NAMES })),
     keyReads: [

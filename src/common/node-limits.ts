@@ -21,7 +21,7 @@ export const NODE_LIMITS = {
 
   /** The elections that a node starts at once. More would only wait for each other's syncs. */
   elections: 3,
-  /** The transfers of snapshots to one peer. With two, a large log does not block the small ones. */
+  /** The transfers of snapshots to one peer. With two, a large log does not block small ones. */
   snapshotsToPeer: 2,
   /**
    * The concurrent syncs of named logs. Node.js has as many threads for files. Further syncs would

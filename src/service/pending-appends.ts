@@ -55,7 +55,7 @@ export class PendingAppends {
 
   /**
    * Counts an append that came in a call of its own. Such appends cannot wait in line, so busy
-   * streams would never leave them room. Together they may therefore always have one stream's share.
+   * streams would never leave them room. So together they may always have one stream's share.
    * @throws LogError BACKPRESSURE
    */
   reserveSingle(batch: Uint8Array): Release {

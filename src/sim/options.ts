@@ -122,6 +122,7 @@ export function drawLimits(random: Random): DrawnLimits {
     outcomeBytes: oneOf(256, 1024, 8192),
     roundBytes: oneOf(512, 2048, 16_384),
     jobRecordBytes: oneOf(2048, 8192, 65_536),
+    unappliedBytes: oneOf(256, 4096, 65_536),
     elections: oneOf(1, 3),
     snapshotsToPeer: oneOf(1, 2),
     syncs: oneOf(1, 2, 4),

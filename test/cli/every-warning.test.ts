@@ -67,8 +67,9 @@ const FAULTS: Decisions = {
     stays-dead stays-paused stays-cut-off`,
   "members: balsa_raft_voter":
     "old-backup older-start lost-hard-state wipe lost-unseen-log older-log lost-log lost-log-list",
-  "ready: balsa_node_ready":
-    "add-member promote-member replace-member replace-disk change-all-voters replace-in-place unusable-log",
+  "ready: balsa_node_ready": `
+    add-member promote-member replace-member replace-disk change-all-voters replace-in-place
+    unusable-log`,
   "lag: balsa_peer_lag_entries": "stream-break loss delay slow-reader snapshot-again incoming-rot",
   "disk: balsa_disk_low": "full-disk stays-full",
   "corruption: balsa_raft_damaged": `bit-rot missing-file truncated-file damage-beside-laggard

@@ -212,7 +212,7 @@ describe("AppendStream", () => {
   });
 });
 
-/** A call whose messages come from the test. Unless it `reads`, every write reports a full buffer. */
+/** A call that the test drives. Unless it `reads`, every write reports a full buffer. */
 class ScriptedCall {
   readonly logId = DEFAULT_LOG.id;
   readonly written: unknown[] = [];

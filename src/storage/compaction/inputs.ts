@@ -27,7 +27,7 @@ export interface CompactionTask {
   readonly covers: readonly Cover[];
   readonly deletionsDroppedTo: Offset;
   /**
-   * The most memory that the offset map may use. If the keys need more, the merge takes more passes.
+   * The most memory that the offset map may use. If the keys need more, there are more passes.
    */
   readonly offsetMapBytes: number;
   /** The limit on reads and writes together. 0 means no limit. */

@@ -166,6 +166,18 @@ groups:
             {{ or .Labels.log "default" }}{{ end }}
           fix: Start the other nodes, one of them has it
 
+      - record: balsa:closed
+        expr: balsa_log_closed == 1
+      - alert: BalsaLogClosed
+        expr: count by (instance) (balsa:closed)
+        labels: { severity: critical }
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has closed its corrupt copy of {{ $value }} log(s):
+            {{- range query (printf "topk(5, balsa:closed{instance=%q})" $labels.instance) }}
+            {{ .Labels.log }}{{ end }}
+          fix: "`balsa check` has the cause and the next step"
+
       - record: balsa:corruption_found
         expr: >-
           increase(balsa_entries_damaged_total[1h]) > 0

@@ -2,6 +2,7 @@ import { Worker } from "node:worker_threads";
 import { AssertionError } from "../common/assert.ts";
 import { reasonOf } from "../common/error-reasons.ts";
 import { FatalError, type FatalKind, LogError } from "../common/errors.ts";
+import { codeOf, IoError } from "../storage/disk/file-system.ts";
 import type {
   CompactionResult,
   CompactionTask,
@@ -149,12 +150,21 @@ export type FromWorker =
 
 /** An error as plain data, which can be sent between threads. */
 type Failure =
+  | ({ readonly type: "io"; readonly code: string | undefined } & Pick<
+      IoError,
+      "action" | "advice" | "fact"
+    >)
   | { readonly type: "fatal"; readonly kind: FatalKind; readonly message: string }
   | { readonly type: "log"; readonly code: LogError["code"]; readonly message: string }
   | { readonly type: "unexpected"; readonly exception: Error }
   | { readonly type: "assertion"; readonly message: string };
 
 export function failureOf(thrown: unknown): Failure {
+  // A failed read closes only its log, so it must stay distinct from a failed write.
+  if (thrown instanceof IoError) {
+    const { action, advice, cause, fact } = thrown;
+    return { type: "io", action, advice, code: codeOf(cause), fact };
+  }
   if (thrown instanceof FatalError)
     return { type: "fatal", kind: thrown.kind, message: thrown.message };
   if (thrown instanceof AssertionError) return { type: "assertion", message: thrown.message };
@@ -167,6 +177,10 @@ export function failureOf(thrown: unknown): Failure {
 /** Rebuilds the error that was thrown in the worker. */
 function errorOf(failure: Failure): Error {
   switch (failure.type) {
+    case "io": {
+      const { action, advice, code, fact } = failure;
+      return new IoError(action, fact, advice, Object.assign(new Error(fact), { code }));
+    }
     case "fatal":
       return new FatalError(failure.kind, failure.message);
     case "assertion":

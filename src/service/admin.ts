@@ -3,7 +3,11 @@ import { LogError } from "../common/errors.ts";
 import { isDefaultLog } from "../common/log-id.ts";
 import { settingText } from "../runtime/config/quantity.ts";
 import type { ImmutableFile } from "../runtime/replica/replica-api.ts";
-import { NO_SNAPSHOTS } from "../runtime/replica/maintenance/maintenance-api.ts";
+import type { LogApi } from "../runtime/node-api.ts";
+import {
+  type MaintenanceApi,
+  NO_SNAPSHOTS,
+} from "../runtime/replica/maintenance/maintenance-api.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import type {
   ChangeSettingsRequest,
@@ -17,8 +21,16 @@ import { measureLags } from "./group-sources.ts";
 import { metricsText } from "./metrics-text.ts";
 import type * as admin from "../wire/messages/admin-messages.ts";
 
+/**
+ * Returns undefined until the log is recovered.
+ * @throws LogError if this node has closed the log, which must not look like an empty one
+ */
+function maintenanceOf(log: LogApi): MaintenanceApi | undefined {
+  return (log.status().closed === undefined ? log.recoveredReplica : log.replica())?.maintenance;
+}
+
 export function getSettings({ log }: ServiceContext): Promise<admin.GetSettingsResponse> {
-  const settings = log.recoveredReplica?.maintenance.settings();
+  const settings = maintenanceOf(log)?.settings();
   return Promise.resolve({ settings: settings === undefined ? null : toWireSettings(settings) });
 }
 
@@ -70,8 +82,7 @@ export function segments(
   page: SegmentsRequest,
 ): Promise<admin.SegmentsResponse> {
   const { logStartOffset, highWatermark } = log.status();
-  const statuses =
-    log.recoveredReplica?.maintenance.retentionStatus((all) => pageOf(all, page)) ?? [];
+  const statuses = maintenanceOf(log)?.retentionStatus((all) => pageOf(all, page)) ?? [];
   return Promise.resolve({
     nodeId: log.nodeId,
     logStartOffset,
@@ -89,7 +100,7 @@ export function segments(
 }
 
 export function snapshots({ log }: ServiceContext): Promise<admin.SnapshotsResponse> {
-  const status = log.recoveredReplica?.maintenance.snapshots() ?? NO_SNAPSHOTS;
+  const status = maintenanceOf(log)?.snapshots() ?? NO_SNAPSHOTS;
   const { index, checkpoints, corrupt, transfers } = status;
   return Promise.resolve({
     nodeId: log.nodeId,

@@ -27,6 +27,7 @@ import type {
   ResolveLogRequest,
   ResolveLogResponse,
   WireListedLog,
+  WireNodeStatus,
 } from "../wire/messages/log-messages.ts";
 import { requestedChanges } from "./admin.ts";
 import { confirmedLogs } from "./confirmation.ts";
@@ -127,12 +128,32 @@ export async function listLogs(
   const shown = all.filter(({ name }) => may(caller, "any", name));
   const asked = isLocal ? [] : shown.flatMap(({ id }) => node.find(id) ?? []);
   const confirmed = [...(await confirmedLogs(asked, scheduler))].map(({ id }) => id);
-  const logs = [DEFAULT_LOG, ...shown].map((log) => {
+  const logs = [DEFAULT_LOG, ...shown].map(async (log) => {
     // A linearizable read of the catalogue has already confirmed the default log.
     const isConfirmed = isDefaultLog(log) ? !isLocal : confirmed.includes(log.id);
-    return { ...listed(context, log, brief), ...(!isConfirmed && { unconfirmed: true }) };
+    const status = isLocal ? undefined : await statusElsewhere(context, log.id);
+    return {
+      ...listed(context, log, brief),
+      ...(status && { status }),
+      ...(!isConfirmed && { unconfirmed: true }),
+    };
   });
-  return { logs, hidden: all.length - shown.length };
+  return { logs: await Promise.all(logs), hidden: all.length - shown.length };
+}
+
+/** Returns the leader's status of a log that this node has closed, if the leader answers. */
+async function statusElsewhere(
+  { members, node }: ServiceContext,
+  id: LogId,
+): Promise<WireNodeStatus | undefined> {
+  const log = node.find(id);
+  if (log === undefined || log.recoveredReplica !== undefined) return undefined;
+  const { clientAddresses, closed, clusterId } = log.status();
+  const { leaderId } = closed ?? {};
+  if (leaderId === undefined) return undefined;
+  const address = clientAddresses.get(leaderId);
+  const status = await members.ask(leaderId, address, clusterId, { brief: true }, id);
+  return status.role === "down" ? undefined : status;
 }
 
 function listed(context: ServiceContext, { id, name }: LogRef, brief: boolean): WireListedLog {

@@ -47,7 +47,7 @@ describe("the overview", () => {
   it("puts a corrupt log first, and gives it neither a leader nor a count", () => {
     const seen = cluster({ status: { log57: CORRUPT } });
     const { logs, nodes, problems } = overviewOf(seen);
-    const what = "no node takes appends: an entry is corrupt";
+    const what = "no node takes appends: the log is corrupt";
     expect(logs[0]).toMatchObject({ name: "log57", level: "critical", what, leader: undefined });
     expect(logs[0]?.records).toBeUndefined();
     expect(logs[1]).toMatchObject({ name: "default", level: "ok", leader: "n1", records: 40 });

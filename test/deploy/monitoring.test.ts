@@ -194,6 +194,12 @@ const CASES: readonly Case[] = [
     alerts: ["BalsaCorruption"],
   },
   {
+    title: "a node closes one log",
+    series: { [of("balsa_log_closed", "n2", 'log="log-7"')]: FROM_MINUTE_10 },
+    alerts: ["BalsaLogClosed"],
+    summary: [{ instance: "n2:7301" }, "n2:7301 has closed its corrupt copy of 1 log(s): log-7"],
+  },
+  {
     title: "a disk corrupts one log",
     series: { [of("balsa_raft_damaged", "n2", 'log="log-7"')]: FROM_MINUTE_10 },
     alerts: ["BalsaCorruption"],

@@ -1,3 +1,4 @@
+import { join, LOGS_DIRECTORY } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import {
   repairDataDirectory,
@@ -18,7 +19,7 @@ export const repair = defineCommand({
     "mend   this disk: a record from its second copy, index entries and footers from the frames\n" +
     "start  the next start of the node; nothing is lost until then\n" +
     "peers  the other nodes: the entry keeps its identity, the node fetches its bytes\n" +
-    "stuck  nothing; the node does not start, or takes part without a vote\n\n" +
+    "stuck  nothing; the node does not start, closes the log, or takes part without a vote\n\n" +
     "Nothing that was acknowledged is ever cut off. Exit code 8 when corruption remains, 6 when\n" +
     "the directory is in use.",
   positionals: {
@@ -128,6 +129,10 @@ function summaryOf(findings: readonly RepairFinding[], apply: boolean): string {
 
 function hintFor(remaining: readonly RepairFinding[], path: string): string {
   const has = (wanted: RepairKind) => remaining.some(({ kind }) => kind === wanted);
+  const isOfNamedLog = ({ file }: RepairFinding) =>
+    file.startsWith(join(path, `${LOGS_DIRECTORY}/`));
+  if (has("stuck") && remaining.every((found) => found.kind !== "stuck" || isOfNamedLog(found)))
+    return "start the node: its message or `balsa check` says how to get this log back";
   if (has("stuck"))
     return "keep this directory, start the node with an empty one: the others bring it up to date";
   if (has("mend")) return `\`balsa repair ${path} --apply\` repairs what it can`;

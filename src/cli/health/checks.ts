@@ -35,7 +35,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   leader({ members, nodes, unconfirmed }) {
     const leader = leaderOf(nodes);
     if (stoppingCorruptions(nodes).some(({ isLost }) => isLost))
-      return [critical("no node takes appends: an entry is corrupt", "see the check `corruption`")];
+      return [critical("no node takes appends: the log is corrupt", SEE_CORRUPTION)];
     if (leader === undefined) {
       const down = nodes.filter(isDown).map(({ nodeId }) => nodeId);
       const voters = members.filter(({ role }) => role === "voter").map(({ nodeId }) => nodeId);
@@ -199,6 +199,7 @@ const LOST_STATE =
 const KEEP_ALL =
   "`balsa config set cleanup.policy=delete retention.ms=unlimited retention.bytes=unlimited`";
 const SHOW_ELECTIONS = "`balsa trace --last 20s --event election,leader` shows what happened";
+const SEE_CORRUPTION = "see the check `corruption`";
 const SEE_LOG = "the log of that node says more";
 
 /** Returns why a node does not take part in a log as it should, or undefined if it does. */
@@ -209,7 +210,11 @@ function whyApart(node: WireNodeStatus, leader: string | undefined): Finding | u
       `${nodeId} does not answer: ${/ECONNREFUSED/.test(error) ? "connection refused" : error}`,
       "start it, or `balsa members replace` it if it is lost",
     );
-  if (role === "waiting") return warning(`${nodeId} does not take part: ${waiting}`, SEE_LOG);
+  if (role === "waiting")
+    return warning(
+      `${nodeId} does not take part: ${waiting}`,
+      node.corruption ? SEE_CORRUPTION : SEE_LOG,
+    );
   if (role === "nonVoter")
     return warning(
       `${nodeId} does not vote: its disk is not the one that the cluster knows`,

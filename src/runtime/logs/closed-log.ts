@@ -140,8 +140,8 @@ export class ClosedLog implements LogApi {
 
   #corruption(): CorruptionStatus {
     return {
-      what: `its copy is closed: ${this.#cause}`,
-      fix: this.#fix(),
+      what: `its copy of the log ${this.name} is closed: ${this.#cause}`,
+      fix: `a restart of ${this.nodeId} tries again; otherwise ${this.#fix()}`,
       isLost: this.#defaultLog.context.members.peers.length === 0,
       stopsLog: true,
     };
@@ -152,13 +152,14 @@ export class ClosedLog implements LogApi {
     const { id, name, nodeId } = this;
     const folder = `${LOGS_DIRECTORY}/${id}`;
     const withoutOthers =
-      `stop ${nodeId}, and run \`balsa repair\` on its data directory, which says what can be ` +
-      `saved; or delete the log and all its records: \`balsa log delete ${name}\``;
+      `stop ${nodeId} and put the file back from a backup, or see whether a rescue keeps the ` +
+      "log (docs/guide/troubleshooting.md#a-log-is-closed); " +
+      `or delete the log and all its records: \`balsa log delete ${name}\``;
     if (!maySpareVote(this.#defaultLog)) return withoutOthers;
     if (this.#leader === undefined)
       return `start the other nodes, and ask again; if they cannot lead this log, ${withoutOthers}`;
     return (
-      `when \`balsa check --stop ${nodeId}\` agrees, stop ${nodeId}, move ${folder} ` +
+      `stop ${nodeId} if \`balsa check --stop ${nodeId}\` agrees, move ${folder} ` +
       `out of its data directory, start it, and run \`balsa members replace ${nodeId}\`; it gets ` +
       "the log from the others, and votes in no log until then"
     );

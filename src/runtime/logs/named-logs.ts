@@ -24,7 +24,7 @@ import { asFatal } from "../log-context.ts";
 import { NodeMetrics } from "../metrics/metrics.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { Tracer } from "../tracer.ts";
-import { ClosedLog } from "./closed-log.ts";
+import { ClosedLog, maySpareVote } from "./closed-log.ts";
 import { foundingOf } from "./log-founding.ts";
 
 /**
@@ -231,6 +231,7 @@ export class NamedLogs {
     const directories = this.#directories;
     this.#followed = catalogue;
     await this.#delete(this.#listed().filter((id) => this.#isDeleted(id)));
+    this.#leaveClusterToOthers();
     await this.#detachJournal();
     if (!this.#stopped) await this.#startJournal();
     if (this.#isDiskLow || this.#stopped) return;
@@ -247,6 +248,12 @@ export class NamedLogs {
       ({ id }) => directories.list.logs.get(id) === "creating" && !this.#closed.has(id),
     );
     await this.#inTurns(missing, (log) => this.#openLog(log.id, this.#foundingOf(log)));
+  }
+
+  /** The leader of the default log watches all logs during an upgrade or a change of members. */
+  #leaveClusterToOthers(): void {
+    if (!maySpareVote(this.#defaultLog)) return;
+    for (const id of this.#closed.keys()) this.#defaultLog.replica().fitness.needsSource(id);
   }
 
   async #detachJournal(): Promise<void> {

@@ -108,10 +108,12 @@ export class IoError extends FatalError {
   readonly action: string;
   /** The message without its advice. */
   readonly fact: string;
+  readonly advice: string;
 
   constructor(action: string, fact: string, advice: string, cause: unknown) {
     super("io", `${fact}; ${advice}`, cause);
     this.fact = fact;
+    this.advice = advice;
     this.action = action;
   }
 }

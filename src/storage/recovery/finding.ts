@@ -82,6 +82,10 @@ export function addCounts(sum: VerifyCounts, more: VerifyCounts): void {
 /** The advice for a problem that neither this disk nor the other nodes can repair in place. */
 const START_EMPTY =
   "stop the node, keep this directory, start it with an empty one: the others bring it up to date";
+/** The advice for a problem that closes a named log, and leaves the other logs running. */
+const REPLACE_LOG =
+  "the node runs without this log; start it, and `balsa check` says how to get the log back";
+const FILE_BACK = `put the file back, or ${START_EMPTY}`;
 const AT_START = "nothing: the next start repairs it";
 const REWRITTEN =
   "nothing: the node writes it again from the frames; offline: balsa repair --apply";
@@ -111,6 +115,26 @@ function finding(
   return { kind, file, byte, index, what, means, next };
 }
 
+/** Adapts the advice to a named log, for which nobody has to give up the whole disk. */
+export function inNamedLog(found: VerifyFinding): VerifyFinding {
+  if (found.next === FILE_FROM_PEERS)
+    return {
+      ...found,
+      next: "start the node: it gets the file from the others, or closes the log",
+    };
+  if (found.next === WITHOUT_CHECKPOINT.none)
+    return {
+      ...found,
+      next: "copy it from a backup, or start the node: it fetches one, or closes the log",
+    };
+  return { ...found, next: withoutEmptyDisk(found.next) };
+}
+
+function withoutEmptyDisk(next: string): string {
+  if (next === FILE_BACK) return `put the file back, or else ${REPLACE_LOG}`;
+  return next === START_EMPTY ? REPLACE_LOG : next;
+}
+
 /** Reports a frame that was once durable and is corrupt. The node knows which entry it was. */
 export function corruptFrames(seen: Seen, proof: string): VerifyFinding {
   const means = `${proof}, so this is not a torn end: the node will not serve the entry`;
@@ -119,7 +143,7 @@ export function corruptFrames(seen: Seen, proof: string): VerifyFinding {
 
 /** Reports a frame that was once durable and is corrupt, and whose entry cannot be identified. */
 export function lostEntry(seen: Seen, proof: string): VerifyFinding {
-  const means = `${proof}; its index entry is corrupt too: the node halts when it reads the entry`;
+  const means = `${proof}; its index entry is corrupt too: the log stops when it reads the entry`;
   return finding("damaged", seen, means, START_EMPTY);
 }
 
@@ -145,7 +169,7 @@ export function discontinuity(seen: Seen): VerifyFinding {
 
 export function absentFile(file: string, what: string): VerifyFinding {
   const means = "entries that the log must have are missing";
-  return finding("absent", { file, what }, means, `put the file back, or ${START_EMPTY}`);
+  return finding("absent", { file, what }, means, FILE_BACK);
 }
 
 export function absentIndexEntries(file: string): VerifyFinding {
@@ -163,6 +187,11 @@ export function unusableJournal(seen: Seen): VerifyFinding {
   const means = "entries that were acknowledged may be in it only: the node does not start";
   const next = `${START_EMPTY}; without others: \`balsa rescue\` keeps what is left`;
   return finding(seen.byte === undefined ? "absent" : "damaged", seen, means, next);
+}
+
+/** Reports that the entries which were saved from the journal for a closed log are corrupt. */
+export function unusableSavedGroups(seen: Seen): VerifyFinding {
+  return finding("damaged", seen, "entries that were acknowledged may be lost", REPLACE_LOG);
 }
 
 /** Reports the directory of a named log that needs another journal than that of its node. */
@@ -259,6 +288,11 @@ export function corruptCheckpoint(
   return finding("damaged", seen, means, WITHOUT_CHECKPOINT[startsFrom]);
 }
 
+/** Whether the log cannot be opened until this checkpoint comes from elsewhere. */
+export function isOnlyCheckpoint({ next }: VerifyFinding): boolean {
+  return next === WITHOUT_CHECKPOINT.none;
+}
+
 export function tornCheckpoint(file: string): VerifyFinding {
   const means = "its writing was interrupted, or is under way";
   return finding("torn", { file, what: "a checkpoint that was not finished" }, means, AT_START);
@@ -281,8 +315,10 @@ export function foreignFile(file: string): VerifyFinding {
 
 export function absentLog(file: string): VerifyFinding {
   const what = "absent or empty; the list of logs names it";
-  const means = "the node has lost a log: after its next start it votes in none";
-  const next = "start the node, which gets the log back, and run `balsa members replace` for it";
+  const means = "the node has lost a log: it loses its vote in all logs, or closes this one";
+  const next =
+    "with three or more voters: start the node, which gets the log back, and run " +
+    "`balsa members replace` for it; otherwise put the folder back, or delete the log";
   return finding("absent", { file, what }, means, next);
 }
 

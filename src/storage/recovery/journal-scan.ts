@@ -13,6 +13,7 @@ import {
   corruptJournalCopies,
   detachedLog,
   unusableJournal,
+  unusableSavedGroups,
   type VerifyFinding,
 } from "./finding.ts";
 import { namesIn, storedIdentity } from "./stored-logs.ts";
@@ -85,6 +86,8 @@ export class Journals {
     // A bad copy loses nothing, so only the directory that holds the file reports it.
     const copies = isNamed && !use.oldJournal ? {} : left;
     const fault = left.faultAt(Number.POSITIVE_INFINITY);
+    if (fault !== undefined && left.isSaved === true)
+      return { stored, left, findings: [unusableSavedGroups({ file: left.file, ...fault })] };
     return { stored, left, findings: findingsOf(left.file, copies, fault) };
   }
 

@@ -10,6 +10,7 @@ import type { LogStart } from "../types.ts";
 import { checkCompactedLog } from "./compacted-scan.ts";
 import {
   isCorruptHead,
+  isOnlyCheckpoint,
   noCounts,
   OfflineRepair,
   isRepairedAtStart,
@@ -77,7 +78,8 @@ async function repairAll(repair: OfflineRepair, path: string, journals: Journals
   const identities = await lookAtPair(fileSystem, path, IDENTITY_FORMAT, names);
   const identity = await repairRecord(repair, identities, noIdentity);
   if (identity === undefined) return;
-  const unsure = "the node cannot know whether it voted, and takes part without a vote";
+  const effect = identity.log === undefined ? "takes part without a vote" : "closes this log";
+  const unsure = `the node cannot know whether it voted, and ${effect}`;
   const hardStates = await lookAtPair(fileSystem, path, HARD_STATE_FORMAT, names);
   const stored = await repairRecord(repair, hardStates, unsure);
   const disks = await lookAtPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
@@ -185,7 +187,10 @@ async function repairCheckpoints(
       repair.report("mend", file, "left by work that was interrupted; removed");
       unfinished.push(file);
     } else if (kind === "foreign") repair.report("stuck", file, what, { byte, index });
-    else repair.report("start", file, `${what}; next: ${next}`, { byte, index });
+    else {
+      const repairedBy = isOnlyCheckpoint(value) ? "peers" : "start";
+      repair.report(repairedBy, file, `${what}; next: ${next}`, { byte, index });
+    }
   }
 }
 

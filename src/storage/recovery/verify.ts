@@ -1,4 +1,5 @@
 import { FatalError } from "../../common/errors.ts";
+import { isLogId } from "../../common/log-id.ts";
 import { isCompactedName, manifestIndex } from "../compaction/manifest.ts";
 import { type FileSystem, ioError, isAbsent } from "../disk/file-system.ts";
 import { exists } from "../disk/files.ts";
@@ -25,6 +26,7 @@ import { dumpFrames } from "./dump.ts";
 import { checkCompacted } from "./compacted-file-scan.ts";
 import { checkCompactedLog, checkManifest } from "./compacted-scan.ts";
 import {
+  inNamedLog,
   isCorruption,
   noCounts,
   unfinishedReset,
@@ -73,9 +75,10 @@ export async function* verifyPath(
   counts: VerifyCounts,
   journals = new Journals(fileSystem),
 ): AsyncIterable<VerifyFinding> {
+  const isNamed = isLogId(nameOf(path));
   for await (const finding of findings(fileSystem, path, counts, journals)) {
     counts.findings++;
-    yield finding;
+    yield isNamed ? inNamedLog(finding) : finding;
   }
 }
 

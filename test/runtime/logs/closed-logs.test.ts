@@ -5,6 +5,7 @@ import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import { ALL_KEPT, ALL_LOST, randomFates } from "../../../src/sim/disk/fate.ts";
 import { LOG_LIST_FORMAT } from "../../../src/storage/disk/log-list.ts";
 import { decodeRecord } from "../../../src/storage/disk/paired-record.ts";
+import { noCounts, verifyPath } from "../../../src/storage/recovery/verify.ts";
 import { filesOf, logOn, LogsCluster } from "./logs-cluster.ts";
 
 const VALUES = ["a", "b", "c"];
@@ -139,6 +140,20 @@ describe("the saved entries of a closed log", () => {
     expect(await cluster.appendTo(other, "x")).toBe(0);
   });
 
+  it("are found by verify, which reports their corruption", async () => {
+    const { host, id } = await withSaved();
+    const verify = async () => {
+      const counts = noCounts();
+      const files: string[] = [];
+      for await (const { file } of verifyPath(host.disk.fork().mount(), `data/logs/${id}`, counts))
+        files.push(file);
+      return { files, entries: counts.journaledFrames };
+    };
+    expect(await verify()).toEqual({ files: [], entries: VALUES.length });
+    corrupt(host, id, /saved-journal/);
+    expect(await verify()).toEqual({ files: [`data/logs/${id}/saved-journal.1`], entries: 0 });
+  });
+
   it("make a program that does not know them refuse the directory", async () => {
     const { host } = await withSaved();
     const list = host.disk.readFile("data/log-list.0");
@@ -222,6 +237,14 @@ describe("one of three nodes with a closed log", () => {
     expect(await cluster.appendTo(other, "x")).toBe(0);
     expect(cluster.nodes.map((node) => logOn(node, id)?.healthy)).toEqual([false, false]);
     expect(log()?.status().corruption?.fix).not.toContain("members replace");
+  });
+
+  it("leaves the default log to a node that can watch a change of members", async () => {
+    const { cluster, host } = await withClosed();
+    const { transfer } = (await cluster.leader()).defaultLog.replica();
+    await cluster.result(transfer.request(host.nodeId));
+    await cluster.simulation.runFor(10_000);
+    expect((await cluster.leader()).nodeId).not.toBe(host.nodeId);
   });
 
   it("gets the log back by the steps that it advises", async () => {

@@ -64,7 +64,7 @@ describe("the offline tools, on named logs with entries in the shared journal", 
     expect(await counted(killed, orders)).toMatchObject({ journaledFrames: 2, findings: 0 });
   });
 
-  it("show them if the log has lost its hard state, as a start would", async () => {
+  it("show them if the log has lost its hard state, as a rescue would", async () => {
     const disk = killed.fork();
     for (const copy of [0, 1]) disk.remove(`${orders}/hard-state.${copy}`);
     expect(await filesOfRecords(disk.mount(), orders)).toEqual([JOURNAL, JOURNAL]);

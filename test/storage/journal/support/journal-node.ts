@@ -108,7 +108,11 @@ export class JournalNode {
     if (root.identity.current.cluster === undefined)
       await root.identity.update((identity) => ({ ...identity, cluster: CLUSTER }));
     const diskForgot = async (reason: string) => void this.forgot.push(reason);
-    const named = new NamedDirectories(this.#fileSystem, "data", root, { diskForgot, budgets });
+    const named = new NamedDirectories(this.#fileSystem, "data", root, {
+      diskForgot,
+      budgets,
+      maySpareVote: () => true,
+    });
     this.#opened = { root, named };
     await this.#recover(DEFAULT, root);
     await named.recover();

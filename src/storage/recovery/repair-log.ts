@@ -1,9 +1,11 @@
 import type { LogIndex } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
+import { isLogId } from "../../common/log-id.ts";
+import { corruptionIn } from "../disk/corruption.ts";
 import { CompressedFile, mayBeCompressed } from "../compression/compressed-file.ts";
 import { expandFile } from "../compression/inflating-file-system.ts";
 import { type File, withFile } from "../disk/file-system.ts";
-import { join } from "../disk/layout.ts";
+import { directoryOf, join, nameOf } from "../disk/layout.ts";
 import type { SegmentWalk } from "../log/frame-scan.ts";
 import { scanIndexEntries } from "../log/index-scan.ts";
 import { rebuildIndex } from "../log/rebuild.ts";
@@ -66,7 +68,10 @@ export async function repairLog(
       else await repairClosed(repair, disk, part, at < lastSealed);
   } catch (thrown) {
     if (!(thrown instanceof FatalError) || thrown.kind === "io") throw thrown;
-    repair.report("stuck", directory, thrown.message);
+    // The advice to start with an empty disk is not meant for a named log.
+    const isNamed = isLogId(nameOf(directoryOf(directory)));
+    const fact = isNamed ? corruptionIn(thrown) : undefined;
+    repair.report("stuck", directory, fact ?? thrown.message);
   } finally {
     for (const file of opened) await file.close();
   }

@@ -3,6 +3,7 @@ import { seededRandom } from "../../../src/common/ports.ts";
 import { leaderIn } from "../../../src/runtime/node-api.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import { ALL_KEPT, ALL_LOST, randomFates } from "../../../src/sim/disk/fate.ts";
+import type { SimulationOptions } from "../../../src/sim/options.ts";
 import { LOG_LIST_FORMAT } from "../../../src/storage/disk/log-list.ts";
 import { decodeRecord } from "../../../src/storage/disk/paired-record.ts";
 import { noCounts, verifyPath } from "../../../src/storage/recovery/verify.ts";
@@ -26,8 +27,12 @@ const savedFiles = (host: SimHost, id: string) =>
   filesOf(host, id).filter((path) => path.includes("saved-journal"));
 
 /** The log `orders` has a checkpoint at its start, and entries in the journal. */
-async function withOrders(nodes: number) {
-  const cluster = await LogsCluster.withLogs(3, { nodes, scrubBytesPerSecond: 1 << 20 });
+async function withOrders(nodes: number, options: Partial<SimulationOptions> = {}) {
+  const cluster = await LogsCluster.withLogs(3, {
+    nodes,
+    scrubBytesPerSecond: 1 << 20,
+    ...options,
+  });
   const [id, other] = [await cluster.create("orders"), await cluster.create("bills")];
   const maintenance = async () => (await cluster.leaderOf(id)).replica().maintenance;
   await cluster.appendTo(id, "old");
@@ -203,11 +208,47 @@ describe("a running node", () => {
     expect(await values()).toEqual(VALUES);
   });
 
+  it("closes a log whose frames and index are both corrupt, and can delete it", async () => {
+    const { cluster, host, id, other, untilClosed } = await withOrders(1);
+    await cluster.result((await cluster.leaderOf(id)).replica().maintenance.roll(false));
+    await cluster.simulation.runFor(1000);
+    corrupt(host, id, /\/log\//);
+    await untilClosed();
+    expect(await cluster.appendTo(other, "x")).toBe(0);
+    await cluster.delete(id);
+    await cluster.until("its files are gone", () => filesOf(host, id).length === 0);
+  });
+
   it("halts if a write of a named log fails", async () => {
     const { cluster, host, id } = await withOrders(1);
     host.disk.fault({ operation: "write", path: new RegExp(id), effect: "fail" });
     await cluster.until("it halts", () => host.halted !== undefined);
     expect(host.halted?.kind).toBe("io");
+  });
+});
+
+describe("two of three nodes that have closed different logs", () => {
+  it("let a new node replace one of them", async () => {
+    const { cluster, id, other } = await withOrders(4, { founders: 3 });
+    for (const [nodeId, logId] of [
+      ["n1", id],
+      ["n2", other],
+    ] as const) {
+      const host = cluster.host(nodeId);
+      cluster.simulation.kill(host);
+      corrupt(host, logId, /hard-state/);
+      await cluster.restarted(host);
+    }
+    await cluster.simulation.runFor(10_000);
+    await cluster.changeMembers((present) => ({
+      ...present,
+      learners: ["n4"],
+      nodes: [...(present.nodes ?? []), { nodeId: "n4", peerAddress: "n4" }],
+      promotions: [{ nodeId: "n4", replaces: "n1" }],
+    }));
+    await cluster.until("n1 ends", () => cluster.host("n1").halted?.kind === "removed");
+    expect(await cluster.valuesOn("n4", id, 1 + VALUES.length)).toEqual(VALUES);
+    expect(await cluster.appendTo(other, "x")).toBe(0);
   });
 });
 

@@ -20,18 +20,18 @@ async function withSealedSegments() {
 }
 
 describe("a fault of a named log", () => {
-  it("names the log and its folder when corrupt checkpoints halt the node", async () => {
-    const { cluster, files, host, maintenance } = await withSealedSegments();
+  it("names the log and its folder when corrupt checkpoints close it", async () => {
+    const { cluster, files, host, id, maintenance } = await withSealedSegments();
     await cluster.result(maintenance.trim(Offset(2)));
     await cluster.until("segments are deleted", () => files(".log").length <= 2);
     cluster.simulation.kill(host);
     const checkpoints = files(".checkpoint");
     for (const path of checkpoints) host.disk.flip(path, 40);
     cluster.simulation.start(host);
-    await cluster.until("the node ends", () => host.halted !== undefined);
-    expect(host.halted?.kind).toBe("corruption");
-    expect(host.halted?.message).toMatch(/^log orders: the log begins after/);
-    expect(host.halted?.message).toContain(checkpoints[0]);
+    const what = () => host.node?.find(id)?.status().corruption?.what;
+    await cluster.until("the log is closed", () => what() !== undefined);
+    expect(what()).toContain("log orders is closed: the log begins after");
+    expect(what()).toContain(checkpoints[0]);
   });
 
   it("names the log when a write fails", async () => {

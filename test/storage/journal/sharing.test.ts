@@ -192,13 +192,9 @@ describe("a start", () => {
     await expectKept(disk, node.promises);
   });
 
-  it.each([
-    ["the default log", ["data"]],
-    ["a named log", [`data/logs/${A}`]],
-    ["both", ["data", `data/logs/${A}`]],
-  ])("finds all entries if the hard state of %s is lost", async (_, paths) => {
+  it("finds all entries if the hard state of the default log is lost", async () => {
     const { disk, promises } = await crashed();
-    for (const path of paths) for (const copy of [0, 1]) disk.remove(`${path}/hard-state.${copy}`);
+    for (const copy of [0, 1]) disk.remove(`data/hard-state.${copy}`);
     for (let operations = 1; ; operations += 3) {
       const copy = disk.fork();
       const stopped = copy.stopAtBoundary(copy.operationCount + operations, "after");

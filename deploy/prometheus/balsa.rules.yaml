@@ -19,7 +19,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           fix: >-
-            Start it, or replace it with `balsa members replace`;
+            Start it; if its disk is lost, start it with an empty one, and then run
+            `balsa members replace NODE`;
             if it was removed, take it out of the targets of Prometheus
 
       # Without a majority no log has a leader. Then the alert of the default log stands for all.
@@ -164,7 +165,7 @@ groups:
             No node has repaired a corrupt entry of {{ $labels.instance }} in {{ $value }} log(s):
             {{- range query (printf "topk(5, balsa:corrupt{instance=%q})" $labels.instance) }}
             {{ or .Labels.log "default" }}{{ end }}
-          fix: Start the other nodes, one of them has it
+          fix: Start the other nodes, which may have it; if all run, `balsa check` has the next step
 
       - record: balsa:closed
         expr: balsa_log_closed == 1
@@ -216,7 +217,7 @@ groups:
             {{ or $labels.group $labels.id }}
             of the log {{ or $labels.topic $labels.log "default" }} had committed them
           fix: >-
-            Raise the retention; `balsa group seek {{ or $labels.group "NAME" }} --to start
+            Raise the retention; `balsa group seek NAME --to start
             --log {{ or $labels.topic $labels.log "default" }}{{ if $labels.topic }} --kafka{{ end }}`
             accepts the loss
 
@@ -241,7 +242,8 @@ groups:
             The queue {{ or $labels.queue $labels.id }} of the log {{ or $labels.log "default" }}
             deals no jobs, because its source has lost records or was deleted ({{ $labels.reason }})
           fix: &queueFix >-
-            `balsa check` says what to do, and `balsa queue describe` shows the jobs
+            `balsa check` says what to do, and
+            `balsa queue describe NAME --log {{ or $labels.log "default" }}` shows the jobs
 
       - alert: BalsaQueueParkedJobs
         expr: max by (log, id, queue) (balsa_queue_open_jobs{state="parked"}) > 0
@@ -252,8 +254,8 @@ groups:
             The queue {{ or $labels.queue $labels.id }} of the log {{ or $labels.log "default" }}
             has {{ $value }} parked job(s)
           fix: >-
-            `balsa queue describe` shows their errors; `balsa queue retry` runs them again,
-            `balsa queue drop` gives them up
+            `balsa queue describe NAME --log {{ or $labels.log "default" }}` shows their errors,
+            and the commands that run them again or give them up
 
       - alert: BalsaQueueBlocked
         expr: max by (log, id, queue) (balsa_queue_blocked) == 1
@@ -309,7 +311,9 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The certificate of {{ $labels.instance }} ({{ $labels.of }}) expires within 30 days
-          fix: "`balsa certs renew` makes new ones; copy them over the old files"
+          fix: >-
+            `balsa certs renew NODE` makes a new certificate and key, to copy over the old files;
+            for the authority, follow the three steps in `balsa certs renew --help`
       - alert: BalsaSyncsSlow
         expr: >-
           (histogram_quantile(0.99, rate(balsa_wal_fsync_duration_seconds_bucket[5m])) > 0.5

@@ -1,7 +1,7 @@
 import { reasonOf } from "../common/error-reasons.ts";
 import { copyError, LogError } from "../common/errors.ts";
 import { MAX_BATCH_RECORDS } from "../common/limits.ts";
-import { errorAbout, namingLog } from "../common/log-hints.ts";
+import { errorAbout, nameInCommand, namingLog } from "../common/log-hints.ts";
 import type { Cancel } from "../common/ports.ts";
 import { Sequencer } from "../common/promises.ts";
 import { Scope, within } from "../common/scope.ts";
@@ -579,7 +579,10 @@ function undecodable(
   { offset }: LogRecord,
   error: LogError,
 ): LogError {
-  const seek = namingLog(`\`balsa group seek ${group} --to ${offset + 1}\``, binding.name);
+  const seek = namingLog(
+    `\`balsa group seek ${nameInCommand(group)} --to ${offset + 1}\``,
+    binding.name,
+  );
   return copyError(error, {
     cause: error.cause,
     hint:

@@ -93,7 +93,9 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
     async delete(name, options = {}) {
       if (checkLogName(name) === DEFAULT_LOG_NAME)
         throw new LogError("INVALID_ARGUMENT", "the default log cannot be deleted", {
-          hint: "`balsa segments trim --log default` removes its records",
+          hint:
+            "`balsa segments trim --before-offset OFFSET --log default` deletes its older " +
+            "records for good",
         });
       const id = await logIdOf(cluster.forLog(name, idIn(options)), options);
       await callCluster(cluster, "change", "DeleteLog", { id }, options).catch((thrown) => {

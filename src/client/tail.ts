@@ -418,7 +418,7 @@ export class TailIterator<V> implements Tail<V> {
       if (baseOffset >= to) return;
       if (baseOffset > position && baseOffset > compactedTo)
         throw new LogError("CORRUPT", `after offset ${position - 1} came ${baseOffset}`, {
-          hint: "a node served a log with a hole: run `balsa verify` on it",
+          hint: "a node served a log with a hole: run `balsa verify DIR` on its data directory",
         });
       addRecords(records, frame, { from: position, to }, codecs.bytes);
       position = baseOffset + recordCount;

@@ -1,5 +1,6 @@
 import { withReason } from "./error-reasons.ts";
 import { LogError } from "./errors.ts";
+import { nameInCommand } from "./log-hints.ts";
 
 /** Returns the error for a caller that knew the log by its id before the log was deleted. */
 export function deletedLog(name?: string): LogError {
@@ -20,7 +21,7 @@ export function deletedSource(name: string, kind: "group" | "queue" = "group"): 
   return new LogError("LOG_NOT_FOUND", `the source of the ${kind} ${name} was deleted`, {
     hint:
       `a new log of that name is another log: to read it, first delete the ${kind} and its ` +
-      `position with \`balsa ${kind} delete ${name}\``,
+      `position with \`balsa ${kind} delete ${nameInCommand(name)}\``,
   });
 }
 

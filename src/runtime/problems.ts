@@ -45,7 +45,7 @@ export const PROBLEM_KINDS = {
     severity: "warning",
     fix:
       "delete them unless a copy of this cluster needs them; the next leader looks again " +
-      "(`balsa leader transfer`)",
+      "(`balsa leader transfer`, or a restart of a single node)",
   },
   upkeepDelayed: {
     severity: "warning",

@@ -182,9 +182,12 @@ export class NodeAccess {
     const nowMs = systemClock.wallMs();
     if (nowMs - this.#warnedMs < DAY_MS) return;
     this.#warnedMs = nowMs;
-    for (const { file, inMs } of this.#expiries())
+    for (const { file, inMs, of } of this.#expiries()) {
+      const fix =
+        of === "node" ? "`balsa certs renew`" : "`balsa certs renew --help` has the steps";
       if (inMs < WARN_DAYS * DAY_MS)
-        this.#logger.warn(`${file} expires on ${dayOf(nowMs + inMs)}: \`balsa certs renew\``);
+        this.#logger.warn(`${file} expires on ${dayOf(nowMs + inMs)}: ${fix}`);
+    }
   }
 }
 

@@ -54,6 +54,6 @@ export function nodeTooOld(unknownMethod: string): LogError | undefined {
   if (!isOfQueue && !CALLS_OF_NAMED_LOGS.test(unknownMethod)) return undefined;
   const has = isOfQueue ? "no queues" : "only the default log";
   const message = `the node is of an earlier version, which has ${has}`;
-  const hint = "upgrade every node, then run `balsa upgrade`";
+  const hint = "upgrade every node, then run `balsa upgrade`, which cannot be undone";
   return withReason("nodeTooOld", new LogError("INVALID_ARGUMENT", message, { hint }));
 }

@@ -99,6 +99,15 @@ it("reports a group without a member, with its own lag and age", () => {
   ]);
 });
 
+it.each([
+  ["node", "`balsa certs renew n1`"],
+  ["authority", "three steps"],
+])("advises the renewal that helps when the certificate of the %s expires", (of, advice) => {
+  const n1 = `balsa_certificate_expiry_seconds{of="${of}"} 100`;
+  const findings = CHECKS["certificates"]?.(cluster({ metrics: { n1 } }));
+  expect(findings).toMatchObject([{ fix: expect.stringContaining(advice) }]);
+});
+
 it("parses labels that contain what looks like the end of a sample", () => {
   const page = parseMetrics('# HELP a b 1\na{group="x\\"} 1\\n\\\\",log="b"} +Inf\n');
   expect([...page.values()]).toEqual([

@@ -261,9 +261,10 @@ function promtoolTest({ alerts, series, summary, title }: Case, rules: readonly 
   const all: Series = Object.assign({}, ...NODES.map((node) => running(node)), series);
   const [alertname] = alerts;
   const { annotations, labels } = rules.find(({ alert }) => alert === alertname) ?? {};
+  const fix = annotations?.fix?.replace('{{ or $labels.log "default" }}', OF_QUEUE.log);
   const expected = summary && {
     exp_labels: { ...labels, ...summary[0] },
-    exp_annotations: { ...annotations, summary: summary[1] },
+    exp_annotations: { fix, summary: summary[1] },
   };
   return {
     name: title,

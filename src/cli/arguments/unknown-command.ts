@@ -19,7 +19,7 @@ export function unknownCommand(
 
 /** The commands of similar programs, each with a hint that names Balsa's equivalent. */
 const ELSEWHERE: readonly (readonly [words: RegExp, hint: string])[] = [
-  [/^(topics?|streams?)$/, "they are called logs here: `balsa log list`, `balsa log create`"],
+  [/^(topics?|streams?)$/, "they are called logs here: `balsa log list`, `balsa log create NAME`"],
   [/^logs$/, "`balsa log list` lists the logs, `balsa cluster logs` prints what the nodes say"],
   [/^create$/, "`balsa log create NAME` creates a log"],
   [/^put$/, "`balsa kv put KEY VALUE` stores a value under a key"],

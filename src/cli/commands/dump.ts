@@ -110,7 +110,7 @@ export const dump = defineCommand({
       throw corruptionFound(
         "corruption",
         [corrupt],
-        "`balsa verify` distinguishes corruption from an unfinished write at the end",
+        "`balsa verify DIR` distinguishes corruption from an unfinished write at the end",
       );
   },
 });

@@ -117,7 +117,7 @@ async function readOne(log: Log, from: Target): Promise<LogRecord> {
     for await (const record of log.tail({ from: { offset }, to: offset + 1 })) return record;
   if (offset < highWatermark)
     throw new LogError("OFFSET_BEYOND_END", `compaction removed the record at offset ${offset}`, {
-      hint: `\`balsa tail --from ${offset}\` prints those that follow`,
+      hint: `\`balsa tail -o ${offset}\` prints those that follow`,
     });
   throw new LogError("OFFSET_BEYOND_END", `there is no record at offset ${offset} yet`, {
     hint: highWatermark === 0 ? "the log is empty" : `the last one is ${highWatermark - 1}`,

@@ -4,7 +4,7 @@ import { invalidValue } from "../failure.ts";
 
 /** A token is sent in a header, and the size of headers is limited. */
 const MAX_TOKEN_LENGTH = 8192;
-const HINT = "it needs one line with the token; `balsa certs token` makes one";
+const HINT = "it needs one line with the token; `balsa certs token NAME` makes one";
 
 /** Reads the token files of a command. */
 export class TokenFiles {

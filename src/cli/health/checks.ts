@@ -170,12 +170,16 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   certificates(cluster) {
     return ofMetrics(cluster, "no certificate expires soon", (nodeId, page) => {
       const expiries = page.get("balsa_certificate_expiry_seconds") ?? [];
-      const inDays = Math.min(...expiries.map(({ value }) => value)) / DAY_SECONDS;
+      const [first] = expiries.toSorted((a, b) => a.value - b.value);
+      if (first === undefined) return [];
+      const inDays = first.value / DAY_SECONDS;
       if (inDays > EXPIRES_SOON_DAYS) return [];
       const when =
         inDays > 0 ? `expires in ${ageText(inDays * DAY_SECONDS * 1000)}` : "has expired";
       const level = inDays > EXPIRES_NOW_DAYS ? warning : critical;
-      return [level(`the certificate of ${nodeId} ${when}`, "`balsa certs renew`")];
+      return first.labels["of"] === "authority"
+        ? [level(`the authority of ${nodeId} ${when}`, RENEW_AUTHORITY)]
+        : [level(`the certificate of ${nodeId} ${when}`, renewal(nodeId))];
     });
   },
 };
@@ -194,13 +198,26 @@ const RESCUE =
   "most voters run on new disks: stop them and start the old disks, or, if these are lost for " +
   "good, see `balsa rescue --help`";
 const LOST_STATE =
-  "restart no node, and let one lead that still has the state (`balsa leader transfer`); " +
-  "if none has it, restore a backup";
+  "restart no node, and let one lead that still has the state " +
+  "(`balsa leader transfer --to NODE --log default`); if none has it, restore a backup, " +
+  "which loses the later records";
 const KEEP_ALL =
-  "`balsa config set cleanup.policy=delete retention.ms=unlimited retention.bytes=unlimited`";
-const SHOW_ELECTIONS = "`balsa trace --last 20s --event election,leader` shows what happened";
+  "`balsa config set cleanup.policy=delete retention.ms=unlimited " +
+  "retention.bytes=unlimited --log default`";
+const SHOW_ELECTIONS =
+  "`balsa trace --last 20s --event preVote,election,leader` shows what happened";
+const RENEW_AUTHORITY =
+  "`balsa certs renew --help` has the three steps that replace it; every node and every client " +
+  "needs the new files";
 const SEE_CORRUPTION = "see the check `corruption`";
 const SEE_LOG = "the log of that node says more";
+
+function renewal(nodeId: string): string {
+  return (
+    `run \`balsa certs renew ${nodeId}\` where the authority's key is, and copy the new ` +
+    "certificate and key to the node"
+  );
+}
 
 /** Returns why a node does not take part in a log as it should, or undefined if it does. */
 function whyApart(node: WireNodeStatus, leader: string | undefined): Finding | undefined {
@@ -208,7 +225,11 @@ function whyApart(node: WireNodeStatus, leader: string | undefined): Finding | u
   if (isDown(node))
     return warning(
       `${nodeId} does not answer: ${/ECONNREFUSED/.test(error) ? "connection refused" : error}`,
-      "start it, or `balsa members replace` it if it is lost",
+      // Members change only through a leader.
+      leader === undefined
+        ? "start it with its data directory"
+        : "start it; if its disk is lost, start it with an empty one, and then run " +
+            `\`balsa members replace ${nodeId}\``,
     );
   if (role === "waiting")
     return warning(

@@ -51,8 +51,16 @@ export function mayStop(cluster: Observed, nodeId: string): string | readonly Fi
     return `${listed(ready)} go on without ${nodeId}; ${more}`;
   }
   const why = [...problems].map(([other, problem]) => `${other} ${problem}`).join(", ");
-  if (why === "")
-    return [critical(`without ${nodeId} there is no majority`, "add voters: `balsa members add`")];
+  if (why === "") return [critical(`without ${nodeId} there is no majority`, moreVoters(members))];
   const stops = critical(`the log would stop without ${nodeId}: ${why}`, "repair that first");
   return [{ ...stops, cause: [...problems.keys()].join() }];
+}
+
+function moreVoters(members: Observed["members"]): string {
+  const learner = members.find(({ role }) => role === "learner")?.nodeId;
+  const step =
+    learner === undefined
+      ? "start another node with --join, and run `balsa members add NODE HOST:PORT --auto-promote`"
+      : `\`balsa members promote ${learner}\` lets that learner vote when it has the log`;
+  return `it takes three voters to stop one: ${step}`;
 }

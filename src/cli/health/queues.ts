@@ -57,18 +57,33 @@ export function findingsOnQueue(queue: QueueMetrics, log: Observed): readonly Fi
     const jobs = log.queueFacts?.jobs.get(id) ?? [];
     const cause =
       jobs instanceof LogError ? `which is not known: ${jobs.message}` : fillersText(jobs);
-    const what = `${who} has a full window, so later jobs wait for idle workers`;
-    const fix = `${describe} shows the jobs; retry or drop those that hold the others back`;
+    const what = `${who} has a full window, so later jobs wait although workers are idle`;
+    const fix = `${describe} shows the jobs; ${windowAdvice(name, parked)}`;
     found.push(warning(cause === "" ? what : `${what}: ${cause}`, named(fix)));
   }
   const waiting = (valueOf("balsa_queue_lag") ?? 0) - parked;
   // After an election, workers that have jobs get one lease to come back.
   const isAwaited = valueOf("balsa_queue_open_jobs", "running") !== 0;
   if (valueOf("balsa_queue_workers") === 0 && waiting > 0 && !isAwaited) {
-    const fix = `start one, or \`balsa queue delete ${nameInCommand(name)}\` if it is not needed`;
+    const fix =
+      "start one; if nobody needs the queue, " +
+      `\`balsa queue delete ${nameInCommand(name)}\` deletes it, and its jobs stay undone`;
     found.push(warning(`${who} has no worker for ${counted(waiting, "job")}`, named(fix)));
   }
   return found;
+}
+
+/** Only a parked job can be retried, and a queue keeps the window with which it was created. */
+function windowAdvice(name: string | undefined, parked: number): string {
+  const queue = nameInCommand(name);
+  const first =
+    parked > 0
+      ? `\`balsa queue retry ${queue} --parked\` runs the parked ones again`
+      : "they run by themselves, after their delay or after the earlier jobs of their key";
+  return (
+    `${first}; \`balsa queue drop ${queue} OFFSET\` gives up a job for good, ` +
+    "and later jobs of its key then run without it"
+  );
 }
 
 /** Each job adds entries to the log of its queue, and only retention or compaction removes them. */
@@ -78,7 +93,8 @@ function growthOf(log: Observed): readonly Finding[] {
   const bytes = (page && valueIn(page, "balsa_log_size_bytes", log.name)) ?? 0;
   const what = "without retention, the log of a queue grows with every job";
   const fix =
-    "`balsa config set retention.ms=30d` deletes older records for good, also jobs that still wait";
+    "`balsa config set retention.ms=30d` deletes older records for good, also results, " +
+    "and jobs that still wait or are parked";
   if (bytes < LARGE_LOG_BYTES) return [{ level: "ok", what, fix }];
   return [{ ...warning(`${what}; it has ${bytesText(bytes)}`, fix), cause: "large" }];
 }

@@ -67,8 +67,8 @@ function nextStep(
   if (code === "CLUSTER_MISMATCH")
     return `${state}: continue after the last one that \`balsa tail -e\` shows now`;
   if (unknown === 0) return `${state}: continue with record ${grouped(written + 1)}`;
-  const from = lastOffset === null ? "" : ` -o ${lastOffset}`;
-  return `${state}: continue after the last one that \`balsa tail${from} -e\` shows`;
+  const from = lastOffset === null ? "" : `-o ${lastOffset} `;
+  return `${state}: continue after the last one that \`balsa tail ${from}-e\` shows`;
 }
 
 /** Returns a warning if the sequence numbers of a named import look like a mistake. */

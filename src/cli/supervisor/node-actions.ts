@@ -269,7 +269,8 @@ export class NodeActions {
         if (node === undefined)
           throw refusal(
             `${name} leads, and was started elsewhere`,
-            "stop it there; or `balsa leader transfer --to` a node of `balsa cluster status`",
+            "stop it there; or choose a node of `balsa cluster status`, and run " +
+              "`balsa leader transfer --to NODE`",
           );
         chosen.add(node);
       } else {

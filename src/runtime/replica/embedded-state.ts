@@ -50,7 +50,7 @@ export function snapshotRefusal(settings: LogSettings): LogError | undefined {
   return new LogError(
     "INVALID_ARGUMENT",
     "a snapshot would compact records of the state that a program builds from this log",
-    { hint: "first run: balsa config set cleanup.policy=delete" },
+    { hint: "first run `balsa config set cleanup.policy=delete`" },
   );
 }
 

@@ -32,7 +32,9 @@ export function requireFeature(context: FeatureContext, feature: keyof typeof FE
     });
   const message = `this cluster does not know ${FEATURE_NAMES[feature]} yet`;
   throw new LogError("INVALID_ARGUMENT", message, {
-    hint: "start the new program on all nodes, and then run: balsa upgrade",
+    hint:
+      "start the new program on all nodes, and then run `balsa upgrade`; " +
+      "after that, no node can go back to the old program",
   });
 }
 

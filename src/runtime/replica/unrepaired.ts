@@ -174,8 +174,8 @@ export class Unrepaired {
         stopsLog,
       };
     const fix = stopsLog
-      ? "the log cannot go on: restore a backup, or end it before the entry with `balsa rescue`; " +
-        "either way the later records are lost"
+      ? "the log cannot go on: restore a backup, or end it before the entry with " +
+        "`balsa rescue DIR`; either way the later records are lost"
       : this.#fixOf(path, records.baseOffset + records.recordCount, this.#endOfSegment(entry));
     return { what: `${what}, and no other node has it intact`, fix, isLost: true, stopsLog };
   }

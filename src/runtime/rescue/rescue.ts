@@ -253,7 +253,8 @@ const CLUSTER_ID_BYTES = 16;
 function goneOnWithout({ nodeId }: Survivor, best: Survivor, clusterId: string): string {
   return (
     `its cluster was rescued from ${best.nodeId}, as cluster ${clusterId}; next: move this ` +
-    `directory away, start ${nodeId} with an empty one, and run \`balsa members add ${nodeId}\``
+    `directory away, start ${nodeId} with an empty one, and run ` +
+    `\`balsa members add ${nodeId} HOST:PORT --auto-promote\``
   );
 }
 

@@ -97,7 +97,9 @@ async function missing({ sources }: CopyOptions, file: SourceFile): Promise<LogE
   const what = `no node provides the segment that begins with entry ${file.index}`;
   if (listed?.state !== "remote") return new LogError("UNAVAILABLE", what);
   return new LogError("UNAVAILABLE", `${what}, which is only in remote storage`, {
-    hint: "do the nodes reach it? `balsa verify --remote-storage-location` names lost objects",
+    hint:
+      "do the nodes reach it? " +
+      "`balsa verify DIR --remote-storage-location LOCATION` names lost objects",
   });
 }
 
@@ -191,7 +193,7 @@ class Copy {
       throw new FatalError(
         "corruption",
         `the segment that begins with entry ${firstIndex} does not continue the one before it; ` +
-          "next: check the nodes with `balsa verify`",
+          "next: check the nodes with `balsa verify DIR`",
       );
     const name = `${String(footer.baseOffset).padStart(20, "0")}-${firstIndex}.log`;
     const sha256 = Buffer.from(footer.sha256).toString("hex");

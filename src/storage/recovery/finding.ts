@@ -185,7 +185,7 @@ export function tornEnd(seen: Seen): VerifyFinding {
 /** Reports a journal that makes the start fail. `seen.what` gives the reason. */
 export function unusableJournal(seen: Seen): VerifyFinding {
   const means = "entries that were acknowledged may be in it only: the node does not start";
-  const next = `${START_EMPTY}; without others: \`balsa rescue\` keeps what is left`;
+  const next = `${START_EMPTY}; without others: \`balsa rescue DIR\` keeps what is left`;
   return finding(seen.byte === undefined ? "absent" : "damaged", seen, means, next);
 }
 
@@ -200,7 +200,7 @@ export function detachedLog(file: string): VerifyFinding {
   const means = "its newest entries may be missing, and a node that starts with it loses its vote";
   const next =
     "use the whole data directory that it came from, or copy it again after a clean stop; " +
-    "a node that has started with it needs `balsa members replace`";
+    "a node that has started with it needs `balsa members replace NODE`";
   return finding("absent", { file, what }, means, next);
 }
 
@@ -318,7 +318,7 @@ export function absentLog(file: string): VerifyFinding {
   const means = "the node has lost a log: it loses its vote in all logs, or closes this one";
   const next =
     "with three or more voters: start the node, which gets the log back, and run " +
-    "`balsa members replace` for it; otherwise put the folder back, or delete the log";
+    "`balsa members replace NODE`; otherwise put the folder back, or delete the log";
   return finding("absent", { file, what }, means, next);
 }
 

@@ -54,7 +54,7 @@ export function frameBatch(frame: Frame): BatchRecord[] {
   throw new LogError(
     "CORRUPT",
     `the frame at offset ${baseOffset} counts ${recordCount} records and holds ${batch.length}`,
-    { hint: "run `balsa verify` on the node that served it" },
+    { hint: "run `balsa verify DIR` on the node that served it" },
   );
 }
 

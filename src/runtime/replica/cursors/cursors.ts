@@ -2,6 +2,7 @@ import type { Offset } from "../../../common/brand.ts";
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../../../common/limits.ts";
+import { nameInCommand } from "../../../common/log-hints.ts";
 import { DEFAULT_LOG } from "../../../common/log-id.ts";
 import type { GroupActivity, GroupMemberInfo } from "../../../common/scene.ts";
 import {
@@ -228,7 +229,9 @@ export class Cursors implements CursorsApi {
     if (!lasts && hasExpired(oldest, log.tail.timestamp)) return [oldest.id];
     // Waiting does not help, so the error is one that clients do not retry.
     throw new LogError("INVALID_ARGUMENT", `the log knows ${MAX_NAMES} ${kind}s already`, {
-      hint: `find an unused one with \`balsa ${kind} list\`, then: balsa ${kind} delete NAME`,
+      hint:
+        `find an unused one with \`balsa ${kind} list\`; ` +
+        `\`balsa ${kind} delete NAME\` deletes it with its position`,
     });
   }
 }
@@ -266,13 +269,15 @@ function checkSource(
 function stopped(name: string, next: number): LogError {
   const message = `the group ${name} is stopped: its source lost records before offset ${next}`;
   return new LogError("OFFSET_BEYOND_END", message, {
-    hint: "a restore or a rescue did that: say where it continues, with `balsa group seek`",
+    hint:
+      "a restore or a rescue did that: say where it continues, with " +
+      `\`balsa group seek ${nameInCommand(name)} --to OFFSET\``,
   });
 }
 
 function unknownName(kind: CursorKind, name: string): LogError {
   return new LogError("INVALID_ARGUMENT", `the log knows no ${kind} "${name}"`, {
-    hint: `balsa ${kind} list shows the ${kind}s`,
+    hint: `\`balsa ${kind} list\` shows the ${kind}s`,
   });
 }
 

@@ -173,12 +173,14 @@ function positionOf({ next, source = DEFAULT_LOG.id, stopped }: Cursor): KafkaPo
 
 function full(): LogError {
   return new LogError("INVALID_ARGUMENT", `Kafka groups have ${MAX_NAMES} positions already`, {
-    hint: "find an unused group with `balsa group list`, then: balsa group delete NAME --kafka",
+    hint:
+      "find an unused group with `balsa group list --log default`; " +
+      "`balsa group delete NAME --kafka --log default` deletes its positions in all topics",
   });
 }
 
 function unknownGroup(group: string): LogError {
   return new LogError("INVALID_ARGUMENT", `the cluster knows no Kafka group "${group}"`, {
-    hint: "balsa group list shows the groups",
+    hint: "`balsa group list --log default` shows the groups",
   });
 }

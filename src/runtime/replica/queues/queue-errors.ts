@@ -1,5 +1,6 @@
 import { LogError } from "../../../common/errors.ts";
 import { MAX_OPEN_JOBS, MAX_QUEUE_WORKERS, MAX_QUEUES } from "../../../common/limits.ts";
+import { nameInCommand } from "../../../common/log-hints.ts";
 import type { QueueDefinition } from "../../../statemachine/queue-controls.ts";
 import type { QueueTable } from "../../../statemachine/queues.ts";
 import type { WantedQueue } from "./queues-api.ts";
@@ -22,7 +23,9 @@ export function otherOptions(wanted: WantedQueue, queue: QueueDefinition): LogEr
   const has = difference(wanted, queue);
   if (has === undefined) return undefined;
   return new LogError("INVALID_ARGUMENT", `the queue "${wanted.name}" exists, and ${has}`, {
-    hint: "give the options that `balsa queue list` shows, or choose another name for the queue",
+    hint:
+      "give the options that `balsa queue list` shows, or choose another name, " +
+      "whose new queue does all jobs again",
   });
 }
 
@@ -35,7 +38,8 @@ function difference(wanted: WantedQueue, queue: QueueDefinition): string | undef
 }
 
 export function noRoom(name: string, window: number, table: QueueTable): LogError {
-  const unused = "delete a queue that `balsa queue list` shows, or use another log";
+  const unused =
+    "delete a queue that `balsa queue list` shows, with its open jobs, or use another log";
   if (table.all().length >= MAX_QUEUES)
     return new LogError("INVALID_ARGUMENT", `the log has ${MAX_QUEUES} queues already`, {
       hint: unused,
@@ -58,7 +62,7 @@ export function trimmedQueue(name: string, count: number, logStartOffset: number
   const message = `the queue "${name}" is stopped: retention or a trim deleted ${jobs} done`;
   return new LogError("OFFSET_TRIMMED", message, {
     logStartOffset,
-    hint: "to give them up and continue, run `balsa queue drop NAME --lost`",
+    hint: `to give them up and continue, run ${dropLost(name)}`,
   });
 }
 
@@ -67,6 +71,10 @@ export function cutBackQueue(name: string, next: number): LogError {
     `the queue "${name}" is stopped: a restore or a rescue has lost the records of its source ` +
     `from offset ${next} on, which the queue had already begun`;
   return new LogError("OFFSET_BEYOND_END", message, {
-    hint: "to continue with the records that get those offsets, run `balsa queue drop NAME --lost`",
+    hint: `to continue with the records that get those offsets, run ${dropLost(name)}`,
   });
+}
+
+function dropLost(name: string): string {
+  return `\`balsa queue drop ${nameInCommand(name)} --lost\``;
 }

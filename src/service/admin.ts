@@ -17,7 +17,7 @@ import type {
 import { MILLION, UNLIMITED_SETTINGS } from "../wire/settings-fields.ts";
 import { pageOf } from "../wire/answers/segment-pages.ts";
 import type { ServiceContext } from "./context.ts";
-import { measureLags } from "./group-sources.ts";
+import { measureLags } from "./group-lags.ts";
 import { metricsText } from "./metrics-text.ts";
 import type * as admin from "../wire/messages/admin-messages.ts";
 

@@ -24,13 +24,8 @@ import type {
 import type { Received } from "../wire/method.ts";
 import { confirmedLogs, confirmLeader } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";
-import {
-  checkedSource,
-  checkedTopic,
-  checkKafkaGroup,
-  describeSources,
-  measureLags,
-} from "./group-sources.ts";
+import { measureLags } from "./group-lags.ts";
+import { checkedSource, checkedTopic, checkKafkaGroup, describeSources } from "./group-sources.ts";
 import { firstLine } from "./work-options.ts";
 
 /** Handles `OpenName`: gives the caller the producer name and the sequence to continue with. */

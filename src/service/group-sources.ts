@@ -80,15 +80,6 @@ function checkSource(
     throw denied("read", isShown(source, rights) ? name : undefined, "the group's source");
 }
 
-/** Finds the ages that lists and metrics show for the groups of these logs. Never rejects. */
-export async function measureLags(node: NodeApi, logs = node.logs()): Promise<void> {
-  const measured = logs.map(async (log) => {
-    const readerOf = (source = log.id) => node.of(source).replica().reader;
-    await log.recoveredReplica?.cursors.measureLags(readerOf);
-  });
-  await Promise.all(measured);
-}
-
 /** Describes the source of each group that has one. The keys are the ids of the groups. */
 export async function describeSources(
   node: NodeApi,

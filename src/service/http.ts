@@ -12,7 +12,7 @@ import { type Connection, type ConnectionLimits, Connections } from "../wire/por
 import type { TlsCredentials } from "../wire/tls/tls.ts";
 import { TlsServer } from "../wire/tls/tls-server.ts";
 import { HttpRecords, type LogHandlers, logOfUrl } from "./http-records.ts";
-import { measureLags } from "./group-sources.ts";
+import { measureLags } from "./group-lags.ts";
 import { METRICS_CONTENT_TYPE, metricsText } from "./metrics-text.ts";
 
 interface HttpOptions {

@@ -77,7 +77,8 @@ const PAGE_TEXTS: EventTexts = {
       ? `would vote for ${factText(candidateId)}`
       : `votes for ${factText(candidateId)} in term ${factText(standingFor)}`,
   "vote.refused": ({ candidateId, preVote, reason }) =>
-    `${preVote === true ? "would" : "does"} not vote for ${factText(candidateId)}: ${factText(reason)}`,
+    `${preVote === true ? "would" : "does"} not vote for ${factText(candidateId)}: ` +
+    factText(reason),
   // The term of this event is the one that the node enters, which may be newer than the one it led.
   "leader.steppedDown": ({ ledTerm, term }) => {
     if (ledTerm === undefined) return "stops leading";

@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
 import { Offset } from "../../src/common/brand.ts";
-import { measureLags } from "../../src/service/group-sources.ts";
+import { measureLags } from "../../src/service/group-lags.ts";
 import { GroupMember } from "./group-member.ts";
 import { KafkaCluster } from "./kafka-cluster.ts";
 

@@ -144,6 +144,10 @@ export class LocalLog implements LogApi {
     return this.#replica?.behind;
   }
 
+  get lagMs(): number | undefined {
+    return this.#replica?.messages.lagMs;
+  }
+
   /** Undefined until the log is recovered. */
   get recoveredReplica(): Replica | undefined {
     return this.#replica;

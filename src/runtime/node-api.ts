@@ -58,6 +58,8 @@ export interface LogApi extends LogRef {
   readonly healthy: boolean;
   /** The reason why this replica does not keep up with the others, if any. */
   readonly behind?: string | undefined;
+  /** The time for which this replica has lacked an entry that it knows to be committed. */
+  readonly lagMs?: number | undefined;
   /**
    * Calls `listener` at every change of role, leader or readiness. Returns a function that removes
    * the listener.

@@ -98,28 +98,30 @@ function watchLeader({ log, scheduler, calls }: ServiceContext): () => void {
   };
 }
 
+/** A follower that gets committed entries this late is worse for a tail than any other node. */
+const MAX_TAIL_LAG_MS = 2000;
+
 /**
- * Ends the calls that need a leader when this follower is behind at two checks in a row. With a
- * full or hanging disk it still hears the leader, but its tails would never get another record.
+ * Ends the calls that need a leader when this follower lags. With a full, slow or hanging disk it
+ * still hears the leader, but its tails would get their records late or never.
  * @returns a function that stops watching
  */
 function watchLag({ log, scheduler, calls }: ServiceContext): () => void {
   let cancel: Cancel | undefined;
-  const checkLater = (wasBehind: boolean): void => {
+  const checkLater = (): void => {
     cancel ??= scheduler.after(LEADERLESS_PATIENCE_MS, () => {
       cancel = undefined;
-      const { behind, healthy, nodeId } = log;
-      const isBehind = healthy && behind !== undefined && log.status().raft?.role === "follower";
-      if (isBehind && wasBehind)
+      const { behind = "it gets entries too slowly", healthy, lagMs = 0, nodeId } = log;
+      if (healthy && lagMs > MAX_TAIL_LAG_MS)
         calls.leaderLost(
           new LogError("UNAVAILABLE", `${nodeId} is behind the leader: ${behind}`, {
             hint: "tail from another node, or with consistency local",
           }),
         );
-      if (calls.isLeaderNeeded) checkLater(isBehind);
+      if (calls.isLeaderNeeded) checkLater();
     });
   };
-  calls.onLeaderNeeded = () => checkLater(false);
+  calls.onLeaderNeeded = checkLater;
   return () => {
     calls.onLeaderNeeded = undefined;
     cancel?.();

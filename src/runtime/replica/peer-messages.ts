@@ -22,6 +22,8 @@ export class PeerMessages {
 
   /** The leader's commit index, as this process first received it and as it last received it. */
   readonly #leaderCommit = { first: 0, last: 0 };
+  /** A commit that this node has heard of. The next one takes its place once it is applied. */
+  #awaited = { index: 0, sinceMs: 0 };
 
   constructor(context: ReplicaContext) {
     this.#context = context;
@@ -31,6 +33,12 @@ export class PeerMessages {
   /** The commit index that a leader has last sent. */
   get leaderCommit(): number {
     return this.#leaderCommit.last;
+  }
+
+  /** The time for which this node has known of a commit without being able to apply it. */
+  get lagMs(): number {
+    const { clock, state } = this.#context;
+    return state.appliedIndex < this.#awaited.index ? clock.nowMs() - this.#awaited.sinceMs : 0;
   }
 
   /** Whether this node has applied all entries that were committed when it started. */
@@ -48,10 +56,8 @@ export class PeerMessages {
     const { clockMs } = message;
     if (clockMs !== undefined && message.message.type === "AppendEntries") time.received(clockMs);
     else if (clockMs !== undefined) time.heard(from, clockMs);
-    if (message.message.type === "AppendEntries" && message.message.term >= leader.term) {
-      this.#leaderCommit.last = message.message.leaderCommit;
-      this.#leaderCommit.first ||= message.message.leaderCommit;
-    }
+    if (message.message.type === "AppendEntries" && message.message.term >= leader.term)
+      this.#heardOfCommit(message.message.leaderCommit);
     // The message is dropped. The leader sends the entries again, as after any lost message.
     if (!this.#hasRoomFor(message)) return undefined;
     const answeredIn = countedIn(message.message);
@@ -63,6 +69,15 @@ export class PeerMessages {
       refusal = this.#deliver(from, message);
     });
     return refusal;
+  }
+
+  #heardOfCommit(index: number): void {
+    const { clock, state } = this.#context;
+    this.#leaderCommit.last = index;
+    this.#leaderCommit.first ||= index;
+    // A lower index replaces a higher one, so that one false message has no lasting effect.
+    if (this.#awaited.index <= state.appliedIndex || index < this.#awaited.index)
+      this.#awaited = { index, sinceMs: clock.nowMs() };
   }
 
   #hasRoomFor({ frames }: PeerMessage): boolean {

@@ -58,7 +58,9 @@ function cutOff(injection: FaultInjection, { nodeId }: SimHost): void {
 /** Slows the node's disk, or its reading from the other nodes. */
 function slowDown(injection: FaultInjection, host: SimHost): void {
   const { random } = injection;
-  if (random.next() < 0.3) return void narrowLinksTo(injection, host);
+  // These links still carry the heartbeats. Below that rate, a leader is replaced only when its
+  // buffers overflow, because a connection counts as alive while bytes move.
+  if (random.next() < 0.3) return void narrowLinksTo(injection, host, pick(random, [4, 10]) ?? 4);
   const delayMs = pick(random, [50, 200, 800]) ?? 50;
   failAlways(host, ["sync", "syncDirectory", "write"], { effect: "slow", delayMs });
   injection.begin({ hinders: true });

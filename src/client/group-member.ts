@@ -25,6 +25,8 @@ export interface MemberSettings {
 
 /** Maintains the membership in a group. It opens a new stream to the leader whenever one ends. */
 export class GroupMember {
+  /** Why the member has no stream. Undefined while it has one, even if it waits for its turn. */
+  lastFailure: LogError | undefined;
   readonly #context: ClientContext;
   readonly #settings: MemberSettings;
   /**
@@ -88,6 +90,7 @@ export class GroupMember {
       const end = retries.failed(address, reason);
       // A replaced member waits for its next turn, which is not a retry.
       if (end !== undefined && !isReplaced) return this.leave(end);
+      this.lastFailure = retries.last;
       await retries.pause(reason, left);
     }
   }
@@ -99,6 +102,7 @@ export class GroupMember {
     this.#first ??= await startOffset(source, from, { signal: left });
     const channel = await this.#context.binding.channel(address, left);
     left.throwIfAborted();
+    this.lastFailure = undefined;
     const join = {
       group: name,
       leaseMs,

@@ -538,7 +538,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const retries = new Retries(this.#context, "leader");
     for (;;) {
       const stream = await this.#member.active(signal).catch((thrown: unknown) => {
-        throw gaveUp(LogError.from(thrown), retries.last);
+        throw gaveUp(LogError.from(thrown), this.#member.lastFailure ?? retries.last);
       });
       signal.throwIfAborted();
       try {

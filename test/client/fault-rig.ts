@@ -40,6 +40,15 @@ export function slowDisk(delayMs: number): NodeFault {
     disk.fault({ operation: "sync", effect: "slow", delayMs, times: Infinity });
 }
 
+/** The node starts again, and cannot open its replica of the named log. */
+export function closeReplica(simulation: Simulation, host: SimHost): void {
+  simulation.kill(host);
+  const files = simulation.liveLogs.flatMap((log) => log.filesOn(host));
+  for (const path of files.filter((one) => one.includes("identity")))
+    host.disk.patch(path, 0, Buffer.alloc(host.disk.readFile(path).length, 0x5a));
+  simulation.start(host);
+}
+
 /** The node answers every new call about a named log with this code. */
 export function refusing(code: ErrorCode): NodeFault {
   return (_simulation, { service }) => {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { codecs, type Log } from "../../src/client/index.ts";
 import {
+  closeReplica,
   cutOff,
   killed,
   nearlyFull,
@@ -20,6 +21,7 @@ const FAULTS = Object.entries({
   slow: slowDisk(60_000),
   "nearly full": nearlyFull,
   "unavailable for one log": refusing("UNAVAILABLE"),
+  "without a replica of one log": closeReplica,
   "corrupt in one log": refusing("CORRUPT"),
 });
 
@@ -69,6 +71,17 @@ describe("A call that gives up at a paused node", () => {
 });
 
 describe("A client", () => {
+  it("describes a log whose replica at its first node is closed", async () => {
+    const { caller, cluster, orders, simulation } = await startFaultRig();
+    await cluster.result(orders.producer().append(RECORD));
+    closeReplica(simulation, cluster.host("n2"));
+    await simulation.runFor(3000);
+    expect(simulation.liveLogs[0]?.on(cluster.host("n2"))?.status().closed).toBeDefined();
+    const { logs } = await cluster.result(caller("n2", "n3", "n1").connect());
+    const { corruption, highWatermark } = await cluster.result(logs.describe("orders"));
+    expect([corruption, highWatermark]).toEqual([undefined, 1]);
+  });
+
   it("reports the leader although its first node is cut off", async () => {
     const { caller, cluster, simulation } = await startFaultRig();
     cutOff(simulation, cluster.host("n2"));

@@ -17,6 +17,8 @@ import { until } from "../../support/until.ts";
 import { ManualScheduler } from "../../transport/manual-scheduler.ts";
 
 const FREE = "127.0.0.1:0";
+const FOLLOW = "GET /records HTTP/1.1\r\nhost: localhost\r\naccept: text/event-stream\r\n\r\n";
+const LAST_CHUNK = "\r\n0\r\n\r\n";
 
 interface Served extends AsyncDisposable {
   readonly cluster: FakeCluster;
@@ -538,8 +540,7 @@ describe("an event stream", () => {
   it("closes while there is no leader, because any status but 200 is final", async () => {
     await using served = await serve();
     served.cluster.node("n1").refuseReads = new LogError("NO_QUORUM", "no leader is known");
-    const head = "GET /records HTTP/1.1\r\nhost: localhost\r\naccept: text/event-stream\r\n\r\n";
-    const answer = (await raw(served.urls[0], head).toArray()).join("");
+    const answer = (await raw(served.urls[0], FOLLOW).toArray()).join("");
     expect(answer).toMatch(/^HTTP\/1.1 200 .*content-type: text\/event-stream/s);
     // The response has no event and no last chunk.
     expect(answer).toMatch(/\r\nretry: 1000\n: \{"code":"NO_QUORUM".*\}\n\r\n$/);
@@ -550,14 +551,14 @@ describe("an event stream", () => {
   it("sends heartbeats while nothing is appended", async () => {
     const scheduler = new ManualScheduler();
     await using served = await serve({ scheduler });
-    const head = "GET /records HTTP/1.1\r\nhost: localhost\r\naccept: text/event-stream\r\n\r\n";
-    const socket = raw(served.urls[0], head);
+    const socket = raw(served.urls[0], FOLLOW);
     let text = "";
     socket.on("data", (chunk) => (text += String(chunk)));
     await until(() => text.includes("id: -1\n\n"));
     scheduler.advance(10_000);
     scheduler.advance(10_000);
-    await until(() => text.split("\n:\n\n").length === 3);
+    // Newer versions of Node send both in one chunk.
+    await until(() => text.match(/^:$/gm)?.length === 2);
     socket.destroy();
     await until(() => scheduler.timers === 0);
   });
@@ -602,12 +603,15 @@ describe("records over HTTP", () => {
     expect((await fetch(url, { headers: token })).status).toBe(403);
     guard.rules = { ...rules, anonymous: ["read"] };
     expect(await values(url)).toEqual(["a"]);
-    const following = (async () => {
-      for await (const { value } of events(url)) if (value === "a") guard.rules = rules;
-    })();
-    await until(() => guard.rules === rules);
+    // Whether `fetch` reports a response that breaks off depends on the version of Node.
+    const socket = raw(url, FOLLOW);
+    let text = "";
+    socket.on("data", (chunk) => (text += String(chunk)));
+    await until(() => text.includes('"value":"a"'));
+    guard.rules = rules;
     served.http[0]?.endRefused();
-    await following;
+    await until(() => socket.closed);
+    expect(text).not.toContain(LAST_CHUNK);
     expect((await fetch(url)).status).toBe(401);
   });
 

@@ -1,11 +1,12 @@
 import type { Socket } from "node:net";
-import { type ChannelOptions, Client, connectivityState, type Metadata } from "@grpc/grpc-js";
+import { type ChannelOptions, type Client, connectivityState, type Metadata } from "@grpc/grpc-js";
 import type { NodeId } from "../common/brand.ts";
 import { DoublingDelay } from "../common/doubling-delay.ts";
 import { reasonOf } from "../common/error-reasons.ts";
 import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import { closeClient, credentialsOf, sessionOf } from "../wire/grpc/grpc-internals.ts";
+import { clientFollowingName } from "../wire/grpc/name-resolver.ts";
 import { Congestion, keepAlive, type KeepaliveTimes } from "../wire/ports/keepalive.ts";
 import type { TlsCredentials } from "../wire/tls/tls.ts";
 import { secure } from "../wire/tls/tls-client.ts";
@@ -42,7 +43,6 @@ const CLIENT_OPTIONS: ChannelOptions = {
   ...COMMON_OPTIONS,
   "grpc.initial_reconnect_backoff_ms": MIN_BACKOFF_MS,
   "grpc.max_reconnect_backoff_ms": MAX_BACKOFF_MS,
-  "grpc.dns_min_time_between_resolutions_ms": MAX_BACKOFF_MS,
   // The library must not send a message twice: Raft sent it once.
   "grpc.enable_retries": 0,
   "grpc.enable_http_proxy": 0,
@@ -155,8 +155,7 @@ export class PeerConnection {
       });
       return carrier;
     });
-    // The host name is resolved again for each connection, because its address may have changed.
-    const client: Client = new Client(`dns:${this.address}`, credentials, CLIENT_OPTIONS);
+    const client: Client = clientFollowingName(this.address, credentials, CLIENT_OPTIONS);
     return client;
   }
 

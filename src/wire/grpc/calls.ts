@@ -1,15 +1,17 @@
-import { Client, type ClientOptions, InterceptingCall, type Interceptor } from "@grpc/grpc-js";
+import { type Client, type ClientOptions, InterceptingCall, type Interceptor } from "@grpc/grpc-js";
 import { isLoopback } from "../../common/address.ts";
 import { LogError } from "../../common/errors.ts";
 import { MAX_MESSAGE_BYTES } from "../../common/limits.ts";
 import { afterCongestion } from "../../common/ports.ts";
 import { backgroundScheduler } from "../../common/system-ports.ts";
-import type { CallNetwork, Channel } from "../call-network.ts";
-import { callUnary, grpcChannel, type LeasedCall } from "./grpc-channel.ts";
-import { closeClient, credentialsOf, onPing, sessionOf } from "./grpc-internals.ts";
+import type { CallName, CallNetwork, Channel } from "../call-network.ts";
+import { callUnary, grpcChannel } from "./grpc-channel.ts";
+import { credentialsOf, onPing, sessionOf } from "./grpc-internals.ts";
 import type { Access } from "../tls/identity.ts";
 import { Congestion, keepAlive, type KeepaliveTimes } from "../ports/keepalive.ts";
 import { MEMBERS_PING } from "./members-ping.ts";
+import { clientFollowingName } from "./name-resolver.ts";
+import { RenewingConnection } from "./stream-resets.ts";
 import type { Method } from "../method.ts";
 import { secure } from "../tls/tls-client.ts";
 
@@ -29,15 +31,18 @@ const OPTIONS: ClientOptions = {
 /** A paused or vanished node does not close its connections, so an unanswered ping ends them. */
 const KEEPALIVE: KeepaliveTimes = { everyMs: 1000, timeoutMs: 2500, withoutCalls: false };
 
+/** The streams whose messages renew a lease. */
+type LeasedCall = "JoinGroup" | "Work";
+
 /** Connections to nodes, each made when it is first used. */
 export class NodeConnections implements CallNetwork {
-  readonly #clients = new Map<string, Client>();
+  readonly #clients = new Map<string, RenewingConnection>();
   /**
    * Groups and workers have connections of their own. If their heartbeats waited behind records on
    * a slow link, they would lose their leases. They do not share one, because the streams of
    * workers also carry jobs and results.
    */
-  readonly #leaseClients: Record<LeasedCall, Map<string, Client>> = {
+  readonly #leaseClients: Record<LeasedCall, Map<string, RenewingConnection>> = {
     JoinGroup: new Map(),
     Work: new Map(),
   };
@@ -54,8 +59,12 @@ export class NodeConnections implements CallNetwork {
     clusterId = this.#access.clusterId,
     logId = this.#access.logId,
   ): Channel {
-    const forLeases = (name: LeasedCall) => this.#clientIn(this.#leaseClients[name], address);
-    return grpcChannel(this.get(address), forLeases, clusterId, logId);
+    const shared = this.#connectionIn(this.#clients, address);
+    const clientFor = (name: CallName): Client =>
+      name === "JoinGroup" || name === "Work"
+        ? this.#connectionIn(this.#leaseClients[name], address).client()
+        : shared.client();
+    return grpcChannel(clientFor, clusterId, logId);
   }
 
   sinceCongested(address?: string): number {
@@ -69,19 +78,25 @@ export class NodeConnections implements CallNetwork {
 
   /** @throws LogError INVALID_ARGUMENT when a token would be sent in plain text */
   get(address: string): Client {
-    return this.#clientIn(this.#clients, address);
+    return this.#connectionIn(this.#clients, address).client();
   }
 
   close(): void {
     for (const clients of [this.#clients, ...Object.values(this.#leaseClients)]) {
-      for (const client of clients.values()) closeClient(client);
+      for (const connection of clients.values()) connection.close();
       clients.clear();
     }
   }
 
-  #clientIn(clients: Map<string, Client>, address: string): Client {
+  #connectionIn(clients: Map<string, RenewingConnection>, address: string): RenewingConnection {
     const known = clients.get(address);
     if (known !== undefined) return known;
+    const connection = new RenewingConnection((counting) => this.#connect(address, counting));
+    clients.set(address, connection);
+    return connection;
+  }
+
+  #connect(address: string, counting: Interceptor): Client {
     const { tls, token, toNodes } = this.#access;
     if (token !== undefined && tls === undefined && !isLoopback(address))
       throw new LogError("INVALID_ARGUMENT", `${address}: a token is sent only over TLS`, {
@@ -103,14 +118,13 @@ export class NodeConnections implements CallNetwork {
       keepAlive(socket, findSession, KEEPALIVE, { congestion });
       return tls === undefined ? socket : secure(socket, tls, expected);
     });
-    const interceptors = token === undefined ? [] : [sendingToken(token)];
-    const client = new Client(`dns:${address}`, channel, {
+    const interceptors = token === undefined ? [counting] : [sendingToken(token), counting];
+    const client = clientFollowingName(address, channel, {
       ...OPTIONS,
       interceptors,
       // A proxy's loopback is another machine, and a token would travel there in plain text.
       "grpc.enable_http_proxy": isLoopback(address) ? 0 : 1,
     });
-    clients.set(address, client);
     return client;
   }
 }

@@ -109,26 +109,22 @@ function methodOf<Name extends CallName>(name: Name): MethodOf<Name> {
   return (service as unknown as Record<Name, MethodOf<Name>>)[name];
 }
 
-/** The streams whose messages renew a lease. */
-export type LeasedCall = "JoinGroup" | "Work";
-
-/** @param forLeases returns the connection that carries only the streams of one such call */
+/** @param clientFor returns the connection for the next call of this name */
 export function grpcChannel(
-  client: Client,
-  forLeases: (name: LeasedCall) => Client,
+  clientFor: (name: CallName) => Client,
   clusterId: string | undefined,
   logId?: LogId,
 ): Channel {
   return {
     unary: (name, request, signal, mayHaveEffect) =>
-      callUnary(client, methodOf(name), request, signal, mayHaveEffect, clusterId, logId),
+      callUnary(clientFor(name), methodOf(name), request, signal, mayHaveEffect, clusterId, logId),
     serverStream: (name, request, signal) =>
-      callStream(client, methodOf(name), request, signal, clusterId, logId),
+      callStream(clientFor(name), methodOf(name), request, signal, clusterId, logId),
     duplex(name, listener, mayHaveEffect) {
       const method = methodOf(name);
       const { requestSerialize, responseDeserialize } = method;
       const { path, metadata } = route(method, clusterId, logId);
-      return (name === "JoinGroup" || name === "Work" ? forLeases(name) : client)
+      return clientFor(name)
         .makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata)
         .on("data", (message) => listener.message(message))
         .on("drain", () => listener.drain?.())

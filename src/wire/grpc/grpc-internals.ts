@@ -1,6 +1,10 @@
 /**
  * Everything that Balsa takes from grpc-js and Node beyond their public interfaces, each with its
  * reason. After an update of either, test/wire/grpc/grpc-internals.test.ts shows what broke.
+ *
+ * One use is elsewhere, because its file also runs in the browser and cannot import this one:
+ * ../codecs/protobuf.ts takes Node's internal class of Buffers from `Buffer[Symbol.species]`, whose
+ * constructor is three times as fast as `subarray`.
  */
 import {
   connect,

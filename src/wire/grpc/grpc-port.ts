@@ -11,6 +11,7 @@ import type { LogError } from "../../common/errors.ts";
 import { FIRST_CALL_TIMEOUT_MS } from "../../common/limits.ts";
 import type { Scheduler } from "../../common/ports.ts";
 import { http2ServerOf, interceptStreams } from "./grpc-internals.ts";
+import { drainBeforeResetLimit } from "./stream-resets.ts";
 import { keepAlive, type KeepaliveTimes } from "../ports/keepalive.ts";
 import { ReceiveWindow } from "../ports/receive-window.ts";
 import { PortCalls } from "../ports/port-calls.ts";
@@ -104,6 +105,7 @@ export class GrpcPort {
       if (accepted !== undefined) this.#connectionOf.set(session, accepted);
       this.#sessions.add(session.once("close", () => this.#sessions.delete(session)));
       this.#widenWindow(session);
+      drainBeforeResetLimit(session, this.#options.scheduler);
       if (accepted !== undefined) this.#keepAlive(accepted, session);
     });
     this.#guardCalls(http2Server);

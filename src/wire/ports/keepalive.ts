@@ -145,6 +145,8 @@ class Keepalive {
     if (this.#isSlow || read >= DATA_BYTES || (moved && this.#ping !== undefined))
       this.#watchers.onData?.();
     if (read >= DATA_BYTES) this.#watchers.window?.fit((read * 1000) / passedMs, this.#isSlow);
+    // A closing session sends no ping, so a missing answer does not mean that the link is slow.
+    if (session.closed && moved) this.#ping = undefined;
     if (this.#ping !== undefined) {
       if (read >= DATA_BYTES) confirmReceipt(session);
       return this.#wait(this.#ping, moved, passedMs);

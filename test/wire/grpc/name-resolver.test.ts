@@ -1,0 +1,72 @@
+import { promises as dns } from "node:dns";
+import { once } from "node:events";
+import { createServer } from "node:net";
+import { credentials } from "@grpc/grpc-js";
+import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { startService } from "../../../src/service/server.ts";
+import { callUnary } from "../../../src/wire/grpc/grpc-channel.ts";
+import { clientFollowingName } from "../../../src/wire/grpc/name-resolver.ts";
+import { logService } from "../../../src/wire/protos.ts";
+import { FakeNode } from "../../support/fake-node.ts";
+import { eventually } from "../../support/until.ts";
+
+const OLD_IP = "127.0.0.2";
+const NEW_IP = "127.0.0.1";
+const hasOneLoopback = process.platform !== "linux" || process.env["LIKE_MACOS"] !== undefined;
+
+afterEach(() => void vi.restoreAllMocks());
+
+async function serve(nodeId: string, listen: string): Promise<number> {
+  const service = await startService({ node: new FakeNode(nodeId), listen, version: "test" });
+  onTestFinished(() => service.close());
+  return Number(service.address.split(":")[1]);
+}
+
+/** Connects to a name that has the old address until `move` is called. */
+function connectByName(port: number) {
+  let address = OLD_IP;
+  vi.spyOn(dns, "lookup").mockImplementation(async () => [{ address, family: 4 }] as never);
+  const client = clientFollowingName(`n1.test:${port}`, credentials.createInsecure(), {
+    "grpc.service_config_disable_resolution": 1,
+    "grpc.enable_http_proxy": 0,
+  });
+  onTestFinished(() => client.close());
+  const { signal } = new AbortController();
+  const whoAnswers = (): Promise<string | undefined> =>
+    callUnary(client, logService().Status, { cluster: false }, signal).then(
+      ({ nodes }) => nodes[0]?.nodeId,
+      () => undefined,
+    );
+  return { whoAnswers, move: () => (address = NEW_IP) };
+}
+
+describe.skipIf(hasOneLoopback)("A client follows the name of a node", () => {
+  it("from an address that refuses connections", async () => {
+    const { whoAnswers, move } = connectByName(await serve("n1", `${NEW_IP}:0`));
+    expect(await whoAnswers()).toBeUndefined();
+    move();
+    expect(await eventually("a node answers", whoAnswers)).toBe("n1");
+  });
+
+  it("from an address that stays silent, and takes the waiting call along", async () => {
+    const port = await serve("n1", `${NEW_IP}:0`);
+    const silent = createServer().listen(port, OLD_IP);
+    onTestFinished(() => void silent.close());
+    await once(silent, "listening");
+    const { whoAnswers, move } = connectByName(port);
+    const waiting = whoAnswers();
+    const [socket] = await once(silent, "connection");
+    onTestFinished(() => void socket.destroy());
+    move();
+    expect(await waiting).toBe("n1");
+  });
+
+  it("from an address that another node has taken", async () => {
+    const port = await serve("n1", `${NEW_IP}:0`);
+    await serve("n2", `${OLD_IP}:${port}`);
+    const { whoAnswers, move } = connectByName(port);
+    expect(await whoAnswers()).toBe("n2");
+    move();
+    await eventually("n1 answers", async () => (await whoAnswers()) === "n1");
+  });
+});

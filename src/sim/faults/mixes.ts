@@ -142,7 +142,7 @@ export const FAULT_MIXES = {
   lasting: {
     kinds: [...SAME_DISKS, ...TRANSFERS, ...PERMANENT_FAULTS],
     features: ["small limits"],
-    drawn: FEATURES.filter((feature) => feature !== "members"),
+    drawn: ["compaction", "encryption", "remote storage", "logs", "queues", "key index", "kafka"],
   },
   /** Each of these faults targets one rare case that random faults hardly ever reach. */
   aimed: { kinds: [LATE_SYNC, OLD_DENIAL, SNAPSHOT_AGAIN, POWER_LOSS_AFTER_INSTALLATION] },

@@ -142,20 +142,17 @@ function changeConditions(injection: FaultInjection, change: Partial<NetworkCond
 function slowReader(injection: FaultInjection): void {
   const reader = injection.victim();
   if (reader === undefined) return injection.skip();
-  const end = narrowLinksTo(injection, reader, pick(injection.random, [0.5, 2, 10]) ?? 2);
+  const end = narrowLinksTo(injection, reader);
   injection.after(durationMs(injection.random), end);
 }
 
 /** Narrows the links to a node until the returned function is called. */
-export function narrowLinksTo(
-  injection: FaultInjection,
-  reader: SimHost,
-  bytesPerMs: number,
-): () => void {
-  const { simulation } = injection;
+export function narrowLinksTo(injection: FaultInjection, reader: SimHost): () => void {
+  const { simulation, random } = injection;
   const links = simulation.hosts
     .filter((host) => host !== reader)
     .map((host) => simulation.network.links.of(host.nodeId, reader.nodeId));
+  const bytesPerMs = pick(random, [0.5, 2, 10]) ?? 2;
   for (const link of links) link.bytesPerMs = bytesPerMs;
   return injection.begin({ hinders: true }, () => {
     for (const link of links) link.bytesPerMs = undefined;

@@ -58,9 +58,8 @@ function cutOff(injection: FaultInjection, { nodeId }: SimHost): void {
 /** Slows the node's disk, or its reading from the other nodes. */
 function slowDown(injection: FaultInjection, host: SimHost): void {
   const { random } = injection;
-  // These links still carry the heartbeats. Below that rate, a leader is replaced only when its
-  // buffers overflow, because a connection counts as alive while bytes move.
-  if (random.next() < 0.3) return void narrowLinksTo(injection, host, pick(random, [4, 10]) ?? 4);
+  // A leader keeps its logs behind a narrow link, so their clients do depend on it.
+  if (random.next() < 0.6 && host.leads.size === 0) return void narrowLinksTo(injection, host);
   const delayMs = pick(random, [50, 200, 800]) ?? 50;
   failAlways(host, ["sync", "syncDirectory", "write"], { effect: "slow", delayMs });
   injection.begin({ hinders: true });

@@ -2,6 +2,7 @@ import { randomInteger } from "../../common/ports.ts";
 import type { Fault as DiskFault } from "../disk/index.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
 import { JOURNAL_PATH } from "../cluster/journal-file.ts";
+import { LOGS_PATH } from "../cluster/sim-log.ts";
 import { journalBytes, lowBytes } from "../options.ts";
 import {
   durationMs,
@@ -81,12 +82,17 @@ function shortWrites(injection: FaultInjection): void {
 }
 
 /**
- * Makes one operation fail. The error ends the process, and the disk works again after the restart.
+ * Makes one operation fail. The error ends the process or closes a named log, and the disk works
+ * again after the restart.
  */
 function failOnce(injection: FaultInjection, operation: "write" | "sync" | "read"): void {
   const host = injection.victim();
   if (host === undefined) return injection.skip();
-  addFaults(injection, host, [{ operation, effect: "fail", code: "EIO" }], {
+  // Most reads are those of the default log, so half of the failures wait for a named log.
+  const { random, simulation } = injection;
+  const isAimed = operation === "read" && simulation.liveLogs.length > 0 && random.next() < 0.5;
+  const aim = isAimed && { path: new RegExp(`^${LOGS_PATH}/`) };
+  addFaults(injection, host, [{ operation, effect: "fail", code: "EIO", ...aim }], {
     mayHalt: [host.nodeId],
   });
 }

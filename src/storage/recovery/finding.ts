@@ -288,11 +288,6 @@ export function corruptCheckpoint(
   return finding("damaged", seen, means, WITHOUT_CHECKPOINT[startsFrom]);
 }
 
-/** Whether the log cannot be opened until this checkpoint comes from elsewhere. */
-export function isOnlyCheckpoint({ next }: VerifyFinding): boolean {
-  return next === WITHOUT_CHECKPOINT.none;
-}
-
 export function tornCheckpoint(file: string): VerifyFinding {
   const means = "its writing was interrupted, or is under way";
   return finding("torn", { file, what: "a checkpoint that was not finished" }, means, AT_START);

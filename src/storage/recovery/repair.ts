@@ -10,7 +10,6 @@ import type { LogStart } from "../types.ts";
 import { checkCompactedLog } from "./compacted-scan.ts";
 import {
   isCorruptHead,
-  isOnlyCheckpoint,
   noCounts,
   OfflineRepair,
   isRepairedAtStart,
@@ -187,10 +186,7 @@ async function repairCheckpoints(
       repair.report("mend", file, "left by work that was interrupted; removed");
       unfinished.push(file);
     } else if (kind === "foreign") repair.report("stuck", file, what, { byte, index });
-    else {
-      const repairedBy = isOnlyCheckpoint(value) ? "peers" : "start";
-      repair.report(repairedBy, file, `${what}; next: ${next}`, { byte, index });
-    }
+    else repair.report("start", file, `${what}; next: ${next}`, { byte, index });
   }
 }
 

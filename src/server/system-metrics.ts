@@ -1,6 +1,6 @@
-import { statfs } from "node:fs/promises";
 import { FRAME_VERSION } from "../common/frame.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
+import { diskSizeOf } from "../storage/node-disk-space.ts";
 
 /** If the metrics are read more often than this, they show the value of the last window. */
 const SHORTEST_WINDOW_MS = 1000;
@@ -32,9 +32,9 @@ export async function addDiskSize(metrics: NodeMetrics, directory: string): Prom
   let looking: Promise<void> | undefined;
   // Nothing waits for this call, because a disk that hangs must not block the metrics.
   const look = () => {
-    looking ??= statfs(directory)
-      .then(({ blocks, bsize }) => {
-        last = blocks * bsize;
+    looking ??= diskSizeOf(directory)
+      .then(({ totalBytes }) => {
+        last = totalBytes;
       })
       .catch(() => undefined)
       .finally(() => {

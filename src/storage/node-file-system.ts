@@ -13,6 +13,7 @@ import {
   type FileSystem,
   type Positions,
 } from "./disk/file-system.ts";
+import { diskSizeOf } from "./node-disk-space.ts";
 import { lockDirectory } from "./node-lock.ts";
 
 /** The operations on file descriptors. Each runs in the thread pool. */
@@ -107,8 +108,8 @@ const bareFileSystem: FileSystem = {
   syncDirectory,
 
   async freeBytes(at) {
-    const { bavail, bsize } = await failing("look at the space of", at, fs.statfs(at));
-    return bavail * bsize;
+    const { freeBytes } = await failing("look at the space of", at, diskSizeOf(at));
+    return freeBytes;
   },
 
   lock: lockDirectory,

@@ -135,6 +135,8 @@ export interface NodeContext extends Surroundings {
   readonly compactionWorkers: CompactionWorkers;
   readonly tracer: Tracer;
   readonly metrics: RuntimeMetrics;
+  /** Aborts when the log is stopped, which may be during its recovery. */
+  readonly stopped: AbortSignal;
   /** Returns why this node cannot read another log that exists, or undefined if it can. */
   readonly whyUnreadable: (id: LogId) => string | undefined;
   /** Halts the node because of a fatal error. */

@@ -75,13 +75,13 @@ export class LocalLog implements LogApi {
   readonly #directory: LogDirectory;
   readonly #unexpectedErrors: UnexpectedErrors;
   readonly #listeners = new Set<() => void>();
+  readonly #stopping = new AbortController();
   readonly #deletion = new AbortController();
   /** Aborts when the files are closed. */
   readonly #closing = new AbortController();
   #replica: Replica | undefined;
   #recovered: Promise<unknown> = Promise.resolve();
   #waiting: string | undefined = "starting";
-  #stopped = false;
 
   constructor(host: LogHost, parts: LocalLogParts) {
     const { defaultLog, directory, logRef, options, registry } = parts;
@@ -99,6 +99,7 @@ export class LocalLog implements LogApi {
       defaultLog,
       budgets: host.budgets,
       whyUnreadable: host.whyUnreadable,
+      stopped: this.#stopping.signal,
       closed: this.#closing.signal,
       unexpected: this.unexpected,
       transport: parts.connect(this.peerHandler),
@@ -194,7 +195,7 @@ export class LocalLog implements LogApi {
 
   readonly unexpected = (thrown: unknown): undefined => {
     // The work in progress of a stopped log finds its files closed or gone.
-    if (!this.#stopped) this.#unexpectedErrors.report(thrown);
+    if (!this.context.stopped.aborted) this.#unexpectedErrors.report(thrown);
   };
 
   trace(afterSeq?: number): readonly TraceEvent[] {
@@ -239,8 +240,8 @@ export class LocalLog implements LogApi {
 
   /** Stops starting new work, and fails all waiting calls with `error`. */
   stop(error: LogError): void {
-    if (this.#stopped) return;
-    this.#stopped = true;
+    if (this.context.stopped.aborted) return;
+    this.#stopping.abort(error);
     this.validation.handshakes.stop();
     this.#replica?.stop(error);
   }
@@ -262,7 +263,7 @@ export class LocalLog implements LogApi {
 
   async #start(): Promise<Replica | undefined> {
     const replica = await Replica.open(this.context, this.#directory, this.validation);
-    if (this.#stopped) {
+    if (this.context.stopped.aborted) {
       await replica.close();
       return undefined;
     }

@@ -20,7 +20,7 @@ import { RECORDED_EVENTS, Tracer } from "./tracer.ts";
 export interface LogParts
   extends Pick<
     NodeContext,
-    "budgets" | "defaultLog" | "fail" | "transport" | "unexpected" | "whyUnreadable"
+    "budgets" | "defaultLog" | "fail" | "stopped" | "transport" | "unexpected" | "whyUnreadable"
   > {
   readonly options: NodeOptions;
   readonly registry: NodeMetrics;
@@ -84,6 +84,7 @@ export function logContext(ports: NodePorts, parts: LogParts): NodeContext {
     compactionWorkers: ports.compactionWorkers ?? inlineWorkers(runPorts),
     tracer: new Tracer(nodeId, clock, trace, traceDetails, logRef, recordedEvents),
     metrics,
+    stopped: parts.stopped,
     whyUnreadable: parts.whyUnreadable,
     fail,
     unexpected: parts.unexpected,

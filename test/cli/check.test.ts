@@ -125,6 +125,11 @@ describe("a healthy cluster", () => {
   });
 });
 
+const LOG_SIZES = `balsa_log_disk_bytes 3072
+balsa_log_disk_bytes{log="a"} 2048
+balsa_log_disk_bytes{log="b"} 1024
+balsa_log_disk_bytes{log="c"} 4096
+`;
 const DISK = "balsa_disk_free_bytes 50000\nbalsa_disk_total_bytes 100000\nbalsa_disk_low 0\n";
 
 describe("without a leader, the check", () => {
@@ -237,6 +242,13 @@ describe("a check finds", () => {
       "disk",
       cluster({ metrics: { n2: DISK.replace("50000", "5120") } }),
       "warning: n2 has 5 KiB left of 97.7 KiB",
+    ],
+    [
+      "the largest logs of a disk that fills",
+      "disk",
+      cluster({ metrics: { n2: DISK.replace("50000", "5120") + LOG_SIZES } }),
+      "warning: n2 has 5 KiB left of 97.7 KiB; its logs take 10 KiB, " +
+        "and the largest are c (4 KiB), default (3 KiB) and a (2 KiB)",
     ],
     [
       "a disk that is full",

@@ -53,6 +53,7 @@ export function testContext(given: Given = {}): NodeContext {
     compactionWorkers: {} as NodeContext["compactionWorkers"],
     tracer: new Tracer(nodeId, clock, trace, traceDetails),
     metrics: new RuntimeMetrics(new NodeMetrics(), clock),
+    stopped: new AbortController().signal,
     whyUnreadable: () => undefined,
     fail: (thrown) => {
       throw thrown;

@@ -1,7 +1,7 @@
 import { listed } from "../../common/event-text.ts";
 import { LogError } from "../../common/errors.ts";
 import { majorityOf } from "../../common/membership.ts";
-import { ageText, bytesText } from "../../runtime/config/quantity.ts";
+import { ageText } from "../../runtime/config/quantity.ts";
 import { MAX_LAG_ENTRIES } from "../../runtime/readiness.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { type ClusterArguments, leaderOf } from "../connection/cluster-client.ts";
@@ -16,13 +16,13 @@ import {
 } from "./finding.ts";
 import { type MetricsPage, valueIn } from "./metrics-page.ts";
 import { isDown, lagsOf, observe, type Observed, stoppingCorruptions } from "./observed.ts";
+import { diskFindings } from "./disks.ts";
 import { checkKafkaPorts } from "./kafka-ports.ts";
 import { checkGroups } from "./groups.ts";
 import { mayStop } from "./may-stop.ts";
 import { inEveryLog } from "./named-logs.ts";
 import { checkQueues } from "./queues.ts";
 
-const MIN_FREE_SHARE = 0.1;
 const DAY_SECONDS = 86_400;
 const EXPIRES_SOON_DAYS = 30;
 const EXPIRES_NOW_DAYS = 3;
@@ -81,19 +81,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   },
 
   disk(cluster) {
-    return ofMetrics(cluster, "every node has room on its disk", (nodeId, page) => {
-      const free = valueIn(page, "balsa_disk_free_bytes");
-      const total = valueIn(page, "balsa_disk_total_bytes") ?? 0;
-      // A node that waits for its cluster has not measured its free space yet.
-      if (free === undefined) return [];
-      const room = `${nodeId} has ${bytesText(free)} left of ${bytesText(total)}`;
-      const fix =
-        "free some space, or delete the oldest records of a large log for good: " +
-        "`balsa config set --log NAME retention.bytes=…`";
-      if (valueIn(page, "balsa_disk_low") === 1)
-        return [critical(`${room}, too little to take appends`, fix)];
-      return free < total * MIN_FREE_SHARE ? [warning(room, fix)] : [];
-    });
+    return ofMetrics(cluster, "every node has room on its disk", diskFindings);
   },
 
   corruption(cluster) {

@@ -48,6 +48,7 @@ export const CHECKED_METRICS: readonly string[] = [
   "balsa_embedded_",
   "balsa_file_hash",
   "balsa_group_",
+  "balsa_log_disk_bytes",
   "balsa_log_size_bytes",
   "balsa_node_ready",
   "balsa_peer_reachable",

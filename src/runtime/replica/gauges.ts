@@ -1,6 +1,7 @@
 import type { LogIndex, NodeId } from "../../common/brand.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import type { GroupActivity } from "../../common/scene.ts";
+import { FIT } from "../../raft/handicap.ts";
 import type { RaftStatus } from "../../raft/status.ts";
 import { type Cursor, isGroup } from "../../statemachine/cursors.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
@@ -34,6 +35,9 @@ export function addStatusGauges(metrics: NodeMetrics, status: () => LogStatus): 
   raft("raft_commit_index", "Last entry known to be committed.", (now) => now.commitIndex);
   raft("raft_applied_index", "Last entry applied.", ({ appliedIndex }) => appliedIndex);
   raft("raft_uncommitted_bytes", "Held until a majority has it.", (now) => now.uncommittedBytes);
+  raft("raft_fit", "1 if this node can do all that a leader must.", ({ handicap }) =>
+    handicap === FIT ? 1 : 0,
+  );
   raft("raft_damaged", "1 while an entry waits for its repair.", (now) => flag(now.firstFaulty));
   const ofPeers = (name: string, help: string, value: (peer: Peer, now: RaftStatus) => number) =>
     raft(`peer_${name}`, `${help}; reported by the leader.`, (now) =>

@@ -262,10 +262,15 @@ export class Replica implements ReplicaApi {
     const { diskStall } = this.core;
     if (diskStall !== undefined || this.leader.role === "leader") return diskStall;
     const lacks = this.messages.leaderCommit - this.state.appliedIndex;
-    // If all disks are full, nothing is committed, and the nodes stay in service for a trim.
-    if (lacks > 0 && this.#isDiskLow) return "its disk is too full to take entries";
     const isBehind = lacks > MAX_LAG_ENTRIES || !this.messages.hasCaughtUp;
-    return isBehind ? `it lacks ${lacks} committed entries` : undefined;
+    return this.standstill ?? (isBehind ? `it lacks ${lacks} committed entries` : undefined);
+  }
+
+  /** The reason why this node cannot store the entries that the others have committed, if any. */
+  get standstill(): string | undefined {
+    // If all disks are full, nothing is committed, and the nodes stay in service for a trim.
+    if (this.messages.leaderCommit <= this.state.appliedIndex) return undefined;
+    return this.#isDiskLow ? "its disk is too full to take entries" : this.core.diskStall;
   }
 
   problems(): readonly Problem[] {

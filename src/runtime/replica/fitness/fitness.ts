@@ -7,6 +7,7 @@ import type { KeyIndexes } from "../appends/committed-keys.ts";
 import type { RemoteTier } from "../maintenance/remote-tier.ts";
 import type { LeadershipTransfer } from "../members/transfer.ts";
 import type { Queues } from "../queues/queues.ts";
+import type { LogReader } from "../reads/log-reader.ts";
 import type { FitnessApi } from "../replica-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { FileRepair } from "../snapshots/file-repair.ts";
@@ -20,16 +21,19 @@ const SLOW_DISK_MS = 600_000;
 /** Appends wait during a handover, so the pause between two attempts doubles, up to this time. */
 const MAX_PAUSE_MS = 30_000;
 
-/** The parts of a replica whose faults its clients would notice if it led. */
+/** The parts of a replica whose faults its clients would notice. */
 interface Parts extends KeyIndexes {
   readonly fileRepair: FileRepair;
   readonly queues: Queues;
+  readonly reader: LogReader;
+  readonly standstill: string | undefined;
   readonly transfer: LeadershipTransfer;
 }
 
 /**
  * Decides whether this replica can do all that a leader is asked for, and hands the leadership to a
- * fitter one if it cannot (docs/internals/raft.md#fitness).
+ * fitter one if it cannot (docs/internals/raft.md#fitness). It also sends away the readers of a
+ * follower that stands still.
  */
 export class Fitness implements FitnessApi {
   readonly #context: ReplicaContext;
@@ -62,6 +66,8 @@ export class Fitness implements FitnessApi {
       this.start();
       this.#judge();
       this.#considerHandOver();
+      const { reader, standstill } = this.#parts;
+      if (standstill !== undefined) reader.leftBehind(standstill);
     });
   }
 

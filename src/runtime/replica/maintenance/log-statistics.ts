@@ -23,6 +23,12 @@ export function addLogGauges(
   const { gauge, counted } = readersOf(metrics, statistics);
   gauge("segments", "Segments held, by state.", ({ input }) => byState(input));
   gauge("log_size_bytes", "Bytes of all segments.", ({ input }) => bytesOf(retained(input)));
+  gauge("log_disk_bytes", "Bytes that the segments take on this node's disk.", ({ input }) =>
+    [...input.compacted, ...input.segments].reduce(
+      (sum, one) => sum + (one.storedBytes ?? one.bytes),
+      0,
+    ),
+  );
   gauge("active_segment_bytes", "Bytes of the active segment.", ({ input }) => {
     return input.segments.at(-1)?.bytes;
   });

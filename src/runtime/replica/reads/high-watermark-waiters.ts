@@ -62,7 +62,12 @@ export class HighWatermarkWaiters {
 
   close(): void {
     this.#closed = true;
-    for (const waiter of this.#waiters) waiter.reject(closing());
+    this.refuse(closing());
+  }
+
+  /** Rejects all present waits. */
+  refuse(error: LogError): void {
+    for (const waiter of this.#waiters) waiter.reject(error);
   }
 }
 

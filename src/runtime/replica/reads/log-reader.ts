@@ -54,6 +54,7 @@ export class LogReader {
    * @param ownTerm whether the last applied entry is from the current term
    */
   applied(ownTerm: boolean): void {
+    this.gate.refusal = undefined;
     this.gate.applied(this.#context.state.appliedIndex);
     this.#readable ||= ownTerm;
     // A reader that is woken now will most likely wait again.
@@ -189,8 +190,22 @@ export class LogReader {
 
   /** Resolves once the high watermark is above `offset`. Rejects when aborted or closing. */
   waitBeyond(offset: Offset, options: CallOptions = {}): Promise<void> {
-    if (offset >= this.#context.state.highWatermark) this.#reportReaders(true);
+    if (offset >= this.#context.state.highWatermark) {
+      if (this.gate.refusal !== undefined) return Promise.reject(this.gate.refusal);
+      this.#reportReaders(true);
+    }
     return this.#waiters.wait(offset, options);
+  }
+
+  /**
+   * Sends the readers that need newer entries to other nodes, until this one applies an entry.
+   * @param reason why this node does not get the entries that are committed
+   */
+  leftBehind(reason: string): void {
+    const message = `${this.#context.nodeId} lacks committed entries: ${reason}`;
+    this.gate.refusal ??= new LogError("UNAVAILABLE", message, { hint: "ask another node" });
+    this.gate.refuse(this.gate.refusal);
+    this.#waiters.refuse(this.gate.refusal);
   }
 
   close(): void {

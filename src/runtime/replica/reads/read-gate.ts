@@ -15,6 +15,8 @@ interface Round {
  * (thesis 6.4).
  */
 export class ReadGate {
+  /** If set, new reads fail with this error, because they would wait in vain. */
+  refusal: LogError | undefined;
   readonly #core: Pick<Core, "post">;
   readonly #scheduler: Pick<Scheduler, "defer">;
   readonly #asked = new Map<number, Round>();
@@ -30,6 +32,7 @@ export class ReadGate {
 
   /** Resolves when a read served now is linearizable. Rejects with a retryable LogError. */
   pass(): Promise<void> {
+    if (this.refusal !== undefined) return Promise.reject(this.refusal);
     if (this.#gathering === undefined) {
       const round = { requestId: this.#nextRequestId++, done: deferred<void>() };
       this.#gathering = round;

@@ -1,5 +1,6 @@
 import type { NodeId, Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
+import { within } from "../../../common/scope.ts";
 import { FetchedFiles } from "../../../storage/compaction/compacted-files.ts";
 import {
   type CompactedFile,
@@ -40,10 +41,12 @@ export class CompactedRepair {
     this.#context = context;
     this.#transport = {
       fetchPiece: (peer, request, timeoutMs) =>
-        context.transport.fetchPiece(peer, request, timeoutMs).catch((thrown: unknown) => {
-          this.isRefused = false;
-          throw thrown;
-        }),
+        untilStopped(context)
+          .fetchPiece(peer, request, timeoutMs)
+          .catch((thrown: unknown) => {
+            this.isRefused = false;
+            throw thrown;
+          }),
     };
     this.#files = new FetchedFiles(fileSystem, join(options.dataDirectory, SNAPSHOT_DIRECTORY));
   }
@@ -179,6 +182,17 @@ const PIECE_TIMEOUT_MS = 5000;
  * The largest file that is held in memory, such as a checkpoint or a manifest of very many files.
  */
 const MAX_WHOLE_BYTES = 64 << 20;
+
+/** Returns a transport whose requests end when the log stops, which waits for its repairs. */
+export function untilStopped({
+  stopped,
+  transport,
+}: Pick<ReplicaContext, "stopped" | "transport">): Pieces {
+  return {
+    fetchPiece: (peer, request, timeoutMs) =>
+      within(stopped, transport.fetchPiece(peer, request, timeoutMs)),
+  };
+}
 
 /** Fetches the next piece of a peer's file. Undefined if the peer lacks it or is unreachable. */
 function fetchPiece(

@@ -13,7 +13,7 @@ import type { NodeContext } from "../../context.ts";
 import type { Cleaner } from "../maintenance/cleaner.ts";
 import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { CompactedRepair, fetchWhole } from "./compacted-repair.ts";
+import { CompactedRepair, fetchWhole, untilStopped } from "./compacted-repair.ts";
 
 /** The pause after no peer could supply the files. It doubles each time, up to the maximum. */
 const RETRY_MS = 1000;
@@ -169,14 +169,15 @@ export async function fetchStartCheckpoint(
   log: WriteAheadLog,
   checkpoints: CheckpointStore,
 ): Promise<void> {
-  const { members, scheduler } = context;
+  const { members, scheduler, stopped } = context;
   const { index } = log.start.last;
   if (members.peers.length === 0 || index === 0) return;
   if ((await newestInLog(checkpoints, log)) !== undefined) return;
-  for (let round = 1; round <= START_ROUNDS; round++) {
+  for (let round = 1; round <= START_ROUNDS && !stopped.aborted; round++) {
     for (const peer of members.peers)
       if (await fetchCheckpoint(context, log, checkpoints, peer, index)) return;
-    if (round < START_ROUNDS) await sleep(scheduler, START_PAUSE_MS);
+    if (round < START_ROUNDS)
+      await sleep(scheduler, START_PAUSE_MS, stopped).catch(() => undefined);
   }
 }
 
@@ -198,20 +199,20 @@ function missingCheckpoint(
  * the log alone, so it is the same on all nodes.
  */
 async function fetchCheckpoint(
-  { transport, tracer }: NodeContext,
+  context: NodeContext,
   log: Pick<WriteAheadLog, "start">,
   checkpoints: Pick<CheckpointStore, "save">,
   peer: NodeId,
   index: LogIndex,
 ): Promise<boolean> {
-  const bytes = await fetchWhole(transport, peer, { kind: "checkpoint", index });
+  const bytes = await fetchWhole(untilStopped(context), peer, { kind: "checkpoint", index });
   const decoded = bytes && decodeCheckpoint(bytes);
   if (decoded?.kind !== "valid") return false;
   const { checkpoint } = decoded;
   // The start of the log may have moved during the fetch.
   if (!isSame(checkpoint.start, log.start)) return false;
   await checkpoints.save(checkpoint);
-  tracer.trace("snapshot.mended", { from: peer, lastIndex: index });
+  context.tracer.trace("snapshot.mended", { from: peer, lastIndex: index });
   return true;
 }
 

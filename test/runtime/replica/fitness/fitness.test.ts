@@ -54,6 +54,21 @@ describe("A node whose disk is nearly full", () => {
     await cluster.until("it leads its named logs again", () => ledBy(leader) === 2);
   });
 
+  it("sends its waiting readers to other nodes, and serves them again later", async () => {
+    const { cluster, fill, free, one, simulation } = await started();
+    const { reader } = (cluster.openLogs.find(({ nodeId }) => nodeId === one) as LogApi).replica();
+    const waited = reader.waitBeyond(Offset(0)).catch((error: unknown) => error);
+    fill(one);
+    await simulation.runFor(1500);
+    await cluster.fill(1);
+    const message = `${one} lacks committed entries: its disk is too full to take entries`;
+    await expect(cluster.result(reader.offsets("linearizable"))).rejects.toThrow(message);
+    expect(await waited).toMatchObject({ code: "UNAVAILABLE", message });
+    free(one);
+    await cluster.agreed();
+    expect(await cluster.result(reader.offsets("linearizable"))).toHaveProperty("highWatermark", 1);
+  });
+
   it("keeps its logs while all disks are full, and names those disks", async () => {
     const { append, cluster, fill, leader, simulation, terms } = await started(3);
     const before = terms();

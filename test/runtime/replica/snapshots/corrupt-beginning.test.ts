@@ -232,6 +232,18 @@ describe("a node without an intact checkpoint to start from", () => {
     expect(await cluster.records(node)).toEqual(await cluster.records(await cluster.leader()));
   });
 
+  it("does not go on asking peers that have gone when it is closed", async () => {
+    const { cluster, host } = await trimmed(47);
+    const { simulation } = cluster;
+    for (const other of simulation.running) simulation.kill(other);
+    simulation.start(host);
+    await simulation.runFor(500);
+    let isClosed = false;
+    void host.node?.close().then(() => (isClosed = true));
+    await simulation.runFor(2000);
+    expect(isClosed).toBe(true);
+  });
+
   it("stops and names the files when no peer has the checkpoint", async () => {
     const fetchPiece = () => Promise.resolve(undefined);
     const ports: SimulationOptions["ports"] = (_nodeId, given) => ({

@@ -9,8 +9,9 @@ export const HANDICAPS = {
   corruption: { bit: 4, text: "has corruption that is not repaired" },
   keyIndex: { bit: 8, text: "has not indexed all keys" },
   source: { bit: 16, text: "cannot read a log on which this one depends" },
-  lowDisk: { bit: 32, text: "has a nearly full disk" },
-  stopping: { bit: 64, text: "is stopping" },
+  lostState: { bit: 32, text: "cannot rebuild the state of its program" },
+  lowDisk: { bit: 64, text: "has a nearly full disk" },
+  stopping: { bit: 128, text: "is stopping" },
 } as const;
 
 export type HandicapCause = keyof typeof HANDICAPS;

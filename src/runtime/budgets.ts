@@ -54,7 +54,7 @@ export class NodeBudgets {
   readonly sharedDisk: SharedDisk;
   /** Limits the concurrent elections of named logs. */
   readonly elections: Semaphore;
-  /** Allows one transfer of a named log to a preferred or fitter leader at a time. */
+  /** Allows one transfer of a named log to its preferred leader at a time. */
   readonly handOvers = new Semaphore(1);
   readonly keys: KeyBudgets;
   readonly remoteCache: Budget;

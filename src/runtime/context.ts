@@ -161,8 +161,10 @@ export interface LogPolicy {
    * @param isReady returns whether this node leads the log and accepts appends
    */
   timeouts(context: TimeoutsContext, isReady: () => boolean): Timeouts;
-  /** Runs a transfer of the leadership in its turn. Unless it `isNeeded`, it may be skipped. */
-  handOver(transfer: () => Promise<unknown>, options?: { readonly isNeeded: boolean }): void;
+  /** Runs a transfer of the leadership to a preferred leader. It may delay or skip the transfer. */
+  handOver(transfer: () => Promise<unknown>): void;
+  /** Runs a transfer away from an unfit leader. That is as urgent as an election. */
+  handOverUnfit(transfer: () => Promise<unknown>): void;
 }
 
 interface DefaultLog {

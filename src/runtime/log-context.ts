@@ -42,6 +42,7 @@ export const DEFAULT_LOG_POLICY: LogPolicy = {
   tick: undefined,
   timeouts: immediateTimeouts,
   handOver: (transfer) => void transfer(),
+  handOverUnfit: (transfer) => void transfer(),
 };
 
 /** A named log keeps fewer trace events, because a node may have a hundred named logs. */
@@ -98,7 +99,7 @@ function choicesForDefaultLog({ embedded, fileSystem, scheduler }: NodePorts): C
 
 /** Named logs share one tick and one queue of syncs, and take turns for elections. */
 function choicesForNamedLog(ports: NodePorts, { budgets, closed, logRef }: LogParts): Choices {
-  const { handOvers, sharedDisk, tick } = budgets;
+  const { elections, handOvers, sharedDisk, tick } = budgets;
   return {
     embedded: undefined,
     fileSystem: sharedDisk,
@@ -110,11 +111,10 @@ function choicesForNamedLog(ports: NodePorts, { budgets, closed, logRef }: LogPa
       tick,
       timeouts: (context, isReady) => new TimeoutsInTurns(context, isReady),
       // After a restart, a third of all logs want a transfer at once. A transfer can wait, but an
-      // election cannot, so those transfers are skipped while syncs are waiting.
-      handOver: (transfer, options) =>
-        void handOvers.run(async () => {
-          if (options?.isNeeded === true || !sharedDisk.syncs.areWaiting()) await transfer();
-        }),
+      // election cannot, so transfers are skipped while syncs are waiting.
+      handOver: (transfer) =>
+        void handOvers.run(async () => (sharedDisk.syncs.areWaiting() ? undefined : transfer())),
+      handOverUnfit: (transfer) => void elections.run(transfer),
     },
   };
 }

@@ -254,7 +254,8 @@ export class LogNode implements NodeApi {
     if (why === undefined) return undefined;
     const { logs = [] } = this.#default.recoveredReplica?.state.catalogue ?? {};
     const log = [DEFAULT_LOG, ...logs].find((one) => one.id === id);
-    return log && `it needs the log ${log.name}, but ${why}`;
+    // A caller who sees this text may have no right to the name of that log.
+    return log && `it needs the log with the id ${id}, but ${why}`;
   }
 
   #ownProblems(): readonly Problem[] {

@@ -125,7 +125,8 @@ export class ProposalQueue {
       if (result instanceof LogError) changed.reject(result);
       else changed.resolve(settings);
     };
-    if (!this.#gather(ownEntry({ control: "settings", settings }, settle)))
+    // A shorter retention is a way out of full disks.
+    if (!this.#gather({ ...ownEntry({ control: "settings", settings }, settle), makesRoom: true }))
       return Promise.reject(this.#context.leader.refusal("backpressure"));
     this.#changing = settings;
     return changed.promise;
@@ -375,6 +376,8 @@ export class ProposalQueue {
     };
     const taken = this.#queue.takeGathered(isEncrypted ? ENCRYPTED_AT_ONCE : undefined);
     for (const [at, append] of taken.entries()) {
+      // On full disks the core accepts a group only if all its entries make room.
+      if (group.length > 0 && append.makesRoom !== group[0]?.makesRoom) proposeGroup();
       // A condition on a key sees only stamped records, so the earlier appends are stamped first.
       if (append.expect?.lastKeyOffset !== undefined) {
         proposeGroup();

@@ -117,7 +117,7 @@ export class Fitness implements FitnessApi {
 
   /** Returns what this replica cannot do now. The core knows of a low disk by itself. */
   #causes(): readonly HandicapCause[] {
-    const { state, unrepaired } = this.#context;
+    const { embedded, state, unrepaired } = this.#context;
     const { compactedKeys, fileRepair, keyIndex } = this.#parts;
     const index = [keyIndex, compactedKeys].find(({ isOn }) => isOn);
     const causes: HandicapCause[] = [];
@@ -126,6 +126,7 @@ export class Fitness implements FitnessApi {
     if ((unrepaired.status() ?? fileRepair.awaited) !== undefined) causes.push("corruption");
     if (!this.#index.keepsUp(index?.position, state.highWatermark)) causes.push("keyIndex");
     if (this.#sourceFault() !== undefined) causes.push("source");
+    if (embedded?.isLost === true) causes.push("lostState");
     return causes;
   }
 
@@ -167,7 +168,7 @@ export class Fitness implements FitnessApi {
     this.#fitter = fitter;
     if (!isConfirmed || clock.nowMs() < this.#nextAttemptMs) return;
     this.#nextAttemptMs = Number.POSITIVE_INFINITY;
-    policy.handOver(() => this.#handOver(), { isNeeded: true });
+    policy.handOverUnfit(() => this.#handOver());
   }
 
   async #handOver(): Promise<void> {

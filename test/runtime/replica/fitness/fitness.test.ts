@@ -83,6 +83,16 @@ describe("A node whose disk is nearly full", () => {
     expect((await cluster.leader()).nodeId).not.toBe(leader);
   });
 
+  it("accepts a shorter retention between appends that it refuses", async () => {
+    const { append, cluster, fill, simulation } = await started();
+    for (const nodeId of ["n1", "n2", "n3"]) fill(nodeId);
+    await simulation.runFor(1500);
+    const log = await cluster.leadingLog();
+    const changed = log.replica().maintenance.changeSettings({ retentionBytes: 8192 });
+    expect(await append(log)).toHaveProperty("code", "STORAGE_FULL");
+    expect(await cluster.result(changed)).toHaveProperty("retentionBytes", 8192);
+  });
+
   it.each(["one", "other"] as const)("lets a fit node win an election (%s)", async (which) => {
     const rig = await started();
     const { append, cluster, fill, leader, simulation } = rig;
@@ -128,6 +138,39 @@ describe("A leader that cannot serve some calls", () => {
     await cluster.until("it leads again", () => stuck.status().raft?.role === "leader");
   });
 
+  it("hands over if its program has lost its state", async () => {
+    const lost = new Set<string>();
+    const cluster = await LogsCluster.withLogs(1, {
+      ports: (nodeId, given) => ({
+        ...given,
+        embedded: {
+          savedTo: 0,
+          get isLost() {
+            return lost.has(nodeId);
+          },
+        },
+      }),
+    });
+    lost.add((await cluster.leader()).nodeId).add((await cluster.follower()).nodeId);
+    await cluster.simulation.runFor(6000);
+    expect(lost).not.toContain((await cluster.leader()).nodeId);
+  });
+
+  it("hands over to the only node that has the remote storage of the log", async () => {
+    const cluster = await LogsCluster.started(
+      1,
+      { remoteStorageEnable: true },
+      {
+        remoteStorage: true,
+        ports: (nodeId, given) => (nodeId === "n2" ? given : { ...given, remoteStore: undefined }),
+      },
+    );
+    await cluster.agreed();
+    await cluster.result((await cluster.leadingLog()).replica().transfer.request("n1"));
+    await cluster.simulation.runFor(6000);
+    expect((await cluster.leader()).nodeId).toBe("n2");
+  });
+
   it("hands over if a call needs a log that is not open on its node", async () => {
     const { cluster, ids, leader, simulation } = await started(1);
     const [id = ""] = ids;
@@ -137,7 +180,10 @@ describe("A leader that cannot serve some calls", () => {
     await simulation.runFor(6000);
     expect((await cluster.leader()).nodeId).not.toBe(leader);
     expect(node.defaultLog.problems()).toMatchObject([
-      { kind: "sourceUnreadable", what: "it needs the log log-0, but it is not open here" },
+      {
+        kind: "sourceUnreadable",
+        what: `it needs the log with the id ${id}, but it is not open here`,
+      },
     ]);
   });
 });

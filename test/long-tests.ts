@@ -124,6 +124,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/sim/checkers/million.test.ts",
   "test/sim/matrix/at-work.test.ts",
   "test/sim/matrix/everywhere.test.ts",
+  "test/sim/matrix/extents.test.ts",
   "test/sim/matrix/files.test.ts",
   "test/sim/matrix/journal.test.ts",
   "test/sim/matrix/matrix.test.ts",

@@ -17,7 +17,8 @@ const BATCH = 16;
 export const matrix = defineCommand({
   details:
     "Four entries on three nodes, all 4096 patterns of corrupt copies; or, on one node, each\n" +
-    "byte flipped, each file cut at each length, each file missing. Exit code 10 on a failure.",
+    "byte flipped, each file cut at each length, extents of zeros and garbage, each file\n" +
+    "missing. Exit code 10 on a failure.",
   flags: {
     variant: {
       choices: [...VARIANTS, "all"],
@@ -26,6 +27,10 @@ export const matrix = defineCommand({
     },
     flips: { type: "boolean", describe: "Flip each byte of each file of one node instead" },
     cuts: { type: "boolean", describe: "Cut each file of one node at each length instead" },
+    extents: {
+      type: "boolean",
+      describe: "Write zeros and garbage over parts of each file instead",
+    },
     missing: { type: "boolean", describe: "Remove each file of one node instead" },
     image: {
       choices: [...IMAGES, "all"],
@@ -40,12 +45,13 @@ export const matrix = defineCommand({
     ["every", "with", "only"],
     ["variant", "with", "flips"],
     ["variant", "with", "cuts"],
+    ["variant", "with", "extents"],
     ["variant", "with", "missing"],
   ],
   examples: [
     ["sim matrix", "all 4096 patterns"],
     ["sim matrix --variant all --every 16", "a sample, of every place of the entries"],
-    ["sim matrix --flips --cuts --missing --json", "every fault of a file"],
+    ["sim matrix --flips --cuts --extents --missing --json", "every fault of a file"],
     ["sim matrix --flips --image all", "checkpoints, compacted files and the journal too"],
   ],
   async run(args) {
@@ -116,20 +122,23 @@ function partsOf(args: {
   readonly image: (typeof IMAGES)[number] | "all";
   readonly flips: boolean;
   readonly cuts: boolean;
+  readonly extents: boolean;
   readonly missing: boolean;
 }): readonly { readonly kind: CellKind; readonly flags: string }[] {
   const { variant, image } = args;
   const faults = [
     ...(args.flips ? (["flip"] as const) : []),
     ...(args.cuts ? (["cut"] as const) : []),
+    ...(args.extents ? (["extent"] as const) : []),
     ...(args.missing ? (["missing"] as const) : []),
   ];
   if (faults.length === 0) {
-    if (image !== "plain") throw invalidValue("--image", "needs --flips, --cuts or --missing");
+    if (image !== "plain")
+      throw invalidValue("--image", "needs --flips, --cuts, --extents or --missing");
     const variants = variant === "all" ? VARIANTS : [variant];
     return variants.map((kind) => ({ kind, flags: `--variant ${kind}` }));
   }
-  const flagOf = { flip: "--flips", cut: "--cuts", missing: "--missing" };
+  const flagOf = { flip: "--flips", cut: "--cuts", extent: "--extents", missing: "--missing" };
   return (image === "all" ? IMAGES : [image]).flatMap((one) =>
     faults.map((fault) =>
       one === "plain"

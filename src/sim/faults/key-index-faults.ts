@@ -1,4 +1,5 @@
 import { randomInteger } from "../../common/ports.ts";
+import { extentOf } from "../disk/extents.ts";
 import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 
 /** Faults that need `key.index`. */
@@ -29,6 +30,10 @@ function corruptKeyFile(injection: FaultInjection): void {
   } else if (draw < 0.3) {
     disk.cut(path, byte);
     simulation.record("file cut", host, { file: path, length: byte });
+  } else if (draw < 0.45) {
+    const length = randomInteger(random, 1, size - byte);
+    disk.patch(path, byte, extentOf(random.next() < 0.5 ? "zeros" : "garbage", length, random));
+    simulation.record("bit rot", host, { file: path, byte });
   } else injection.flipBit(host, path, byte);
   // The fault must not excuse corrupt entries on this disk.
   disk.corrupt = corrupt;

@@ -6,6 +6,7 @@ import type { SimDisk } from "../disk/index.ts";
 import type { SimHost } from "../cluster/host.ts";
 import { JOURNAL_PATH } from "../cluster/journal-file.ts";
 import { type ClusterImage, DATA_DIRECTORY, PlainContents } from "./cluster-image.ts";
+import { type ExtentFault, extentsOf, extentText, inflictExtent } from "./extent-faults.ts";
 import { olderSlots, placesInJournal } from "./journal-places.ts";
 import { type ReportedFile, statesOf, whyNotWhole } from "./repair-check.ts";
 import { RestartedCluster } from "./restarted-cluster.ts";
@@ -51,7 +52,9 @@ export async function runFileCell(
   const named = isNamed(cluster, reported);
   const failure =
     (halted && whyNotNamed(halted)) ??
-    (fault.file === JOURNAL_PATH ? whyNotReplayed(cluster) : undefined) ??
+    (fault.file === JOURNAL_PATH || fault.kind === "extent"
+      ? whyNotReplayed(cluster)
+      : undefined) ??
     (await whyNotWhole(cluster, named ? reported : undefined));
   if (host.halted !== halted)
     return { fault, outcome: "halt", failure: `halted late: ${statesOf(cluster)}` };
@@ -136,6 +139,7 @@ export type InflictedFault =
       /** If true, the same byte is flipped in the second copy of the journal's slot too. */
       readonly twice?: true;
     }
+  | ExtentFault
   | { readonly kind: "cut"; readonly file: string; readonly length: number }
   | { readonly kind: "missing"; readonly file: string };
 
@@ -144,9 +148,10 @@ export type FileCorruptionKind = InflictedFault["kind"];
 const SNAPSHOTS = `${DATA_DIRECTORY}/${SNAPSHOT_DIRECTORY}/`;
 
 /**
- * Returns all cases of one kind for a node's files: each byte flipped, each possible truncation, or
- * each file missing. In images other than the plain one, only the files that the plain image lacks
- * are flipped and cut: snapshot files, compressed segments and the journal.
+ * Returns all cases of one kind for a node's files: each byte flipped, each possible truncation,
+ * extents overwritten, or each file missing. In images other than the plain one, only the files
+ * that the plain image lacks are changed: snapshot files, compressed segments and the journal.
+ * Extents are few, so they also cover the files of named logs.
  */
 export function faultsOf(
   image: ClusterImage,
@@ -156,7 +161,9 @@ export function faultsOf(
   const files = [...(image.disks.get(nodeId) ?? [])];
   return files.flatMap(([file, bytes]): readonly InflictedFault[] => {
     if (kind === "missing") return [{ kind, file }];
-    if (!isOfItsOwn(image, file)) return [];
+    if (kind === "extent" && (image.kind === "journaled" || isOfItsOwn(image, file)))
+      return extentsOf(file, bytes.length, image.kind === "plain" ? image.entries : []);
+    if (kind === "extent" || !isOfItsOwn(image, file)) return [];
     const isJournal = file === JOURNAL_PATH;
     const places = isJournal ? placesInJournal(bytes) : [...bytes.keys()];
     if (kind === "cut") return places.map((length) => ({ kind, file, length }));
@@ -178,6 +185,7 @@ function isOfItsOwn({ kind, compressedFiles }: ClusterImage, file: string): bool
 export function inflict(disk: SimDisk, fault: InflictedFault): void {
   const { file } = fault;
   if (fault.kind === "missing") disk.remove(file);
+  else if (fault.kind === "extent") inflictExtent(disk, fault);
   else if (fault.kind === "cut") disk.cut(file, fault.length);
   else
     for (const copy of fault.twice ? [0, disk.readFile(file).length / 2] : [0])
@@ -187,6 +195,7 @@ export function inflict(disk: SimDisk, fault: InflictedFault): void {
 /** Formats a fault as the command prints and accepts it, such as `flip data/log/….log:218`. */
 export function corruptionText(fault: InflictedFault): string {
   if (fault.kind === "missing") return `missing ${fault.file}`;
+  if (fault.kind === "extent") return extentText(fault);
   const at = fault.kind === "flip" ? fault.position : fault.length;
   const copies = fault.kind === "flip" && fault.twice ? " in both copies" : "";
   return `${fault.kind} ${fault.file}:${at}${copies}`;

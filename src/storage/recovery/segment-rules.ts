@@ -2,7 +2,12 @@ import type { LogIndex } from "../../common/brand.ts";
 import { MAX_GROUP_BYTES } from "../../common/limits.ts";
 import type { File } from "../disk/file-system.ts";
 import { findFrame, SegmentWalk } from "../log/frame-scan.ts";
-import type { IndexEntry, SegmentStart } from "../log/index-entry.ts";
+import {
+  INDEX_ENTRY_BYTES,
+  INDEX_HEADER_BYTES,
+  type IndexEntry,
+  type SegmentStart,
+} from "../log/index-entry.ts";
 import type { IndexEntryScan } from "../log/index-scan.ts";
 import { whySynced } from "../log/proof.ts";
 import type { FooterSummary } from "../log/sealed-segment.ts";
@@ -77,9 +82,20 @@ export async function proofOf(
   const { headerFault } = indexEntries;
   if (headerFault !== undefined && indexEntries.proven === 0 && rest > 0)
     return `it may have been synced (${indexEntries.path}: ${headerFault})`;
+  if (rest > 0 && hasBadSlot(indexEntries, index - firstIndex))
+    return "the length of the index file proves that it was synced";
   const segmentFirstIndex = firstIndex;
   const later = await findFrame(log, end, position + MAX_GROUP_BYTES, { segmentFirstIndex, index });
   return later && `the frame at byte ${later.position} was written only after it was synced`;
+}
+
+/**
+ * Whether the index file reaches over slot `at`, and that slot is not intact. The file grows only
+ * after the frames are synced, so a crash may tear a frame or its index entry, but never both.
+ */
+function hasBadSlot(indexEntries: IndexEntryScan, at: number): boolean {
+  const isPresent = indexEntries.fileBytes >= INDEX_HEADER_BYTES + (at + 1) * INDEX_ENTRY_BYTES;
+  return isPresent && indexEntries.indexEntry(at) === undefined;
 }
 
 /** Returns whether two index entries describe the same frame. */

@@ -144,14 +144,9 @@ describe("an entry whose frame and index entry are corrupt", () => {
         harmed.flip(`${FIRST}.log`, position + byte);
         harmed.flip(`${FIRST}.index`, 48 + (entry - 1) * INDEX_ENTRY_BYTES + 13);
         const verdict = await look(harmed, made);
-        // Only the last index entry proved that the last entry was synced.
-        if (entry === 4) expect(verdict.kind).toBe("clean");
-        else
-          expect(placeOf(verdict)).toMatch(
-            new RegExp(
-              `0\\.log: byte ${position} \\(entry ${entry}.*its index entry is corrupt too`,
-            ),
-          );
+        expect(placeOf(verdict)).toMatch(
+          new RegExp(`0\\.log: byte ${position} \\(entry ${entry}.*its index entry is corrupt too`),
+        );
       }
   });
 

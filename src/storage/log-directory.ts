@@ -155,6 +155,8 @@ async function openLog(
     await hardState.update({ ...manifest, ...(await storedJournal.guessUse(place)) });
   }
   const left = await storedJournal.groupsOf(place, hardState.current);
+  // The node's journal is reported once, and not for each log.
+  if (place.logId === DEFAULT_LOG.id && left !== undefined) notes.push(...corruptionNotes(left));
   // The entries from the journal need room, and the disk may have filled up since the crash.
   if (left !== undefined && left.groups.length > 0) await space.releaseIfLow();
   const log = await openSegmentedLog({
@@ -170,8 +172,6 @@ async function openLog(
     budgets,
     journal: new LogJournal(journal, place.logId, hardState),
   });
-  // The node's journal is reported once, and not for each log.
-  if (place.logId === DEFAULT_LOG.id && left !== undefined) notes.push(...corruptionNotes(left));
   await recordRecovered(fileSystem, place, hardState);
   const { term } = log.tail.last;
   // Entries of a new term may become durable before the term does. In that case the node has not

@@ -49,7 +49,7 @@ function* gridOf(file: string, fileBytes: number): Iterable<Extent> {
       yield { file, position: border(first), length: border(first + length) - border(first) };
 }
 
-/** Yields, for each entry of a segment, its frame and its index entry with all that follows them. */
+/** Yields, for each entry of a segment, its frame and its index entry with all that follows. */
 function* endsOf(
   file: string,
   fileBytes: number,

@@ -1,5 +1,6 @@
 import type { FatalError } from "../../common/errors.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
+import type { TraceEvent } from "../../common/trace.ts";
 import { nameOf, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
 import { verifyDataDirectory } from "../../storage/recovery/verify.ts";
 import type { SimDisk } from "../disk/index.ts";
@@ -14,6 +15,7 @@ import { RestartedCluster } from "./restarted-cluster.ts";
 /**
  * The allowed results. `reported` means that a checkpoint or a part of the compacted log is still
  * corrupt, that the node names it and serves nothing from it, and that everything else is intact.
+ * `halt` means that the node has halted, or has closed the named log that the file belongs to.
  */
 const FILE_OUTCOMES = ["clean", "repaired", "reported", "halt"] as const;
 export type FileOutcome = (typeof FILE_OUTCOMES)[number];
@@ -48,6 +50,11 @@ export async function runFileCell(
   cluster.start();
   await cluster.simulation.runUntil(noticed, NOTICED_WITHIN_MS);
   const { halted } = host;
+  const closed = closedLogOf(cluster);
+  if (closed !== undefined) {
+    const failure = whyNotContained(cluster, closed, fault.file) ?? whyNotReplayed(cluster);
+    return { fault, outcome: "halt", failure };
+  }
   const reported = { nodeId: CORRUPT_NODE, file: fault.file };
   const named = isNamed(cluster, reported);
   const failure =
@@ -76,6 +83,25 @@ function everythingWasRead({ simulation }: RestartedCluster): () => boolean {
     simulation.hosts.every(
       (host) => host.halted !== undefined || (rounds.get(host) ?? 0) >= SCRUB_ROUNDS,
     );
+}
+
+/** Returns the event with which a node has closed a named log, instead of halting. */
+function closedLogOf({ simulation }: RestartedCluster): TraceEvent | undefined {
+  for (const one of simulation.events) if ("event" in one && one.event === "log.closed") return one;
+  return undefined;
+}
+
+/** A node may close only the log of the corrupt file. It must name the place, and go on. */
+function whyNotContained(
+  cluster: RestartedCluster,
+  { node, logId, facts }: TraceEvent,
+  file: string,
+): string | undefined {
+  const reason = String(facts["reason"]);
+  const directory = `/${logId}/`;
+  if (node !== CORRUPT_NODE || !file.includes(directory) || !reason.includes(directory))
+    return `${node} has closed the log ${logId}: ${reason}`;
+  return cluster.host(node).halted && `halted for one log: ${statesOf(cluster)}`;
 }
 
 /** A node may halt only for corruption that it names: any other reason is a bug. */

@@ -83,7 +83,7 @@ function slotsFromNewestRecord(newest: SlotHeader, copies: readonly Found[]): re
 }
 
 /**
- * A crash tears one record: the newest or, if that is whole, the next. The journal ends at the first
+ * A crash tears one record: the newest or, if it is whole, the next. The journal ends at the first
  * slot that is not written. An old or blank copy there proves that its write was never completed.
  * Two bad copies prove nothing, so they count as torn only if the rest of the file agrees.
  */

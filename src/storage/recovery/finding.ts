@@ -214,7 +214,7 @@ export function brokenJournalCopy(file: string, byte: number): VerifyFinding {
   return finding("torn", { file, byte, what }, means, AT_START);
 }
 
-/** Reports bad copies in the journal that no torn write explains, and that a start does not need. */
+/** Reports bad copies in the journal that no torn write explains, and that no start needs. */
 export function corruptJournalCopies(file: string, positions: readonly number[]): VerifyFinding {
   const what = `corrupt in ${positions.length} of its blocks, which no torn write explains`;
   const means = "every record that is needed has an intact copy, so nothing is lost";

@@ -43,6 +43,13 @@ describe("an extent of zeros or garbage", () => {
     expect(counts).toMatchObject({ halt: 2, failures: [] });
   });
 
+  it("closes a named log if it takes both files of its hard state", async () => {
+    const image = await prepareImage("journaled");
+    const faults = extentsIn(image).filter(({ file, also }) => /logs\/1-.*hard/.test(file) && also);
+    const counts = await runOneOfEach(image, faults, ({ file }) => file);
+    expect(counts).toMatchObject({ halt: 2, failures: [] });
+  });
+
   it("halts the node only if it takes both copies of the journal's newest record", async () => {
     const image = await prepareImage("journaled");
     const newest = newestSlotIn(image.disks.get("n1")?.get(JOURNAL_PATH) ?? new Uint8Array());

@@ -170,7 +170,7 @@ describe("`verify` agrees with a start of the node", () => {
   const images = Object.keys(IMAGES) as ImageKind[];
   it.each(
     images.flatMap((image) =>
-      (["flip", "cut", "missing"] as const).map((kind) => [image, kind] as const),
+      (["flip", "cut", "extent", "missing"] as const).map((kind) => [image, kind] as const),
     ),
   )("with one file corrupt: %s, %s", async (name, kind) => {
     const image = await prepareImage(name);
@@ -188,7 +188,7 @@ describe("`verify` agrees with a start of the node", () => {
       { kind: "missing", file: journal },
       { kind: "cut", file: journal, length: 9000 },
       // Each copy of the first group, one of the second group, and one that was never written.
-      ...[50, 4096 + 50, 3 * 4096 + 50, 5 * 4096].map(
+      ...[50, disk.readFile(journal).length / 2 + 50, 4096 + 50, 5 * 4096].map(
         (position) => ({ kind: "flip", file: journal, position }) as const,
       ),
     ];

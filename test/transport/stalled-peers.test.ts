@@ -94,6 +94,8 @@ describe("a leader that does not read its results", () => {
       metadata,
     );
     call.on("error", () => undefined);
+    // Before the first read, grpc-js takes all messages without a limit.
+    call.read();
     await n2.handler.until(() => n2.handler.streams.length === 1);
     for (let i = 0; n2.handler.streams.length === 1 && i < 1_000_000; i++) {
       n2.transport.send("n1", alone(appendResult(i)));

@@ -2,7 +2,7 @@ import { request } from "node:https";
 import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { deflateSync, gzipSync } from "node:zlib";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import { systemClock } from "../../../src/common/system-ports.ts";
@@ -47,6 +47,8 @@ async function serve(
     async [Symbol.asyncDispose]() {
       for (const port of http) await port.close();
       await cluster[Symbol.asyncDispose]();
+      // Nothing that a client does may be taken for a bug of the node.
+      expect(cluster.nodes.flatMap(({ exceptions }) => exceptions)).toEqual([]);
     },
   };
 }
@@ -578,6 +580,15 @@ describe("records over HTTP", () => {
     made.rules = rules;
     return made;
   };
+
+  it("report an unexpected exception, and hide its text from the caller", async () => {
+    await using served = await serve();
+    const node = served.cluster.node("n1");
+    const bug = new TypeError("a secret");
+    vi.spyOn(node.replica().reader, "offsets").mockRejectedValue(bug);
+    expect(await (await fetch(served.urls[0])).text()).toContain("its log says why");
+    expect(node.exceptions.splice(0)).toMatchObject([{ cause: bug }]);
+  });
 
   it("keep their token when a follower passes them on", async () => {
     const guard = access();

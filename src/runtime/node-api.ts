@@ -48,8 +48,8 @@ export interface LogApi extends LogRef {
   /** Returns the problems that need an operator. The default log also reports those of the node. */
   problems(): readonly Problem[];
   /**
-   * Logs and counts an exception that has failed a call. It ignores the LogErrors that are thrown on
-   * purpose, so every `catch` that answers a caller passes on what it has caught.
+   * Logs and counts an exception that has failed a call. It ignores the LogErrors that are thrown
+   * on purpose, so every `catch` that answers a caller passes on what it has caught.
    */
   readonly unexpected: (thrown: unknown) => undefined;
   /** Returns the recent trace events of this process after `afterSeq`, oldest first. */

@@ -18,7 +18,7 @@ interface Found {
   readonly foundMs: number;
 }
 
-type Context = Pick<ReplicaContext, "clock" | "scheduler" | "state">;
+type Context = Pick<ReplicaContext, "clock" | "scheduler" | "state" | "unexpected">;
 
 /**
  * Finds the timestamp of each group's oldest unread record. It works only when somebody asks, and
@@ -59,7 +59,10 @@ export class UnreadTimes {
     if (this.#lookups.has(group.id)) return;
     // A record that cannot be read has no known age. Its readers get the error.
     const lookup = this.#lookUp(group, readerOf)
-      .catch(() => this.#found.delete(group.id))
+      .catch((thrown: unknown) => {
+        this.#context.unexpected(thrown);
+        this.#found.delete(group.id);
+      })
       .finally(() => this.#lookups.delete(group.id));
     this.#lookups.set(group.id, lookup);
   }

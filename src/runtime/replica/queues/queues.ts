@@ -158,6 +158,7 @@ export class Queues implements QueuesApi {
         const { code } = LogError.from(thrown);
         // No node can read these records any more.
         if (code === "OFFSET_TRIMMED" || code === "LOG_NOT_FOUND") break;
+        this.#context.unexpected(thrown);
       }
     }
     this.#stalls.delete(id);

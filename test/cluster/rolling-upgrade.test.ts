@@ -1,7 +1,11 @@
+import { mkdtempSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
+import { LocalCluster } from "../../scripts/local-cluster/local-cluster.ts";
+import { CLUSTER_VERSION, SINCE_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/index.ts";
+import { BilledOrders } from "../support/billed-orders.ts";
 import { ProcessCluster } from "../support/cluster.ts";
 import { eventually } from "../support/until.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
@@ -10,8 +14,6 @@ import { type Library, PreviousRelease, RELEASES } from "../support/previous-rel
 
 const INDEXED = { keyIndex: true };
 
-/** The first cluster version that has named logs. */
-const NAMED_LOGS_VERSION = 7;
 /** The number of new acknowledgements to wait for before the next node is restarted. */
 const PROGRESS = 50;
 /**
@@ -73,9 +75,10 @@ async function firstJobIn(log: present.Log): Promise<number | undefined> {
   return offsets[0];
 }
 
-/** A worker learns that old nodes have no queues, and a backup does not need their list. */
+/** Old nodes have neither a key index nor queues, and a backup does not need a list of those. */
 async function expectNoQueues(cluster: ProcessCluster, hasNamedLogs: boolean): Promise<void> {
   await using client = await present.connect({ endpoints: [...cluster.endpoints] });
+  await expect(client.admin.changeSettings(INDEXED)).rejects.toThrow("too old for key.index");
   for (const log of hasNamedLogs ? [client, client.log("bills")] : [client])
     await expect(firstJobIn(log)).rejects.toMatchObject({
       hint: expect.stringContaining("balsa upgrade"),
@@ -85,13 +88,24 @@ async function expectNoQueues(cluster: ProcessCluster, hasNamedLogs: boolean): P
   expect(await cluster.balsa("backup", "create", folder)).toContain("3 logs");
 }
 
+async function needsUpgrade(call: Promise<unknown>): Promise<void> {
+  const hint = expect.stringContaining("balsa upgrade");
+  await expect(call).rejects.toMatchObject({ code: "INVALID_ARGUMENT", hint });
+}
+
 describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersion }) => {
   it("is upgraded node by node under load, can go back, and reaches the next version", async () => {
     // If this clone lacks the commit, `.ci/run` says so and skips this file.
     const previous = new PreviousRelease(commit);
     const library = await previous.library();
-    await using cluster = await ProcessCluster.start(SEGMENT_BYTES, {}, previous.program);
-    const hasNamedLogs = clusterVersion >= NAMED_LOGS_VERSION;
+    const hasQueues = clusterVersion >= SINCE_VERSION.queues;
+    const directory = mkdtempSync(join(tmpdir(), "balsa-upgrade-"));
+    const options = { directory, segmentBytes: SEGMENT_BYTES, kafka: hasQueues };
+    const nodes = await LocalCluster.create(options);
+    await using cluster = await ProcessCluster.run(nodes, previous.program);
+    const billed = hasQueues ? new BilledOrders(nodes) : undefined;
+    await billed?.round(library);
+    const hasNamedLogs = clusterVersion >= SINCE_VERSION.logs;
     const loads = [await loadOn(cluster, library)];
     if (hasNamedLogs) {
       await using old = await library.connect({ endpoints: [...cluster.endpoints] });
@@ -103,14 +117,13 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     const seen = await seenBy(library, cluster);
     expect(await seenBy(present, cluster)).toEqual(seen);
     await using client = await present.connect({ endpoints: [...cluster.endpoints] });
-    await expect(client.admin.changeSettings(INDEXED)).rejects.toThrow("too old for key.index");
-    await expectNoQueues(cluster, hasNamedLogs);
+    if (!hasQueues) await expectNoQueues(cluster, hasNamedLogs);
 
     const restart = async (nodeId: string, program?: string): Promise<void> => {
       await cluster.stopNode(nodeId);
       cluster.start(nodeId, program);
       await cluster.balsa("wait", "--for", "healthy");
-      await progress(...clients);
+      await Promise.all([progress(...clients), billed?.round(nodeId === "n2" ? library : present)]);
     };
     for (const nodeId of cluster.nodeIds) await restart(nodeId);
     // The old release can still read everything, so one node is downgraded and upgraded again.
@@ -125,19 +138,13 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     const logs = hasNamedLogs ? ["default", "bills", "later"] : ["default"];
     const versions = () => versionsOf(cluster, logs);
     expect(await versions()).toEqual(logs.flatMap(() => cluster.nodeIds.map(() => clusterVersion)));
-    if (!hasNamedLogs)
-      await expect(client.logs.create("orders")).rejects.toMatchObject({
-        hint: expect.stringContaining("balsa upgrade"),
-      });
-    await expect(client.admin.changeSettings(INDEXED)).rejects.toThrow("run `balsa upgrade`");
-    if (hasNamedLogs)
-      await expect(client.logs.create("keyed", INDEXED)).rejects.toThrow("run `balsa upgrade`");
+    if (!hasNamedLogs) await needsUpgrade(client.logs.create("orders"));
     const queueLogs = hasNamedLogs ? [client, client.log("bills")] : [client];
-    for (const log of queueLogs)
-      await expect(firstJobIn(log)).rejects.toMatchObject({
-        code: "INVALID_ARGUMENT",
-        hint: expect.stringContaining("balsa upgrade"),
-      });
+    if (!hasQueues) {
+      await needsUpgrade(client.admin.changeSettings(INDEXED));
+      await needsUpgrade(client.logs.create("keyed", INDEXED));
+      for (const log of queueLogs) await needsUpgrade(firstJobIn(log));
+    }
     expect(await client.admin.upgrade()).toEqual({ clusterVersion: CLUSTER_VERSION });
     for (const log of queueLogs) expect(await firstJobIn(log)).toBe(0);
     await eventually("every log on every node has reached the newest version", async () =>

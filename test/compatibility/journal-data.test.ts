@@ -10,6 +10,9 @@ import { ProcessCluster } from "../support/cluster.ts";
 import { PreviousRelease, RELEASES } from "../support/previous-release.ts";
 import { eventually, PATIENT } from "../support/until.ts";
 
+/** The cluster version of the first release in which all logs share one journal. */
+const SHARED_JOURNAL_VERSION = 8;
+
 /** One node that is killed and started again with different programs. */
 class KilledNode {
   /** The values that each log has acknowledged. */
@@ -98,7 +101,7 @@ function filesIn(directory: string): Record<string, string> {
 }
 
 describe.each(RELEASES)("a directory of release $commit", ({ commit, clusterVersion }) => {
-  it("opens with the entries in its journals, and goes back only after a clean stop", async () => {
+  it("opens with the entries in its journals, and goes back without losing any", async () => {
     const { program } = new PreviousRelease(commit);
     const directory = mkdtempSync(join(tmpdir(), "balsa-journals-"));
     const nodes = await LocalCluster.create({ directory, size: 1 });
@@ -111,6 +114,8 @@ describe.each(RELEASES)("a directory of release $commit", ({ commit, clusterVers
     await node.opensWhole();
 
     await node.killWithJournals();
+    // Until the upgrade, the journal keeps the format that such a release knows.
+    if (clusterVersion >= SHARED_JOURNAL_VERSION) return node.opensWhole(program);
     const before = filesIn(node.directory);
     nodes.start("n1", program);
     const refusal = await eventually("the release has ended", () => cluster.casualties()[0]);

@@ -9,6 +9,7 @@ export const RELEASES = [
   { commit: "da35ebd", clusterVersion: 1 },
   { commit: "58ebfe4e", clusterVersion: 5 },
   { commit: "daa994e0", clusterVersion: 7 },
+  { commit: "727ea1a4", clusterVersion: 8 },
 ] as const;
 
 /** The exports of the package. An old release has only some of them. */

@@ -48,6 +48,28 @@ const READING_NAMED = [
   "restore ./named-backups --data-dir ./named-restored",
   "log delete unused --yes",
 ];
+/** These leave a queue with two parked jobs, a key index and a Kafka group. */
+const WRITING_QUEUES = [
+  "log create jobs key.index=true",
+  "append --log jobs -k a one two",
+  "queue work send --log jobs --max-attempts 1 --until-empty -- false",
+  "group seek packing --kafka --log jobs --to start",
+  "wait --for healthy --timeout 4m",
+];
+const READING_QUEUES = [
+  "queue list --log jobs",
+  "queue describe send --log jobs",
+  "log describe jobs",
+  "tail --log jobs -k a -o start -e",
+  "kv get --log jobs a",
+  "group list --log jobs",
+  "group describe packing --kafka --log jobs",
+  "group delete packing --kafka",
+  "queue retry send 0 --log jobs",
+  "queue drop send --parked --yes --log jobs",
+  "queue delete send --yes --log jobs",
+  "restore ./named-backups --data-dir ./planned --dry-run",
+];
 const READING = [
   "tail -o start -e",
   "tail --group billing -o start -n 1",
@@ -134,13 +156,15 @@ const REQUESTS_NAMED = [
   "GET /logs/orders/records?from=0&limit=1",
   "GET /logs/orders/records?from=abc",
 ];
+const REQUESTS_QUEUES = ["GET /metrics", "GET /logs/jobs/records?key=a&from=newest&limit=1"];
 
 /** Adds the JSON, pages and metrics that the commands and three nodes of `root` produce. */
 export async function addAnswers(surface: Surface, root: string): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), "balsa-surface-"));
   // An election would add series and keys that the next run does not have.
   const settings = { "raft.election-timeout": "3s-6s" };
-  const nodes = await LocalCluster.create({ directory, settings });
+  const hasQueues = existsSync(join(root, "src/cli/commands/queue.ts"));
+  const nodes = await LocalCluster.create({ directory, settings, kafka: hasQueues });
   const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
   for (const [at, { configPath }] of nodes.nodes.entries())
     appendFileSync(configPath, `listen.http: ${addresses[at]}\n`);
@@ -156,6 +180,10 @@ export async function addAnswers(surface: Surface, root: string): Promise<void> 
   await run(WRITING_NAMED);
   for (const address of addresses) await addPages(surface, address, REQUESTS_NAMED);
   await run(READING_NAMED);
+  if (!hasQueues) return;
+  await run(WRITING_QUEUES);
+  for (const address of addresses) await addPages(surface, address, REQUESTS_QUEUES);
+  await run(READING_QUEUES);
 }
 
 /** Adds the answers of the commands that talk to the supervisor of the program in `root`. */
@@ -186,7 +214,7 @@ async function addJson(
 ): Promise<void> {
   const printed = await runLines(
     root,
-    lines.map((line) => `${line} --json`),
+    lines.map((line) => line.replace(/ -- |$/, " --json$&")),
     where,
   );
   for (const [at, { code, stdout, stderr }] of printed.entries()) {

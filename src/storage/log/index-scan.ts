@@ -33,7 +33,7 @@ export interface IndexEntryScan {
   isIntact(at: number): boolean;
   /** Reads the window with slot `at`, unless it is in memory. The file must still be open. */
   load(at: number): Promise<void>;
-  /** Returns the index entry in slot `at` of the loaded window, or undefined if it is not intact. */
+  /** Returns the index entry in slot `at` of the loaded window, if it is intact. */
   indexEntry(at: number): IndexEntry | undefined;
 }
 

@@ -115,7 +115,7 @@ describe.each(RELEASES)("a directory of release $commit", ({ commit, clusterVers
 
     await node.killWithJournals();
     // Until the upgrade, the journal keeps the format that such a release knows.
-    if (clusterVersion >= SHARED_JOURNAL_VERSION) return node.opensWhole(program);
+    if (clusterVersion >= SHARED_JOURNAL_VERSION) return await node.opensWhole(program);
     const before = filesIn(node.directory);
     nodes.start("n1", program);
     const refusal = await eventually("the release has ended", () => cluster.casualties()[0]);

@@ -25,9 +25,12 @@ describe("one client", () => {
     await using client = await connect({ endpoints: cluster.addresses, retry: PATIENT });
     const producer = client.producer();
     await producer.append({ value: "a" });
+    await producer.close();
     const from = { offset: 0 };
     for (let round = 0; round < 10; round++)
       await Promise.all(times(307, () => first(client.tail({ from }))));
+    // A producer closes a stream that has been idle, so a tail takes its place.
+    await first(client.tail({ from }));
     const last = client.tail({ from })[Symbol.asyncIterator]();
     await last.next();
     const refusal = {

@@ -2,7 +2,7 @@ import { dirname } from "node:path";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
 import { nameOf } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
-import { isCorruption } from "../../storage/recovery/finding.ts";
+import { losesEntries } from "../../storage/recovery/finding.ts";
 import type { Journals } from "../../storage/recovery/journal-scan.ts";
 import { storedIdentity, storedLogs } from "../../storage/recovery/stored-logs.ts";
 import { invalidValue } from "../failure.ts";
@@ -58,7 +58,7 @@ export async function pathOfLog(path: string, args: LogArguments): Promise<strin
 
 /** Tells the user if the newest entries of the log at `path` may be missing from the output. */
 export async function warnIfIncomplete(path: string, journals: Journals): Promise<void> {
-  const problem = (await journals.check(path))?.find(isCorruption);
+  const problem = (await journals.check(path))?.find(losesEntries);
   if (problem === undefined) return;
   say(`warning: the newest entries may be missing: ${problem.file}: ${problem.what}`);
   say(`next: balsa verify ${shellWord(path)}`);

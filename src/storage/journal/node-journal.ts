@@ -72,7 +72,7 @@ export class NodeJournal {
       await this.#remove();
       return false;
     }
-    await hardState.update({ journalId });
+    await hardState.update({ journalId, distantCopies: layout === "distant" });
     this.#writer = new JournalWriter(ring, scheduler, failed);
     return true;
   }

@@ -221,8 +221,9 @@ export function corruptJournalCopies(file: string, positions: readonly number[])
   return finding("damaged", { file, byte: positions[0], what }, means, AT_START);
 }
 
-export function isRepairedAtStart({ next }: VerifyFinding): boolean {
-  return next === AT_START;
+/** Whether a finding about a journal means that the newest entries may be missing. */
+export function losesEntries(found: VerifyFinding): boolean {
+  return isCorruption(found) && found.next !== AT_START;
 }
 
 /** Reports frames whose index entries have not been written yet. */

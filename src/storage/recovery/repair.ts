@@ -12,7 +12,7 @@ import {
   isCorruptHead,
   noCounts,
   OfflineRepair,
-  isRepairedAtStart,
+  losesEntries,
   type RepairFinding,
   type VerifyFinding,
 } from "./finding.ts";
@@ -118,7 +118,7 @@ function reportJournal(repair: OfflineRepair, findings: readonly VerifyFinding[]
     const { file, byte, what, next } = found;
     // All logs of a node share the journal.
     if (repair.found.some((before) => before.file === file && before.byte === byte)) continue;
-    if (isRepairedAtStart(found)) repair.report("start", file, what, { byte });
+    if (!losesEntries(found)) repair.report("start", file, what, { byte });
     else repair.report("stuck", file, `${what}; next: ${next}`, { byte });
   }
 }

@@ -27,7 +27,7 @@ import { checkCompacted } from "./compacted-file-scan.ts";
 import { checkCompactedLog, checkManifest } from "./compacted-scan.ts";
 import {
   inNamedLog,
-  isCorruption,
+  losesEntries,
   noCounts,
   unfinishedReset,
   unusableJournal,
@@ -193,7 +193,7 @@ async function* checkDirectory(
     return yield unfinishedReset(directory, manifest.reset.last.index);
   const facts = { origin: originOf(identity), starts, ...manifest, manifestNow };
   yield* new LogCheck(fileSystem, directory, counts, facts).run(segments);
-  if (journal !== undefined && segments.length > 0 && !journal.some(isCorruption))
+  if (journal !== undefined && segments.length > 0 && !journal.some(losesEntries))
     yield* await checkJournaled(fileSystem, path, counts, journals);
 }
 

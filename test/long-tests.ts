@@ -123,6 +123,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/sim/campaign/shrink.test.ts",
   "test/sim/checkers/exact.test.ts",
   "test/sim/checkers/million.test.ts",
+  "test/sim/lasting.test.ts",
   "test/sim/matrix/at-work.test.ts",
   "test/sim/matrix/everywhere.test.ts",
   "test/sim/matrix/extents.test.ts",

@@ -5,6 +5,7 @@ import { JOURNAL_BUGS } from "./bugs/journal.ts";
 import { KAFKA_BUGS } from "./bugs/kafka.ts";
 import { KEY_INDEX_BUGS } from "./bugs/key-index.ts";
 import { KNOWN_BUGS } from "./bugs/known.ts";
+import { LASTING_BUGS } from "./bugs/lasting.ts";
 import { LOG_LIFE_BUGS } from "./bugs/log-life.ts";
 import { LOG_BUGS } from "./bugs/logs.ts";
 import { MEMBER_BUGS } from "./bugs/members.ts";
@@ -28,6 +29,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...JOURNAL_BUGS,
   ...QUEUE_BUGS,
   ...KAFKA_BUGS,
+  ...LASTING_BUGS,
 ];
 
 /** The bug with this name or id. */

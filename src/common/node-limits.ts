@@ -1,4 +1,4 @@
-import { MAX_APPEND_ENTRIES_BYTES } from "./limits.ts";
+import { MAX_APPEND_ENTRIES_BYTES, MAX_UNCOMMITTED_BYTES } from "./limits.ts";
 
 /**
  * The limits at which a node makes work wait or empties a cache (docs/internals/budgets.md). They
@@ -62,3 +62,17 @@ export const NODE_LIMITS = {
 };
 
 export type NodeLimits = Readonly<typeof NODE_LIMITS>;
+
+/**
+ * Returns the limits for a node with this `raft.max.uncommitted.bytes`. Streams must wait before
+ * the leader refuses appends. Those that wait take turns, while one that is refused may never get
+ * past a flood.
+ */
+export function limitsBelow(maxUncommittedBytes: number): NodeLimits {
+  const share = Math.min(1, maxUncommittedBytes / MAX_UNCOMMITTED_BYTES);
+  return {
+    ...NODE_LIMITS,
+    pendingBytes: share * NODE_LIMITS.pendingBytes,
+    streamPendingBytes: share * NODE_LIMITS.streamPendingBytes,
+  };
+}

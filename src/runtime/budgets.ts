@@ -2,7 +2,7 @@ import type { NodeId } from "../common/brand.ts";
 import { Allowance, Budget } from "../common/budget.ts";
 import { MAX_LOGS, MAX_NAMED_LOG_FILES } from "../common/limits.ts";
 import type { LogId } from "../common/log-id.ts";
-import { NODE_LIMITS, type NodeLimits } from "../common/node-limits.ts";
+import { limitsBelow, type NodeLimits } from "../common/node-limits.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
 import { Semaphore } from "../common/semaphore.ts";
 import { StorageBudgets } from "../storage/budgets.ts";
@@ -74,11 +74,8 @@ export class NodeBudgets {
 
   constructor(options: BudgetOptions, ports: BudgetPorts) {
     const { clock, fileSystem, scheduler } = ports;
-    const {
-      limits = NODE_LIMITS,
-      namedLogFiles = MAX_NAMED_LOG_FILES,
-      scrubBytesPerSecond,
-    } = options;
+    const { namedLogFiles = MAX_NAMED_LOG_FILES, scrubBytesPerSecond } = options;
+    const limits = options.limits ?? limitsBelow(options.maxUncommittedBytes);
     this.limits = limits;
     this.elections = new Semaphore(limits.elections);
     this.keys = keyBudgets(limits);

@@ -1,5 +1,5 @@
 import type { NodeId } from "../common/brand.ts";
-import type { NodeLimits } from "../common/node-limits.ts";
+import { NODE_LIMITS, type NodeLimits } from "../common/node-limits.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import type { NodeOptions, NodePorts } from "../runtime/context.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../statemachine/settings.ts";
@@ -235,7 +235,7 @@ export function nodeOptions(
     maxInflightMessages,
     maxAppendEntriesBytes,
     maxUncommittedBytes,
-    limits: options.limits,
+    limits: options.limits ?? NODE_LIMITS,
     maxInflightBytes: options.limits?.inflightBytes ?? 1 << 20,
     remoteCacheBytes: options.limits?.remoteCacheBytes,
     scrubBytesPerSecond: options.scrubBytesPerSecond,

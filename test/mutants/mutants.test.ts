@@ -94,6 +94,8 @@ describe("a search for a planted bug", () => {
     ["starved-heartbeat", /finished-work/, 4],
     ["kafka-false-duplicate", /lost|divergence/, 1],
     ["kafka-false-out-of-range", /delivery/, 1],
+    ["unfit-leader-stays", /progress/, 1],
+    ["stream-stays-paused", /progress/, 1],
   ])("finds %s by the right check", async (name, check, seed) => {
     const outcome = await huntFor(named(name), BUDGET_SECONDS, seed);
     expect(outcome.kind).toBe("found");

@@ -6,7 +6,7 @@ const MAX_ELECTIONS = 5;
 
 export const progress = defineCheck({
   name: "progress",
-  id: "K43 progress",
+  id: "K44 progress",
   sentence:
     "While one fault stays, every client that does not depend on the broken part gets its work " +
     "done in time and without an error, and no log keeps changing its leader.",

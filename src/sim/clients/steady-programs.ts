@@ -65,15 +65,13 @@ export const write: SteadyProgram = (run) => {
 
 const FLOOD_IN_FLIGHT = 6;
 
-/** Appends without a pause. The node may refuse it, but must not leave it without an answer. */
+/** Appends without a pause. It may be slowed down, but it must get its turns, too. */
 export const flood: SteadyProgram = async (run) => {
   const producer = run.log.producer({ batchRecords: 1 });
   let round = 0;
   const lane = async (): Promise<void> => {
     while (!run.signal.aborted) {
-      await append(run, producer, draw(run, ++round)).catch((thrown: unknown) => {
-        if (LogError.from(thrown).code !== "BACKPRESSURE") throw thrown;
-      });
+      await append(run, producer, draw(run, ++round));
       run.step();
     }
   };

@@ -47,7 +47,7 @@ export class SteadyWork {
   flood(logId: LogId): void {
     const workload = [...this.#clients.keys()].find((one) => one.operations.log.id === logId);
     for (let number = 1; number <= FLOODING_PRODUCERS; number++)
-      this.#start(workload ?? this.#workload, `flood${number}`, programs.flood, Infinity);
+      this.#start(workload ?? this.#workload, `flood${number}`, programs.flood);
   }
 
   stop(): void {

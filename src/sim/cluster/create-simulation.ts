@@ -21,6 +21,11 @@ const ALL_FEATURES_SHARE = 1 / 3;
  */
 const EXPENSIVE_SHARE = 1 / 4;
 const EXPENSIVE: readonly Feature[] = ["logs", "queues", "kafka"];
+/**
+ * Producers take turns only if they wait before the leader refuses them (`limitsBelow`). This is
+ * more than the drawn limits let in, with one more message of each producer.
+ */
+const FLOODED_UNCOMMITTED_BYTES = 32 << 10;
 
 /**
  * Creates the cluster of a run, with the features of its fault mix and the sizes drawn from its
@@ -46,6 +51,9 @@ export function createSimulation(
   return new Simulation(seed, {
     ...(isIndexed ? drawKeyIndex(random, drawn) : drawn),
     ...(has("members") && { nodes: nodes + SPARE_HOSTS, founders: nodes }),
+    ...(kinds.some(({ permanent }) => permanent === true) && {
+      maxUncommittedBytes: Math.max(drawn.maxUncommittedBytes, FLOODED_UNCOMMITTED_BYTES),
+    }),
     compression: has("compression"),
     encryption: has("encryption"),
     names: has("names"),

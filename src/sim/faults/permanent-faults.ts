@@ -153,7 +153,7 @@ function stallReaders(injection: FaultInjection): void {
 }
 
 /** A flood costs a run in proportion to its commits, so the links are slowed to this meanwhile. */
-const FLOODED_LINKS = { delayMsMin: 40, delayMsMax: 80 } as const;
+const FLOODED_LINKS = { delayMsMin: 100, delayMsMax: 150 } as const;
 
 /** Chooses the log to which the flooding producers of `SteadyWork` append. */
 function flood(injection: FaultInjection): void {

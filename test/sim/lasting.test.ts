@@ -1,0 +1,36 @@
+import { describe, expect, it } from "vitest";
+import { PERMANENT_FAULTS } from "../../src/sim/faults/permanent-faults.ts";
+import { DEFAULT_RUN } from "../../src/sim/options.ts";
+import { runSimulation } from "../../src/sim/run.ts";
+
+/** Seeds of the mix `lasting` that once found a bug. */
+const OLD_BUGS = [
+  { seed: 12, bug: "a follower with a full disk kept its tails, which got no further record" },
+  { seed: 16, bug: "a follower with a slow disk gave its tails their records many seconds late" },
+];
+
+describe("a fault that stays", () => {
+  it.each(PERMANENT_FAULTS.map(({ name }) => name))("stops no other client: %s", async (kind) => {
+    // A run may lack what the fault needs, such as a named log.
+    for (let seed = 1; seed <= 5; seed++) {
+      const options = { ...DEFAULT_RUN, seed, faultsMs: 6000, faults: kind };
+      const { faults, record, violations } = await runSimulation(options);
+      expect(violations).toEqual([]);
+      expect(record.progress?.clients.length).toBeGreaterThanOrEqual(4);
+      if (faults[kind] === 1) return;
+    }
+    expect.unreachable("no seed has injected the fault");
+  });
+
+  it.each(OLD_BUGS)("does not bring back the bug of seed $seed: $bug", async ({ seed }) => {
+    const { violations } = await runSimulation({ ...DEFAULT_RUN, seed, faults: "lasting" });
+    expect(violations).toEqual([]);
+  });
+
+  it("spares the nodes of a cluster that needs them all", async () => {
+    const options = { ...DEFAULT_RUN, seed: 1, nodes: 2, faultsMs: 0, faults: "stays-dead" };
+    const { faults, violations } = await runSimulation(options);
+    expect(violations).toEqual([]);
+    expect(faults).toEqual({ "stays-dead": 0 });
+  });
+});

@@ -1,5 +1,5 @@
 import type { Offset, Term } from "../common/brand.ts";
-import { LogError } from "../common/errors.ts";
+import { copyError, LogError } from "../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../common/limits.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import type {
@@ -209,9 +209,14 @@ class AppendStream {
     const span = continueSpan?.(traceparent, log.name);
     const release = this.#pending.reserve(batch, this.#share);
     const waiting = { sequence, recordCount, bytes: batch.length, span, release };
-    proposals.append({ payload: batch, recordCount, producer, expect, span }, (result) =>
-      this.#answer(waiting, result),
-    );
+    const settle: Settle = (result) => this.#answer(waiting, result);
+    try {
+      proposals.append({ payload: batch, recordCount, producer, expect, span }, settle);
+    } catch (thrown) {
+      // The replica may never answer this append, and may still write it.
+      log.unexpected(thrown);
+      settle(copyError(visibleError(thrown), { outcome: "unknown" }));
+    }
   }
 
   /** Answers an append with an error, without passing it to the replica. */
@@ -247,8 +252,7 @@ class AppendStream {
   /** Stops accepting appends, and ends the stream once the pending appends are answered. */
   #refuse(reason: LogError): void {
     // Each append has its own outcome, so the error that ends the stream carries no outcome.
-    const { code, message, leader, term, hint } = reason;
-    this.#ending ??= new LogError(code, message, { leader, term, hint });
+    this.#ending ??= copyError(reason, { outcome: "failed" });
     this.#endIfDone();
   }
 

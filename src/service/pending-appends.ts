@@ -4,7 +4,7 @@ import type { NodeLimits } from "../common/node-limits.ts";
 /** The memory counted for an append besides its batch. It bounds a flood of empty records. */
 const APPEND_OVERHEAD_BYTES = 128;
 
-/** Gives a reservation back. It must be called once, when the append is answered. */
+/** Gives a reservation back when its append is answered. A second call does nothing. */
 export type Release = () => void;
 
 /** The part of the unanswered appends that belongs to one stream. */
@@ -43,12 +43,13 @@ export class PendingAppends {
 
   /** Counts a batch, even beyond the limits, because it is in memory already. */
   reserve(batch: Uint8Array, share: PendingShare = { bytes: 0 }): Release {
-    const bytes = batch.length + APPEND_OVERHEAD_BYTES;
+    let bytes = batch.length + APPEND_OVERHEAD_BYTES;
     this.#bytes += bytes;
     share.bytes += bytes;
     return () => {
       this.#bytes -= bytes;
       share.bytes -= bytes;
+      bytes = 0;
       if (this.#waiting.size > 0) this.#offerRoom();
     };
   }

@@ -108,6 +108,21 @@ describe("An unexpected exception", () => {
     expect(countOf(log)).toBe(1);
   });
 
+  it.each(["before", "after"])("loses no append if it comes %s the proposal", async (when) => {
+    const { cluster, log } = await started();
+    const { proposals } = log.replica();
+    const append = proposals.append.bind(proposals);
+    vi.spyOn(proposals, "append").mockImplementationOnce((batch, settle) => {
+      if (when === "after") append(batch, settle);
+      bug();
+    });
+    const host = new ClientProcess(cluster.simulation, cluster.simulation.fork());
+    const client = await cluster.result(host.connect({ endpoints: [log.nodeId] }));
+    expect(await cluster.result(client.producer().append("b"))).toMatchObject({ offset: 1 });
+    expect(await cluster.result(client.offsets())).toMatchObject({ highWatermark: 2 });
+    expect([cluster.host(log.nodeId).service?.pending.bytes, countOf(log)]).toEqual([0, 1]);
+  });
+
   it("does not send a Kafka client to another leader", async () => {
     const { cluster, log, kafka } = await started();
     vi.spyOn(log.replica().reader, "read").mockImplementation(bug);

@@ -4,7 +4,7 @@ import { reasonOf } from "../common/error-reasons.ts";
 import { LogError } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME, isLogId } from "../common/log-id.ts";
 import { randomInteger } from "../common/ports.ts";
-import { Scope, sleep } from "../common/scope.ts";
+import { Scope, sleep, within } from "../common/scope.ts";
 import { ClusterBinding } from "./binding.ts";
 import {
   CALL_OPTIONS,
@@ -92,12 +92,12 @@ export async function openClient(
   const news = new MemberNews();
   network.onMembersChanged?.((address) => news.announced(address));
   try {
-    await firstContact(context, binding, call);
+    const spare = await firstContact(context, binding, call);
+    void followMembers(context, news, spare);
   } catch (thrown) {
     network.close();
     throw thrown;
   }
-  void followMembers(context, news);
   return new LogClient(context, new OpenWriters(), end);
 }
 
@@ -176,13 +176,14 @@ const SILENT_MS = 2000;
 
 /**
  * Asks every endpoint, and waits for the first answer. Silent endpoints are retried meanwhile.
+ * @returns the members' addresses if there is only one endpoint, which may fail at any moment
  * @throws LogError UNAVAILABLE
  */
 async function firstContact(
   context: ClientContext,
   binding: ClusterBinding,
   options: CallOptions,
-): Promise<void> {
+): Promise<readonly string[]> {
   checkCallOptions(options);
   const { endpoints, clock, scheduler } = context;
   const startedMs = clock.nowMs();
@@ -215,6 +216,11 @@ async function firstContact(
     // Further attempts would outlive the client, and keep its process from ending.
     isOver = true;
   }
+  if (endpoints.given.length > 1) return [];
+  const asked = membersBy(context, endpoints.anyMember()).catch(() => []);
+  const spare = await within(scope.signal, asked).catch(() => []);
+  if (scope.error?.code === "ABORTED") throw scope.error;
+  return spare;
 }
 
 /** How often a client asks for the list of members, and how long a node may take to answer. */
@@ -222,18 +228,24 @@ const MEMBERS_EVERY_MS = 10_000;
 const MEMBERS_TIMEOUT_MS = 1000;
 /** Matches a wildcard listening address, to which a client cannot connect. */
 const ANY_ADDRESS = /^(0\.0\.0\.0|\[::\]):/;
-/** The first request for the members is delayed, because many clients make one call and close. */
+/** Many clients make one call and close, and they need no other nodes than their endpoints. */
 const FIRST_MEMBERS_MS = 500;
 
 /**
  * Keeps the members' addresses up to date until the client closes, because all of the original
  * endpoints may be replaced over time. The client asks the nodes in turn, because a node that was
  * removed or cut off repeats its old list forever. It asks a node that announces a change at once.
+ * @param spare the addresses to add if no node has answered yet
  */
-async function followMembers(context: ClientContext, news: MemberNews): Promise<void> {
+async function followMembers(
+  context: ClientContext,
+  news: MemberNews,
+  spare: readonly string[],
+): Promise<void> {
   const { closing, endpoints } = context;
   let delayMs = FIRST_MEMBERS_MS;
   let asked: string | undefined;
+  let hasLearned = false;
   for (;;) {
     const announcer = await news.next(delayMs, context);
     if (closing.aborted) return;
@@ -242,8 +254,13 @@ async function followMembers(context: ClientContext, news: MemberNews): Promise<
     const inTurn =
       asked === undefined ? addresses.indexOf(endpoints.anyMember()) : addresses.indexOf(asked) + 1;
     const first = announcer === undefined ? inTurn : Math.max(0, addresses.indexOf(announcer));
-    for (asked of [...addresses.slice(first), ...addresses.slice(0, first)])
-      if (closing.aborted || (await learnMembersAt(context, asked))) break;
+    for (asked of [...addresses.slice(first), ...addresses.slice(0, first)]) {
+      if (closing.aborted) return;
+      if (!(await learnMembersAt(context, asked))) continue;
+      hasLearned = true;
+      break;
+    }
+    if (!hasLearned) endpoints.learned([...endpoints.addresses, ...spare]);
   }
 }
 

@@ -101,6 +101,16 @@ describe("A client", () => {
     expect(asked).toEqual(["n2", "n3", "n3"]);
   });
 
+  it.each(Object.entries({ killed, paused }))(
+    "finds the other nodes if its only endpoint is %s as soon as it has connected",
+    async (_what, fault) => {
+      const { caller, cluster, simulation } = await startFaultRig();
+      const client = await cluster.result(caller("n2").connect());
+      fault(simulation, cluster.host("n2"));
+      expect(await cluster.result(client.producer().append(RECORD))).toMatchObject({ offset: 0 });
+    },
+  );
+
   it("finds the other nodes if the log is corrupt at its only endpoint", async () => {
     const { caller, cluster, simulation } = await startFaultRig();
     refusing("CORRUPT")(simulation, cluster.host("n2"));

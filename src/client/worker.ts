@@ -1,5 +1,6 @@
 import { copyError, LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
+import { randomInteger } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
 import { Scope } from "../common/scope.ts";
 import type { JobId, JoinQueue, WorkResponse } from "../wire/messages/log-messages.ts";
@@ -41,7 +42,8 @@ export class Worker<V> {
 
   constructor(context: ClientContext, settings: WorkerSettings, runner: JobRunner<V>) {
     this.#context = context;
-    this.#settings = settings;
+    // The leader may deal jobs to this worker although its answer to the first join is lost.
+    this.#settings = { ...settings, newWorkerId: randomInteger(context.random, 1, 2 ** 48) };
     this.#runner = runner;
   }
 

@@ -127,7 +127,8 @@ class WorkStream implements WorkerStream {
       first: join.firstOffset,
       reader: readableSource(this.#context, join.queue, sourceId, this.#call),
     };
-    const worker = { id: join.workerId || undefined, held: join.held, options, stream: this };
+    const id = join.workerId || join.newWorkerId || undefined;
+    const worker = { id, held: join.held, options, stream: this };
     this.#call.pause();
     const place = await log.replica().queues.join(queue, worker);
     if (this.#hasEnded) return;

@@ -37,9 +37,7 @@ async function workOnce(log: Log, name: string, offset: number, fails = false): 
     stop.abort();
     if (fails) throw new Error("the job fails");
   };
-  // If the answer to a first join is lost, a job that was dealt meanwhile has used one attempt.
-  const maxAttempts = fails ? 1 : 2;
-  const options = { signal: stop.signal, maxAttempts, onFailure: () => undefined };
+  const options = { signal: stop.signal, maxAttempts: 1, onFailure: () => undefined };
   await log.queue(name, { from: { offset } }).work(handler, options);
   expect(handled).toEqual([offset]);
 }

@@ -97,6 +97,7 @@ describe("A stock worker that joins", () => {
     { workerId: U64_MAX },
     { workerId: Number.MAX_SAFE_INTEGER },
     { workerId: 7 },
+    { newWorkerId: U64_MAX },
     { held: [{ offset: 0, attempt: 1 }] },
     { sourceId: "orders" },
     { deadLettersId: "bad" },

@@ -386,6 +386,12 @@ export interface JoinQueue {
   readonly queueId: number;
   readonly workerId: number;
   readonly held: readonly JobId[];
+  /**
+   * A random number up to 2^48, which becomes the id of a worker without a worker_id. A worker that
+   * repeats it keeps the jobs that were dealt to it, even if QueueJoined was lost. If it is unset,
+   * the leader chooses the id, as older nodes always do.
+   */
+  readonly newWorkerId?: number | undefined;
 }
 
 /** One delivery of a job. A worker copies it unchanged from the Job into its outcome. */

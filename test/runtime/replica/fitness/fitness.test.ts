@@ -1,10 +1,14 @@
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
+import { FRAME_HEADER_BYTES } from "../../../../src/common/frame.ts";
+import { FIT, HANDICAPS } from "../../../../src/raft/handicap.ts";
 import type { LocalLog } from "../../../../src/runtime/local-log.ts";
 import type { LogApi } from "../../../../src/runtime/node-api.ts";
+import { EntryRepair } from "../../../../src/runtime/replica/entry-repair.ts";
 import { IndexWatch } from "../../../../src/runtime/replica/fitness/watches.ts";
 import { lowBytes } from "../../../../src/sim/options.ts";
+import type { RemoteStore } from "../../../../src/storage/remote/remote-store.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 import { LogsCluster } from "../../logs/logs-cluster.ts";
 
@@ -169,6 +173,54 @@ describe("A leader that cannot serve some calls", () => {
     await cluster.result((await cluster.leadingLog()).replica().transfer.request("n1"));
     await cluster.simulation.runFor(6000);
     expect((await cluster.leader()).nodeId).toBe("n2");
+  });
+
+  it("hands over if its uploads keep failing, and the next leader makes them", async () => {
+    const failing = new Set<string>();
+    const uploaders = new Set<string>();
+    const storeOf = (nodeId: string, store: RemoteStore): RemoteStore => ({
+      ...store,
+      async put(name, content, bytes) {
+        if (failing.has(nodeId)) throw new LogError("UNAVAILABLE", "the store denies access");
+        await store.put(name, content, bytes);
+        uploaders.add(nodeId);
+      },
+    });
+    const cluster = await LogsCluster.started(
+      1,
+      { remoteStorageEnable: true },
+      {
+        remoteStorage: true,
+        ports: (nodeId, given) => ({
+          ...given,
+          remoteStore: given.remoteStore && storeOf(nodeId, given.remoteStore),
+        }),
+      },
+    );
+    const log = await cluster.leadingLog();
+    failing.add(log.nodeId);
+    await cluster.fill(30);
+    await cluster.until("a segment is uploaded", () => uploaders.size > 0, 60_000);
+    const handicap = HANDICAPS.remoteStore.bit;
+    expect(log.status().raft).toMatchObject({ role: "follower", handicap });
+    expect(log.problems()).toMatchObject([{ kind: "remoteDelayed" }]);
+  });
+
+  it("hands over while it gets no copy of a corrupt entry", async () => {
+    const cluster = await LogsCluster.started(1, {}, { scrubBytesPerSecond: 1 << 20 });
+    await cluster.fill(60);
+    await cluster.agreed();
+    const log = await cluster.leadingLog();
+    const answer = vi.spyOn(EntryRepair.prototype, "answer");
+    onTestFinished(() => answer.mockRestore());
+    answer.mockRejectedValue(new LogError("UNAVAILABLE", "the copy does not arrive"));
+    const { file, position } = await cluster.result(log.replica().reader.locate(Offset(3)));
+    cluster.host(log.nodeId).disk.flip(`data/log/${file}`, position + FRAME_HEADER_BYTES + 2);
+    await cluster.until("it hands over", () => log.status().raft?.role !== "leader");
+    expect(log.status().raft?.handicap).toBe(HANDICAPS.corruption.bit);
+    expect(await cluster.records(await cluster.leader())).toHaveLength(60);
+    answer.mockRestore();
+    await cluster.until("it is fit again", () => log.status().raft?.handicap === FIT);
   });
 
   it("hands over if a call needs a log that is not open on its node", async () => {

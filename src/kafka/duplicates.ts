@@ -1,5 +1,5 @@
 import type { Offset } from "../common/brand.ts";
-import { LogError } from "../common/errors.ts";
+import { copyError, LogError } from "../common/errors.ts";
 import { COMPACTED_FLAG, payloadOf } from "../common/frame.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import { frameBytes } from "../service/read.ts";
@@ -22,9 +22,9 @@ export async function checkDuplicate(
     if (!isWhole || Buffer.compare(payloadOf(first), payload) === 0) return offset;
   } catch (thrown) {
     log.unexpected(thrown);
-    const { code, message } = LogError.from(thrown);
-    if (code === "OFFSET_TRIMMED") return offset;
-    throw new LogError(code, message, { outcome: "unknown" });
+    const error = LogError.from(thrown);
+    if (error.code === "OFFSET_TRIMMED") return offset;
+    throw copyError(error, { outcome: "unknown" });
   }
   throw new KafkaError("OUT_OF_ORDER_SEQUENCE_NUMBER", "other records have used this number");
 }

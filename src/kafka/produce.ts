@@ -1,5 +1,5 @@
 import type { Offset } from "../common/brand.ts";
-import { LogError } from "../common/errors.ts";
+import { copyError, LogError } from "../common/errors.ts";
 import type { ProducerStamp } from "../common/frame.ts";
 import { kafkaSequence } from "../common/kafka-sequence.ts";
 import { MAX_BATCH_RECORDS, MAX_MESSAGE_BYTES, MAX_RECEIVED_NUMBER } from "../common/limits.ts";
@@ -200,6 +200,5 @@ async function stampOf(log: LogApi, producer: KafkaProducer): Promise<ProducerSt
 
 /** Whatever has become of the producer's cursor, its batch was not written. */
 function notWritten(thrown: unknown): never {
-  const cause = LogError.from(thrown);
-  throw new LogError(cause.code, cause.message, { cause });
+  throw copyError(LogError.from(thrown), { outcome: "failed" });
 }

@@ -1,5 +1,5 @@
 import { DoublingDelay } from "../common/doubling-delay.ts";
-import { LogError } from "../common/errors.ts";
+import { copyError, LogError } from "../common/errors.ts";
 import { deletedLog, unconfirmedLog, unknownLog } from "../common/log-errors.ts";
 import {
   checkLogName,
@@ -201,8 +201,7 @@ export async function createNamedLog(
   const { id } = await context.node.catalogue.create(name, settings, token || undefined);
   await untilLed(context, id, signal).catch((thrown: unknown) => {
     // The log has been created, so the error must not say that nothing was done.
-    const cause = LogError.from(thrown);
-    throw new LogError(cause.code, cause.message, { outcome: "unknown", cause });
+    throw copyError(LogError.from(thrown), { outcome: "unknown" });
   });
   return id;
 }

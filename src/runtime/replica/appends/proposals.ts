@@ -1,6 +1,6 @@
 import { assert } from "../../../common/assert.ts";
 import type { LogIndex, Term } from "../../../common/brand.ts";
-import { LogError } from "../../../common/errors.ts";
+import { copyError, LogError } from "../../../common/errors.ts";
 import {
   type EntryType,
   FRAME_HEADER_BYTES,
@@ -485,8 +485,8 @@ function settleOf(outcome: Deferred<AppendAck>): Settle {
   };
 }
 
-function withUnknownOutcome({ code, message }: LogError): LogError {
-  return new LogError(code, message, { outcome: "unknown" });
+function withUnknownOutcome(error: LogError): LogError {
+  return copyError(error, { outcome: "unknown" });
 }
 
 function membersEntry(membership: Membership, settle: Settle | undefined): ProposedEntry {

@@ -218,7 +218,7 @@ export class MemberChanges implements MembersApi {
 
   stop(error: LogError): void {
     this.#cancel?.();
-    const unknown = new LogError(error.code, error.message, { outcome: "unknown" });
+    const unknown = copyError(error, { outcome: "unknown" });
     this.#ending?.done.reject(unknown);
     for (const done of this.#awaited.keys()) done.reject(unknown);
   }

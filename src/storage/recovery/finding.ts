@@ -1,6 +1,7 @@
 import type { LogIndex, Term } from "../../common/brand.ts";
 import type { HeadFault } from "../compression/compressed-file.ts";
 import type { FileSystem } from "../disk/file-system.ts";
+import { IDENTITY_FILE, nameOf } from "../disk/layout.ts";
 
 /**
  * The kinds of problem that `verify` reports.
@@ -86,6 +87,9 @@ const START_EMPTY =
 const REPLACE_LOG =
   "the node runs without this log; start it, and `balsa check` says how to get the log back";
 const FILE_BACK = `put the file back, or ${START_EMPTY}`;
+/** An old hard state may lack a vote, and may not name the journal with the newest entries. */
+const NO_OLD_COPY =
+  "put no older copy back, which could lose records; start the node, and ask `balsa check`";
 const AT_START = "nothing: the next start repairs it";
 const REWRITTEN =
   "nothing: the node writes it again from the frames; offline: balsa repair --apply";
@@ -260,7 +264,8 @@ export function unusableRecord(
   seen: Seen,
   lost: string | undefined,
 ): VerifyFinding {
-  if (lost !== undefined) return finding(kind, seen, lost, "put a copy of it back");
+  const next = nameOf(seen.file).startsWith(IDENTITY_FILE) ? "put a copy of it back" : NO_OLD_COPY;
+  if (lost !== undefined) return finding(kind, seen, lost, next);
   const means = "the other file is intact, and nothing that was acknowledged is lost";
   return finding(kind, seen, means, "nothing: the next start repairs it");
 }

@@ -160,6 +160,16 @@ describe("verify, with files that are absent or truncated", () => {
     ]);
   });
 
+  it.each([
+    ["identity", "put a copy of it back"],
+    ["hard-state", "put no older copy back"],
+  ])("advises for both files %s: %s", async (name, advice) => {
+    const disk = await writtenDisk();
+    for (const copy of [0, 1]) disk.patch(`data/${name}.${copy}`, 0, new Uint8Array(64));
+    const [finding] = await verify(disk);
+    expect(finding?.next).toContain(advice);
+  });
+
   it("names hard state and identity files", async () => {
     const disk = await writtenDisk();
     for (const name of ["hard-state.0", "hard-state.1", "identity.0", "identity.1"]) {

@@ -47,6 +47,9 @@ export type EventTexts = {
 /** The `reason` of the trace event `cluster.waiting` while a node recovers its default log. */
 export const RECOVERING = "recovering the log";
 
+/** The reason that a node gives for waiting in a log that it has closed. */
+export const COPY_CLOSED = "its copy is corrupt and closed";
+
 /**
  * The text for each trace event. It follows the name of the node in the terminal and in the story
  * of the page. An empty text is not printed.

@@ -1,5 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
+import { COPY_CLOSED } from "../../common/event-text.ts";
 import type { LogId, NamedLog } from "../../common/log-id.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import { LOGS_DIRECTORY } from "../../storage/disk/layout.ts";
@@ -104,7 +105,7 @@ export class ClosedLog implements LogApi {
       peerAddresses,
       uptimeMs,
       segments: [],
-      waiting: "its copy is corrupt and closed",
+      waiting: COPY_CLOSED,
       corruption: this.#corruption(),
       closed: { leaderId: this.#leader },
     };
@@ -152,8 +153,8 @@ export class ClosedLog implements LogApi {
     const { id, name, nodeId } = this;
     const folder = `${LOGS_DIRECTORY}/${id}`;
     const withoutOthers =
-      `stop ${nodeId} and put the file back from a backup, or see whether a rescue keeps the ` +
-      "log (docs/guide/troubleshooting.md#a-log-is-closed); " +
+      `stop ${nodeId} and put the file back from a backup (never a hard-state), or see whether ` +
+      "a rescue keeps the log (docs/guide/troubleshooting.md#a-log-is-closed); " +
       `or delete the log and all its records: \`balsa log delete ${name}\``;
     if (!maySpareVote(this.#defaultLog)) return withoutOthers;
     if (this.#leader === undefined)

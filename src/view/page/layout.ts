@@ -1,3 +1,4 @@
+import { COPY_CLOSED } from "../../common/event-text.ts";
 import type { SegmentPicture } from "../../common/scene.ts";
 import type { NodeView } from "../history.ts";
 import type { Moment } from "../moment.ts";
@@ -134,8 +135,9 @@ export function isDown({ process }: NodeView): boolean {
   return process !== "up" && process !== "paused";
 }
 
-export function badgeText({ process, term = 0 }: NodeView): string {
+export function badgeText({ process, reason, term = 0 }: NodeView): string {
   if (process !== "up") return process ?? "";
+  if (reason === COPY_CLOSED) return "closed";
   return term > 0 ? `term ${term}` : "new";
 }
 
@@ -153,6 +155,7 @@ export function stateText({
   if (process === "unreachable") return "does not answer";
   if (process === undefined) return "is not known yet";
   if (process !== "up") return "is down";
+  if (view.reason === COPY_CLOSED) return "has closed its corrupt copy of this log";
   const follows = membership === "learner" ? "learns from" : "follows";
   const words = {
     leader: `leads term ${term}${ready === false ? ", and accepts no appends yet" : ""}`,

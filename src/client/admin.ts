@@ -24,6 +24,7 @@ import type {
   WireSegment,
 } from "../wire/messages/log-messages.ts";
 import { allSegments, statusWithSegments } from "../wire/answers/segment-pages.ts";
+import { throwIfLost } from "../wire/answers/lost-log.ts";
 import { confirmUnlisted } from "../wire/answers/unlisted-node.ts";
 import type { GroupActivity } from "../common/scene.ts";
 import { positionOf } from "../wire/answers/group-position.ts";
@@ -299,9 +300,10 @@ function uncheckedAdmin(context: ClientContext): Admin {
     async status(options) {
       using scope = openScope(context, options ?? {});
       const within = { ...options, signal: scope.signal };
-      return await bestStatus(context, scope.signal, () =>
+      const nodes = await bestStatus(context, scope.signal, () =>
         statusWithSegments((page) => callCluster(context, "read", "Status", page, within)),
       );
+      return clusterStatus(nodes);
     },
     async settings(options = {}) {
       const { settings } = await callMember(context, "GetSettings", {}, options);
@@ -642,7 +644,9 @@ async function atMember<Answer>(
     let address: string | undefined;
     let isListed = true;
     try {
-      const { leader, members } = await bestStatus(context, signal, fetch);
+      const nodes = await bestStatus(context, signal, fetch);
+      const { leader, members } = clusterStatus(nodes);
+      if (leader === null && member === undefined) throwIfLost(nodes);
       // A node that has just started lists its initial members, which may not include the leader.
       isListed = leader === null || members.some(({ id }) => id === leader);
       if (!isListed && context.policy.enabled) {
@@ -672,13 +676,13 @@ async function bestStatus(
   context: ClientContext,
   signal: AbortSignal,
   fetch: () => Promise<readonly WireNodeStatus[]>,
-): Promise<ClusterStatus> {
+): Promise<readonly WireNodeStatus[]> {
   const nodes = await fetch();
   const down = nodes.filter(({ role }) => role === "down").length;
   const seesLeader = nodes.some(({ role }) => role === "leader");
   const mayBeCutOff = context.policy.enabled && (seesLeader ? 2 * down > nodes.length : down > 0);
   const asksAgain = mayBeCutOff && (await turnToLeader(context, signal));
-  return clusterStatus(asksAgain ? await fetch().catch(() => nodes) : nodes);
+  return asksAgain ? fetch().catch(() => nodes) : nodes;
 }
 
 function addressOf(

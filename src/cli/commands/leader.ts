@@ -1,5 +1,6 @@
 import { elapsedText } from "../../common/event-text.ts";
 import type { TraceEvent } from "../../common/trace.ts";
+import { throwIfLost } from "../../wire/answers/lost-log.ts";
 import { chosenLog } from "../arguments/log-flag.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import {
@@ -24,11 +25,12 @@ export const show = defineCommand({
   async run(args) {
     const endpoints = resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
-    const leader = leaderOf(
-      await args.connection.askStatus(endpoints, args.timeout, await logIdOf(args)),
-    );
-    if (leader === undefined)
+    const nodes = await args.connection.askStatus(endpoints, args.timeout, await logIdOf(args));
+    const leader = leaderOf(nodes);
+    if (leader === undefined) {
+      throwIfLost(nodes);
       throw new Failure(EXIT.noQuorum, "NO_QUORUM", "no node leads", "see `balsa leader history`");
+    }
     const { nodeId, term, lastIndex, peers } = leader;
     const history = await historyOf(args);
     const now = history.find((leadership) => leadership.term === term);

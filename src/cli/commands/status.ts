@@ -3,6 +3,7 @@ import { elapsedText } from "../../common/event-text.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
+import { throwIfLost } from "../../wire/answers/lost-log.ts";
 import type { WireListedLog, WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import {
@@ -49,10 +50,9 @@ export const status = defineCommand({
     if (writeOut === "table") await write(statusText(nodes, log) + (await otherLogs(args, nodes)));
     else if (writeOut === "json") await printObject("json", { ...statusSummary(nodes), log }, "");
     else await printRows(writeOut, nodes, columnsFor(leaderOf(nodes)));
-    const { corruption } = leaderOf(nodes) ?? nodes.find(isStopped) ?? {};
-    if (corruption?.stopsLog === true && corruption.isLost)
-      throw new Failure(EXIT.corruption, "CORRUPT", corruption.what, corruption.fix);
-    if (leaderOf(nodes) === undefined)
+    const leader = leaderOf(nodes);
+    throwIfLost(leader === undefined ? nodes : [leader]);
+    if (leader === undefined)
       throw new Failure(
         EXIT.noQuorum,
         "NO_QUORUM",
@@ -99,10 +99,6 @@ export function unraisedText(nodes: Nodes, logs: readonly WireListedLog[]): stri
     .map(({ name }) => name);
   if (names.length === 0) return "";
   return `These logs are not raised to cluster version ${version} yet: ${names.join(", ")}.\n`;
-}
-
-function isStopped({ corruption }: WireNodeStatus): boolean {
-  return corruption?.stopsLog === true;
 }
 
 /** Shorter intervals would put load on the nodes. */

@@ -1,10 +1,12 @@
 import { LogError } from "../../../src/common/errors.ts";
 import { type Membership, membersOf } from "../../../src/common/membership.ts";
+import type { NodePorts } from "../../../src/runtime/context.ts";
 import type { LogApi } from "../../../src/runtime/node-api.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import type { SimulationOptions } from "../../../src/sim/options.ts";
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
+import type { PeerTransport } from "../../../src/transport/peer-transport.ts";
 import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
 import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
 
@@ -15,6 +17,18 @@ export const membersIn = (log: LogApi | undefined): Membership =>
 
 export const filesOf = (host: SimHost, id: string) =>
   host.disk.files().filter((path) => path.includes(`/logs/${id}/`));
+
+/** Makes every peer seem to support only this version, for as long as `isOld` says so. */
+export function withOldPeers(ports: NodePorts, version: number, isOld: () => boolean): NodePorts {
+  const { transport } = ports;
+  const meet = transport.meet.bind(transport);
+  const meetOld: PeerTransport["meet"] = async (...args) => {
+    const theirs = await meet(...args);
+    if (!isOld()) return theirs;
+    return { ...theirs, identity: { ...theirs.identity, supportedVersion: version } };
+  };
+  return { ...ports, transport: Object.assign(transport, { meet: meetOld }) };
+}
 
 /** Simulated nodes with named logs. */
 export class LogsCluster extends SmallCluster {

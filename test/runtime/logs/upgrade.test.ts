@@ -6,24 +6,11 @@ import type { NodePorts } from "../../../src/runtime/context.ts";
 import { Rescue } from "../../../src/runtime/rescue/rescue.ts";
 import { upgrade } from "../../../src/service/upgrade.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
-import type { PeerTransport } from "../../../src/transport/peer-transport.ts";
 import { gathered, putBack } from "../rescue/many-logs-cluster.ts";
-import { logOn, LogsCluster } from "./logs-cluster.ts";
+import { logOn, LogsCluster, withOldPeers } from "./logs-cluster.ts";
 
 const OLD_VERSION = 7;
 const SEEDS = [1, 2, 3, 4, 5];
-
-/** Makes every peer seem to support only the old version, for as long as `isOld` says so. */
-function withOldPeers(ports: NodePorts, isOld: () => boolean): NodePorts {
-  const { transport } = ports;
-  const meet = transport.meet.bind(transport);
-  const meetOld: PeerTransport["meet"] = async (...args) => {
-    const theirs = await meet(...args);
-    if (!isOld()) return theirs;
-    return { ...theirs, identity: { ...theirs.identity, supportedVersion: OLD_VERSION } };
-  };
-  return { ...ports, transport: Object.assign(transport, { meet: meetOld }) };
-}
 
 /** Drops the messages that arrive for a log, for as long as `muted` has its id. */
 function withMutedLogs(ports: NodePorts, muted: ReadonlySet<string>): NodePorts {
@@ -42,7 +29,7 @@ async function oldCluster(seed: number) {
   let isOld = true;
   const muted = new Set<string>();
   const cluster = await LogsCluster.withLogs(seed, {
-    ports: (_nodeId, ports) => withOldPeers(withMutedLogs(ports, muted), () => isOld),
+    ports: (_nodeId, ports) => withOldPeers(withMutedLogs(ports, muted), OLD_VERSION, () => isOld),
   });
   const ids = [await cluster.create("a"), await cluster.create("b"), await cluster.create("c")];
   for (const id of ids) await cluster.appendTo(id, "old");

@@ -7,6 +7,7 @@ import { runSimulation } from "../../src/sim/run.ts";
 const OLD_BUGS = [
   { seed: 12, bug: "a follower with a full disk kept its tails, which got no further record" },
   { seed: 16, bug: "a follower with a slow disk gave its tails their records many seconds late" },
+  { seed: 51, bug: "a follower behind a clogged link kept its tails, and did not know of its lag" },
 ];
 
 describe("a fault that stays", () => {

@@ -37,7 +37,7 @@ export const LASTING_BUGS: readonly Mutant[] = [
     breaks: "Tails and groups get no further record, and no error.",
     edits: [
       {
-        file: "service/served-logs.ts",
+        file: "service/follower-watch.ts",
         find: "lagMs > MAX_TAIL_LAG_MS",
         replace: "lagMs > 1000 * MAX_TAIL_LAG_MS",
       },

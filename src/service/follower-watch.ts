@@ -1,0 +1,83 @@
+import { LogError } from "../common/errors.ts";
+import type { Cancel } from "../common/ports.ts";
+import { LEADERLESS_PATIENCE_MS, type ServiceContext } from "./context.ts";
+
+/** A follower that gets committed entries this late is worse for a tail than any other node. */
+const MAX_TAIL_LAG_MS = 2000;
+
+/**
+ * Ends the calls that need a leader when this node does not get what the others commit. Without
+ * that, a tail would wait in silence although another node could serve it.
+ */
+export class FollowerWatch {
+  readonly #context: ServiceContext;
+  readonly #unsubscribe: () => void;
+  #cancelLeaderless: Cancel | undefined;
+  #cancelCheck: Cancel | undefined;
+  /** Whether this node has lost its leader since the previous check. */
+  #hasLostLeader = false;
+  /** The term at the previous check, if the node had lost its leader before that one, too. */
+  #unsteadyTerm: number | undefined;
+
+  constructor(context: ServiceContext) {
+    this.#context = context;
+    this.#unsubscribe = context.log.onChange(() => this.#leaderChanged());
+    context.calls.onLeaderNeeded = () => this.#checkLater();
+    this.#leaderChanged();
+  }
+
+  stop(): void {
+    this.#unsubscribe();
+    this.#context.calls.onLeaderNeeded = undefined;
+    this.#cancelLeaderless?.();
+    this.#cancelCheck?.();
+  }
+
+  /** Ends the calls when this node has known no leader for longer than an election takes. */
+  #leaderChanged(): void {
+    const { log, scheduler } = this.#context;
+    if (log.healthy) {
+      this.#cancelLeaderless?.();
+      this.#cancelLeaderless = undefined;
+      return;
+    }
+    this.#hasLostLeader = true;
+    this.#cancelLeaderless ??= scheduler.after(LEADERLESS_PATIENCE_MS, () => {
+      this.#cancelLeaderless = undefined;
+      this.#endCalls("NO_QUORUM", "has no contact with a leader");
+      // The timer restarts, so that tails that begin later are ended too.
+      this.#leaderChanged();
+    });
+  }
+
+  #checkLater(): void {
+    if (this.#cancelCheck !== undefined) return;
+    const { calls, scheduler } = this.#context;
+    this.#hasLostLeader = false;
+    this.#cancelCheck = scheduler.after(LEADERLESS_PATIENCE_MS, () => {
+      this.#cancelCheck = undefined;
+      this.#check();
+      if (calls.isLeaderNeeded) this.#checkLater();
+      else this.#unsteadyTerm = undefined;
+    });
+  }
+
+  /** Ends the calls of a follower that hears its leader, but does not keep up with it. */
+  #check(): void {
+    const { log } = this.#context;
+    const { behind = "it gets entries too slowly", healthy, lagMs = 0 } = log;
+    const term = this.#hasLostLeader ? log.status().raft?.currentTerm : undefined;
+    if (healthy && lagMs > MAX_TAIL_LAG_MS)
+      this.#endCalls("UNAVAILABLE", `is behind the leader: ${behind}`);
+    // Behind a clogged link, even the news of commits is old. The others keep their leader.
+    else if (term !== undefined && term === this.#unsteadyTerm)
+      this.#endCalls("NO_QUORUM", "has no contact with a leader, or keeps losing it");
+    this.#unsteadyTerm = term;
+  }
+
+  #endCalls(code: "NO_QUORUM" | "UNAVAILABLE", what: string): void {
+    const { calls, log } = this.#context;
+    const hint = "tail from another node, or with consistency local";
+    calls.leaderLost(new LogError(code, `${log.nodeId} ${what}`, { hint }));
+  }
+}

@@ -172,6 +172,7 @@ export function* writeHistory(record: RunRecord, of?: LogId): Iterable<string> {
     programs,
     backlog,
     misdirected,
+    progress: record.progress,
   };
   const { logs: named = [] } = record.namedLogs ?? {};
   const namedLogs = record.namedLogs && {

@@ -45,12 +45,12 @@ export async function outlastFault(nemesis: Nemesis, workload: Workload): Promis
   return { fromMs, untilMs, clients: work.clients, elections };
 }
 
-function electionsSince({ events }: Simulation, fromMs: number): ReadonlyMap<string, number> {
+function electionsSince({ events }: Simulation, fromMs: number): Record<string, number> {
   const counts = new Map<string, number>();
   for (const event of events) {
     if (event.time < fromMs || !("event" in event) || event.event !== "election.won") continue;
     const { log = DEFAULT_LOG_NAME } = event;
     counts.set(log, (counts.get(log) ?? 0) + 1);
   }
-  return counts;
+  return Object.fromEntries(counts);
 }

@@ -126,11 +126,13 @@ describe("A leader that is cut off", () => {
 describe("The client", () => {
   it("neither lists groups nor reports a missing member without a majority", async () => {
     const { cluster, simulation, isolate, restartAlone } = await started();
-    const host = new ClientProcess(simulation, simulation.fork());
     const { nodeId } = await cluster.leader();
     const failure = async (endpoint: string, ask: (admin: Admin) => Promise<unknown>) => {
+      const host = new ClientProcess(simulation, simulation.fork());
       const { admin } = await cluster.result(host.connect({ endpoints: [endpoint] }));
       isolate(endpoint);
+      // Otherwise the client would find the next leader, and get its answer there.
+      host.link.isCut = (address) => address !== endpoint;
       return cluster.result(ask(admin).catch((thrown: unknown) => thrown));
     };
     expect(await failure(nodeId, (admin) => admin.names())).toMatchObject({ code: "NO_QUORUM" });

@@ -14,7 +14,7 @@ export const progress = defineCheck({
   check({ progress: period }, found) {
     if (period === undefined) return;
     for (const client of period.clients) checkClient(client, period, found);
-    for (const [log, count] of period.elections)
+    for (const [log, count] of Object.entries(period.elections))
       if (count > MAX_ELECTIONS)
         found.add(`the log ${log} gets a new leader ${count} times`, { timeMs: period.fromMs });
   },

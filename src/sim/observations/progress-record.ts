@@ -6,7 +6,7 @@ export interface ProgressRecord {
   readonly untilMs: number;
   readonly clients: readonly ClientProgress[];
   /** The number of elections that were won in this period, by the name of the log. */
-  readonly elections: ReadonlyMap<string, number>;
+  readonly elections: Readonly<Record<string, number>>;
 }
 
 /** The progress of one client that does not depend on the broken part. */

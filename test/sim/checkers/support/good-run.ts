@@ -42,7 +42,7 @@ export const PROGRESS = {
   fromMs: 1000,
   untilMs: 3000,
   clients: [{ client: "writer", limitMs: 1000, startedMs: 0, stepsMs: [1900, 2900] }],
-  elections: new Map([["default", 1]]),
+  elections: { default: 1 },
 };
 
 export const PROGRAMS = { deliveries: [], imports: [], printed: [], surprises: [] };

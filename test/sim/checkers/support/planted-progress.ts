@@ -28,7 +28,7 @@ export const PLANTED_PROGRESS = [
   {
     check: "progress",
     title: "two nodes hand a log back and forth",
-    plant: () => ({ ...goodRun(), progress: { ...PROGRESS, elections: new Map([["orders", 9]]) } }),
+    plant: () => ({ ...goodRun(), progress: { ...PROGRESS, elections: { orders: 9 } } }),
     message: "the log orders gets a new leader 9 times",
   },
   {

@@ -1,0 +1,44 @@
+import { describe, expect, it } from "vitest";
+import { OpenCalls, type ServiceContext } from "../../src/service/context.ts";
+import { FollowerWatch } from "../../src/service/follower-watch.ts";
+import { SimProcess } from "../../src/sim/cluster/host.ts";
+import { VirtualTime } from "../../src/sim/virtual-time.ts";
+import { FakeNode } from "../support/fake-node.ts";
+
+/** Returns the reason why a tail has ended within 20 seconds, or undefined if it has not. */
+function endOfTail(everySecond: (node: FakeNode, second: number) => void) {
+  const time = new VirtualTime();
+  const log = new FakeNode("n2");
+  log.follow("n1", 1);
+  const calls = new OpenCalls();
+  const { scheduler } = new SimProcess(time);
+  const watch = new FollowerWatch({ log, calls, scheduler } as unknown as ServiceContext);
+  const signal = calls.track({ cancelled: false, onClose: () => undefined });
+  calls.needLeader(signal);
+  for (let second = 1; second <= 20; second++)
+    time.plan(1000 * second, () => everySecond(log, second));
+  while (time.nowMs < 20_000) time.advance();
+  watch.stop();
+  return signal.reason?.message;
+}
+
+function loseLeader(node: FakeNode, nextTerm: number) {
+  node.follow(undefined, node.term);
+  node.follow("n1", nextTerm);
+}
+
+describe("a tail on a follower", () => {
+  it("ends if the node keeps losing a leader that the others keep", () => {
+    expect(endOfTail((node) => loseLeader(node, 1))).toContain("keeps losing it");
+  });
+
+  it("outlives elections, and one broken connection", () => {
+    expect(endOfTail((node, second) => loseLeader(node, 1 + second))).toBeUndefined();
+    expect(endOfTail((node, second) => second === 4 && loseLeader(node, 1))).toBeUndefined();
+  });
+
+  it("ends if the node applies commits seconds late, but not after a short delay", () => {
+    expect(endOfTail((node) => Object.assign(node, { lagMs: 2500 }))).toContain("is behind");
+    expect(endOfTail((node) => Object.assign(node, { lagMs: 500 }))).toBeUndefined();
+  });
+});

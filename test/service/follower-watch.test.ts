@@ -23,7 +23,9 @@ function endOfTail(everySecond: (node: FakeNode, second: number) => void) {
 }
 
 function loseLeader(node: FakeNode, nextTerm: number) {
+  node.healthy = false;
   node.follow(undefined, node.term);
+  node.healthy = true;
   node.follow("n1", nextTerm);
 }
 

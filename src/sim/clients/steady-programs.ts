@@ -128,8 +128,8 @@ export function workOn(queue: QueueWork): SteadyProgram {
     const { log, operations, signal, step } = run;
     // The jobs that earlier workers have parked may fill the window.
     const unpark = async (): Promise<void> => {
-      const [{ parked = 0 } = {}] = await log.admin.queues();
-      if (parked > 0) await retryParked(queue, operations, log.admin);
+      const queues = await log.admin.queues();
+      if (queues.some(({ parked }) => parked > 0)) await retryParked(queue, operations, log.admin);
     };
     await Promise.all([
       runHealthyWorker(queue, operations, run, signal, async () => step()),

@@ -1,7 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { EXIT } from "../../../src/cli/failure.ts";
 import { untilLeft } from "../../../src/cli/members/until-changed.ts";
-import { LogError } from "../../../src/common/errors.ts";
 
 const N4 = { nodeId: "n4", role: "voter", awaitedBy: [] };
 const leaving = (...awaitedBy) => [{ nodeId: "n3", role: "is being removed", awaitedBy }, N4];
@@ -11,7 +10,7 @@ function answering(...answers) {
   return {
     members() {
       const answer = answers.length > 1 ? answers.shift() : answers[0];
-      return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer);
+      return Promise.resolve(answer);
     },
   };
 }

@@ -19,7 +19,6 @@
  * - 8: idle named logs rest, and send no heartbeats.
  * - 8: `control: open` for the producers and groups of the Kafka port.
  * - 9: the files `saved-journal` of a log that is closed.
- * - 9: the two copies of a slot of the journal are far apart.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
@@ -44,5 +43,4 @@ export const SINCE_VERSION = {
   rest: 8,
   kafka: 8,
   savedGroups: 9,
-  distantCopies: 9,
 } as const;

@@ -110,12 +110,8 @@ export async function openLogDirectory(
   const disks = await openKnownDisks(fileSystem, disksPair, identity.current, held, notes);
   const hardState = await HardStateStore.open(fileSystem, hardStatePair, unused, notes);
   const checkpoints = await CheckpointStore.open(fileSystem, join(path, SNAPSHOT_DIRECTORY), notes);
-  // The disk marks of a new disk were written before it knew its cluster.
-  const clusterVersion = (): number =>
-    Math.max(disks.current.clusterVersion, identity.current.cluster?.initialVersion ?? 0);
   const journal =
-    found.journal ??
-    new NodeJournal({ fileSystem, stored: storedJournal, hardState, space, clusterVersion });
+    found.journal ?? new NodeJournal({ fileSystem, stored: storedJournal, hardState, space });
   const shared = { space, journal, storedJournal };
   const records = { identity, disks, hardState, held, checkpoints, notes, ...shared };
   let log: WriteAheadLog | undefined;

@@ -5,14 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { broken } from "../common/assert.ts";
 import { inflatingFileSystem } from "./compression/inflating-file-system.ts";
-import {
-  byteLengthOf,
-  codeOf,
-  failing,
-  type File,
-  type FileSystem,
-  type Positions,
-} from "./disk/file-system.ts";
+import { byteLengthOf, codeOf, failing, type File, type FileSystem } from "./disk/file-system.ts";
 import { diskSizeOf } from "./node-disk-space.ts";
 import { lockDirectory } from "./node-lock.ts";
 
@@ -207,13 +200,8 @@ export class NodeFile implements File {
     }
   }
 
-  async writeAndSync(chunks: readonly Uint8Array[], position: Positions): Promise<void> {
-    if (typeof position === "number") await this.write(chunks, position);
-    else {
-      // All writes must have ended before a failure lets the caller close the descriptor.
-      const results = await Promise.allSettled(position.map((at) => this.write(chunks, at)));
-      for (const result of results) if (result.status === "rejected") throw result.reason;
-    }
+  async writeAndSync(chunks: readonly Uint8Array[], position: number): Promise<void> {
+    await this.write(chunks, position);
     if (!this.#writesAreSynced) await this.sync();
   }
 

@@ -97,8 +97,6 @@ export interface HardStateRecord {
   readonly reset: LogStart | undefined;
   /** The id of the node's journal, while that may hold entries that no segment has. */
   readonly journalId: number | undefined;
-  /** True in the default log if that journal has distant copies, which earlier releases refuse. */
-  readonly distantCopies?: boolean;
   /** Whether an earlier release has left such entries in a journal of this log alone. */
   readonly oldJournal: boolean;
 }

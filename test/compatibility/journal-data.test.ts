@@ -114,7 +114,7 @@ describe.each(RELEASES)("a directory of release $commit", ({ commit, clusterVers
     await node.opensWhole();
 
     await node.killWithJournals();
-    // Until the upgrade, the journal keeps the format that such a release knows.
+    // Such a release knows the format of the journal, and ignores its announcements.
     if (clusterVersion >= SHARED_JOURNAL_VERSION) return await node.opensWhole(program);
     const before = filesIn(node.directory);
     nodes.start("n1", program);

@@ -54,13 +54,6 @@ describe("a file on the real disk", () => {
     await file.close();
   });
 
-  it("writes the same bytes to several positions", async () => {
-    const file = await nodeFileSystem.open(at("f"), "create", "synced");
-    await file.writeAndSync([bytes("ab"), bytes("c")], [0, 4]);
-    await file.close();
-    expect(await readFile(at("f"), "utf8")).toBe("abc\0abc");
-  });
-
   it.each([undefined, "synced"] as const)("writes and syncs in one call: %s", async (writes) => {
     const file = await nodeFileSystem.open(at("f"), "create", writes);
     await file.writeAndSync([bytes("abc"), bytes("def")], 2);

@@ -7,9 +7,7 @@ export function withoutSync(path: RegExp, beneath: FileSystem): FileSystem {
       const file = await beneath.open(name, mode);
       if (!path.test(name)) return file;
       file.sync = () => Promise.resolve();
-      file.writeAndSync = async (chunks, position) => {
-        for (const at of [position].flat()) await file.write(chunks, at);
-      };
+      file.writeAndSync = (chunks, position) => file.write(chunks, position);
       return file;
     },
   });

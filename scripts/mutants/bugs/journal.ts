@@ -45,6 +45,20 @@ export const JOURNAL_BUGS: readonly Mutant[] = [
     simulation: { faults: "lost-journal-slot" },
   },
   {
+    name: "long-extent-taken-for-torn",
+    title: "bad slots at the end of the journal count as torn, however many they are",
+    source: "a recovery that cuts off whatever follows the last intact record",
+    breaks: "The node starts without the newest entries that it has acknowledged.",
+    edits: [
+      {
+        file: "storage/journal/survey.ts",
+        find: "const beyond = slots.slice(reach);",
+        replace: "const beyond = slots.slice(slots.length);",
+      },
+    ],
+    simulation: { faults: "journal-extent" },
+  },
+  {
     name: "journal-replaced-early",
     title: "the journal is replaced as soon as the default log has taken its entries",
     source: "a shared file that its first user resets",

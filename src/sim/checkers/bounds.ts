@@ -53,6 +53,7 @@ const ENDS_ONLY: ReadonlySet<string> = new Set([
   "full-disk",
   "incoming-rot",
   "lost-journal-slot",
+  "journal-extent",
 ]);
 
 /**

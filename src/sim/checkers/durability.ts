@@ -27,8 +27,8 @@ export const durability = defineCheck({
 
 /** The fault that restores an old copy of a disk. */
 const FORGETTING = "old-backup";
-/** After this fault a node may halt, but it may not start without an entry that it had synced. */
-const LOST_SLOT = "lost-journal-slot";
+/** After these faults a node may halt, but it may not start without an entry that it had synced. */
+const LOST_SLOTS: ReadonlySet<string> = new Set(["lost-journal-slot", "journal-extent"]);
 
 function checkTrace({ nodes, trace, faults = [] }: RunRecord, found: Findings): void {
   const logs = new ClusterLogs();
@@ -134,7 +134,7 @@ function mayLoseData(node: string, timeMs: number, faults: readonly Fault[]): bo
   return faults.some(
     ({ atMs, kind, wiped, mayHalt }) =>
       atMs <= timeMs &&
-      kind !== LOST_SLOT &&
+      !LOST_SLOTS.has(kind) &&
       (kind === FORGETTING || wiped?.includes(node) === true || mayHalt?.includes(node) === true),
   );
 }

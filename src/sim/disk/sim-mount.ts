@@ -5,7 +5,6 @@ import {
   type File,
   type FileSystem,
   ioError,
-  type Positions,
 } from "../../storage/disk/file-system.ts";
 import type { CrashPolicy } from "./fate.ts";
 import type { Incarnation, Operation, OperationRecord, Operations } from "./operations.ts";
@@ -259,10 +258,9 @@ class SimFile implements File {
   }
 
   /** Writes and syncs as two operations, so that a crash may happen between them. */
-  async writeAndSync(chunks: readonly Uint8Array[], position: Positions): Promise<void> {
-    const positions = [position].flat();
-    for (const at of positions) this.#assertSyncedBut(at, chunks);
-    for (const at of positions) await this.write(chunks, at);
+  async writeAndSync(chunks: readonly Uint8Array[], position: number): Promise<void> {
+    this.#assertSyncedBut(position, chunks);
+    await this.write(chunks, position);
     await this.sync();
   }
 

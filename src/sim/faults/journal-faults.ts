@@ -1,8 +1,13 @@
 import { randomInteger } from "../../common/ports.ts";
 import type { TraceEvent } from "../../common/trace.ts";
-import { copiesOf, JOURNAL_COPY_BYTES } from "../../storage/journal/format.ts";
+import {
+  copiesOf,
+  JOURNAL_COPY_BYTES,
+  maxRecordSlots,
+  SLOT_BYTES,
+} from "../../storage/journal/format.ts";
 import type { SimHost } from "../cluster/host.ts";
-import { JOURNAL_PATH, newestSlot } from "../cluster/journal-file.ts";
+import { JOURNAL_PATH, newestSlot, newestSlotIn } from "../cluster/journal-file.ts";
 import type { SimLog } from "../cluster/sim-log.ts";
 import { extentOf } from "../disk/extents.ts";
 import { draw, hasLostDisk, mayEndForGood } from "./corruption-rules.ts";
@@ -23,40 +28,55 @@ export const JOURNAL_FAULTS: readonly FaultKind[] = [
 ];
 
 /**
- * On each node, faults hit always the first copies or always the second, so that the others are
- * intact: the node may neither halt nor lose anything.
+ * Corrupts one copy of a slot. On each node it is always the first copy or always the second, so
+ * that the other one is intact: the node may neither halt nor lose anything.
  */
-function corruptibleCopy({ simulation }: FaultInjection, { nodeId }: SimHost): 0 | 1 {
-  return (draw(simulation, nodeId) & 1) === 0 ? 0 : 1;
-}
-
-/** Flips a bit in one copy of a slot. */
 function corruptOneCopy(injection: FaultInjection): void {
   const { simulation, random } = injection;
   const host = pick(random, simulation.hosts);
   const newest = host && newestSlot(host.disk);
   if (host === undefined || newest === undefined) return injection.skip();
   const slot = randomInteger(random, 0, Math.min(newest.sequence, newest.slots - 1));
-  const copy = copiesOf(newest, slot)[corruptibleCopy(injection, host)];
+  const copy = slot * SLOT_BYTES + (draw(simulation, host.nodeId) & 1) * JOURNAL_COPY_BYTES;
   injection.flipBit(host, JOURNAL_PATH, copy + randomInteger(random, 0, JOURNAL_COPY_BYTES - 1));
 }
 
-/** Cuts the power, and overwrites one copy of each of the newest slots with zeros or garbage. */
-function corruptExtent(injection: FaultInjection): void {
-  const { simulation, random } = injection;
-  const host = injection.victim();
-  if (host === undefined) return injection.skip();
+/** Cuts the power of a node without which the cluster keeps its majority, if there is one. */
+function crashExpendableHost(injection: FaultInjection): SimHost | undefined {
+  const { simulation } = injection;
+  const host = simulation.running.find((one) => mayEndForGood(simulation, one));
+  if (host === undefined || hasLostDisk(simulation)) return undefined;
+  // After a mere kill, a later power loss could take the record that proves the corrupt one.
   injection.endProcess(host, "power loss");
   injection.restartSoon(host);
-  const newest = newestSlot(host.disk);
-  if (newest === undefined) return injection.skip();
-  const last = newest.sequence % newest.slots;
-  const first = randomInteger(random, Math.max(0, last - newest.slots / 4), last);
-  const bytes = extentOf(random.next() < 0.5 ? "zeros" : "garbage", JOURNAL_COPY_BYTES, random);
-  const copy = corruptibleCopy(injection, host);
-  for (let slot = first; slot <= last; slot++)
-    host.disk.patch(JOURNAL_PATH, copiesOf(newest, slot)[copy], bytes);
-  simulation.record("bit rot", host, { file: JOURNAL_PATH, byte: copiesOf(newest, first)[copy] });
+  return host;
+}
+
+/** An extent begins at most this many slots before the newest record. */
+const MAX_OLDER_SLOTS = 4;
+
+/**
+ * Cuts the power, and overwrites the newest slots with zeros or garbage. The extent is longer than
+ * the slot before it has announced, so no torn write explains it and the node must halt.
+ */
+function corruptExtent(injection: FaultInjection): void {
+  const { simulation, random } = injection;
+  const host = crashExpendableHost(injection);
+  const newest = host && newestSlot(host.disk);
+  if (host === undefined || newest === undefined) return injection.skip();
+  const first = newest.sequence - newest.part - randomInteger(random, 1, MAX_OLDER_SLOTS);
+  if (first < 1) return injection.skip();
+  const positionOf = (sequence: number): number => copiesOf(newest, sequence)[0];
+  const before = newestSlotIn(host.disk.readPart(JOURNAL_PATH, positionOf(first - 1), SLOT_BYTES));
+  const reach = before?.nextSlots ?? maxRecordSlots(newest.slots);
+  const last = Math.max(newest.sequence, first + reach);
+  const bytes = extentOf(random.next() < 0.5 ? "zeros" : "garbage", SLOT_BYTES, random);
+  withBackup(host, JOURNAL_PATH, () => {
+    for (let slot = first; slot <= last; slot++)
+      host.disk.patch(JOURNAL_PATH, positionOf(slot), bytes);
+  });
+  simulation.record("bit rot", host, { file: JOURNAL_PATH, byte: positionOf(first) });
+  injection.begin({ mayHalt: [host.nodeId] })();
 }
 
 /**
@@ -64,20 +84,16 @@ function corruptExtent(injection: FaultInjection): void {
  * or go on if the entries of that slot have moved. It may never start without them.
  */
 function corruptBothCopies(injection: FaultInjection): void {
-  const { simulation, random } = injection;
-  const host = simulation.running.find((one) => mayEndForGood(simulation, one));
-  if (host === undefined || hasLostDisk(simulation)) return injection.skip();
-  // After a mere kill, a later power loss could take the record that proves the corrupt one.
-  injection.endProcess(host, "power loss");
-  injection.restartSoon(host);
-  const newest = newestSlot(host.disk);
-  if (newest === undefined) return injection.skip();
-  const { sequence, part, oldest, slots } = newest;
+  const { random } = injection;
+  const host = crashExpendableHost(injection);
+  if (host === undefined) return injection.skip();
+  const { sequence = 0, part = 0, oldest = 0, slots = 0 } = newestSlot(host.disk) ?? {};
   const last = sequence - part - 1;
   if (last < 0) return injection.skip();
   const hitsNeeded = oldest <= last && random.next() < 0.5;
   const first = hitsNeeded ? oldest : Math.max(0, last - slots / 2);
-  for (const copy of copiesOf(newest, randomInteger(random, first, last))) {
+  const position = (randomInteger(random, first, last) % slots) * SLOT_BYTES;
+  for (const copy of [position, position + JOURNAL_COPY_BYTES]) {
     const byte = copy + randomInteger(random, 0, JOURNAL_COPY_BYTES - 1);
     withBackup(host, JOURNAL_PATH, () => injection.corrupt(host, JOURNAL_PATH, byte));
   }

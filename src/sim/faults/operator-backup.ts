@@ -65,7 +65,9 @@ function restoredFrom(
   }
   const at = intact.findIndex((byte, position) => byte !== corrupt[position]);
   if (at < 0 || !isEqual(now, corrupt, Math.max(0, at - CONTEXT_BYTES), at + 1)) return undefined;
-  return now.with(at, intact[at] ?? 0);
+  return now.map((byte, position) =>
+    intact[position] === corrupt[position] ? byte : (intact[position] ?? byte),
+  );
 }
 
 function isEqual(one: Uint8Array, other: Uint8Array, from: number, to: number): boolean {

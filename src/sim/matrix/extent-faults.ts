@@ -21,8 +21,8 @@ export interface ExtentFault extends Extent {
 
 /** The extents begin at the borders of this many equal parts of a file, and have these lengths. */
 const FILE_GRID = { parts: 4, lengths: [1, 2, 4] };
-/** Nine sixteenths of the journal reach both copies of some slots. */
-const JOURNAL_GRID = { parts: 16, lengths: [1, 4, 9, 15, 16] };
+/** A record fills at most an eighth of the journal, so no torn write explains these extents. */
+const JOURNAL_GRID = { parts: 16, lengths: [3, 4, 9, 15, 16] };
 
 /** Returns the cases of one file. Some also hit its index, or the other file of its pair. */
 export function extentsOf(

@@ -2,6 +2,7 @@ import type { FatalError } from "../../common/errors.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import { nameOf, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
+import { JOURNAL_COPY_BYTES } from "../../storage/journal/format.ts";
 import { verifyDataDirectory } from "../../storage/recovery/verify.ts";
 import type { SimDisk } from "../disk/index.ts";
 import type { SimHost } from "../cluster/host.ts";
@@ -214,7 +215,7 @@ export function inflict(disk: SimDisk, fault: InflictedFault): void {
   else if (fault.kind === "extent") inflictExtent(disk, fault);
   else if (fault.kind === "cut") disk.cut(file, fault.length);
   else
-    for (const copy of fault.twice ? [0, disk.readFile(file).length / 2] : [0])
+    for (const copy of fault.twice ? [0, JOURNAL_COPY_BYTES] : [0])
       disk.flip(file, copy + fault.position, 1 << (fault.position % 8));
 }
 

@@ -1,4 +1,4 @@
-import { copiesOf, JOURNAL_COPY_BYTES, SLOT_HEADER_BYTES } from "../../storage/journal/format.ts";
+import { JOURNAL_COPY_BYTES, SLOT_BYTES, SLOT_HEADER_BYTES } from "../../storage/journal/format.ts";
 import { newestSlotIn } from "../cluster/journal-file.ts";
 
 /** One checksum covers a whole copy, so one in this many bytes after its header is enough. */
@@ -16,10 +16,9 @@ export function placesInJournal(bytes: Uint8Array): readonly number[] {
  * copies of that one are corrupt, no node can tell it from a torn write.
  */
 export function olderSlots(bytes: Uint8Array): readonly number[] {
-  const newest = newestSlotIn(bytes);
-  if (newest === undefined) return [];
+  const { sequence = 0, part = 0, slots = 0 } = newestSlotIn(bytes) ?? {};
   return Array.from(
-    { length: newest.slots - newest.part - 1 },
-    (_, after) => copiesOf(newest, newest.sequence + 1 + after)[0] + SLOT_HEADER_BYTES,
+    { length: slots - part - 1 },
+    (_, after) => ((sequence + 1 + after) % slots) * SLOT_BYTES + SLOT_HEADER_BYTES,
   );
 }

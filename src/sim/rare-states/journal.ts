@@ -1,6 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { TraceEvent } from "../../common/trace.ts";
-import { copiesOf, decodeSlotHeader, JOURNAL_COPY_BYTES } from "../../storage/journal/format.ts";
+import { decodeSlotHeader, JOURNAL_COPY_BYTES } from "../../storage/journal/format.ts";
 import type { SimHost } from "../cluster/host.ts";
 import { JOURNAL_PATH } from "../cluster/journal-file.ts";
 import type { SimLog } from "../cluster/sim-log.ts";
@@ -23,9 +23,8 @@ export class JournalStates implements Watcher {
   started({ nodeId, disk }: SimHost): void {
     this.#replayed.delete(nodeId);
     disk.observe(({ kind, path, detail = "" }) => {
-      if (kind !== "write" || path !== JOURNAL_PATH) return;
-      const position = Number.parseInt(detail, 10);
-      this.#written(disk.readPart(path, position, JOURNAL_COPY_BYTES), position);
+      if (kind === "write" && path === JOURNAL_PATH)
+        this.#written(disk.readPart(path, Number.parseInt(detail, 10), JOURNAL_COPY_BYTES));
     });
   }
 
@@ -46,10 +45,9 @@ export class JournalStates implements Watcher {
       this.#count("journal.lostRecord");
   }
 
-  #written(copy: Uint8Array, position: number): void {
+  #written(copy: Uint8Array): void {
     const header = decodeSlotHeader(copy);
-    // A slot counts once, although each of its copies may have a write of its own.
-    if (header === undefined || position !== copiesOf(header, header.sequence)[0]) return;
+    if (header === undefined) return;
     const { sequence, oldest, slots } = header;
     if (sequence > 0 && sequence % slots === 0) this.#count("journal.wrapped");
     if (sequence + 1 - oldest >= FULL_SHARE * slots) this.#count("journal.full");

@@ -1,4 +1,4 @@
-import { altered, type File, type FileSystem, type Positions } from "../disk/file-system.ts";
+import { altered, type File, type FileSystem } from "../disk/file-system.ts";
 import { copyBytes, replaceFile } from "../disk/files.ts";
 import {
   CompressedFile,
@@ -70,7 +70,7 @@ class ExpandingFile implements File {
     await (await this.#expanded()).write(chunks, position);
   }
 
-  async writeAndSync(chunks: readonly Uint8Array[], position: Positions): Promise<void> {
+  async writeAndSync(chunks: readonly Uint8Array[], position: number): Promise<void> {
     await (await this.#expanded()).writeAndSync(chunks, position);
   }
 

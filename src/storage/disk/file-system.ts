@@ -44,9 +44,6 @@ export interface DirectoryLock {
   release(): Promise<void>;
 }
 
-/** One position in a file, or several whose ranges do not overlap. */
-export type Positions = number | readonly number[];
-
 /**
  * An open file. The caller runs at most one write, sync or truncate at a time, but may read at any
  * time. If the disk hangs, the promise stays pending and the event loop keeps running.
@@ -60,10 +57,9 @@ export interface File {
   write(chunks: readonly Uint8Array[], position: number): Promise<void>;
   /**
    * Writes like `write`, and resolves when these bytes are durable. It does not sync other bytes,
-   * so the caller must have synced all earlier writes. With several positions, it writes the same
-   * bytes to each of them, in any order, and waits for the disk only once.
+   * so the caller must have synced all earlier writes.
    */
-  writeAndSync(chunks: readonly Uint8Array[], position: Positions): Promise<void>;
+  writeAndSync(chunks: readonly Uint8Array[], position: number): Promise<void>;
   /** Resolves when everything written before the call is on the disk (fdatasync). */
   sync(): Promise<void>;
   truncate(length: number): Promise<void>;

@@ -23,23 +23,21 @@ export interface StoredHardState {
  * The format of the hard state. The body is `{currentTerm, votedFor?, incarnation, firstSegment?,
  * activeSegment?, snapshot?, compactedTo?, reset?, journal?, recent?, trusted}`. A log with `reset`
  * begins after the entry `snapshot`. `journal` is the id of the journal that may have the newest
- * entries. Earlier releases set `recent` to 1 instead. If the journal has distant copies, the
- * default log stores its id as `distant`, because the file has no room for a further field.
+ * entries. Earlier releases set `recent` to 1 instead.
  */
 export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
   name: HARD_STATE_FILE,
   magic: "BALSA-HS",
   // A program that does not know the journal must not start while entries may be in it.
-  version: 4,
-  versionOf({ record: { journalId, distantCopies, oldJournal } }) {
-    if (journalId !== undefined) return distantCopies ? 4 : 3;
+  version: 3,
+  versionOf({ record: { journalId, oldJournal } }) {
+    if (journalId !== undefined) return 3;
     return oldJournal ? 2 : 1;
   },
   // The file is one sector, which is quick to write. It never grows, so a sync does not have to
   // write a new file size.
   fileBytes: 512,
-  encode({ record: all, trusted }) {
-    const { snapshot, compactedTo, reset, journalId, distantCopies, oldJournal, ...record } = all;
+  encode({ record: { snapshot, compactedTo, reset, journalId, oldJournal, ...record }, trusted }) {
     const { nextOffset, chain, timestamp } = reset ?? {};
     assert(
       reset === undefined || reset.last.index === snapshot?.index,
@@ -50,7 +48,7 @@ export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
       snapshot,
       compactedTo: compactedTo === 0 ? undefined : compactedTo,
       reset: reset && { nextOffset, chain, timestamp },
-      [distantCopies ? "distant" : "journal"]: journalId,
+      journal: journalId,
       recent: oldJournal ? 1 : undefined,
       trusted,
     };
@@ -63,7 +61,7 @@ export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
     if (!isCount(currentTerm) || !isCount(incarnation) || typeof trusted !== "boolean")
       return undefined;
     if (votedFor !== undefined && !isText(votedFor)) return undefined;
-    const { distant, journal: journalId = distant } = body;
+    const { journal: journalId } = body;
     if (journalId !== undefined && !isCount(journalId)) return undefined;
     if (recent !== 0 && recent !== 1) return undefined;
     if (firstSegment === "wrong" || activeSegment === "wrong" || snapshot === "wrong")
@@ -73,8 +71,7 @@ export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
     const manifest = { firstSegment, activeSegment, snapshot };
     const term = Term(currentTerm);
     const prefix = { compactedTo: LogIndex(compactedTo), reset };
-    const layout = distant === undefined ? {} : { distantCopies: true };
-    const journal = { journalId, ...layout, oldJournal: recent === 1 };
+    const journal = { journalId, oldJournal: recent === 1 };
     return {
       record: { currentTerm: term, votedFor, incarnation, ...manifest, ...prefix, ...journal },
       trusted,

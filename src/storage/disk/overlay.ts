@@ -1,4 +1,4 @@
-import { type File, type FileSystem, ioError, withFile, type Positions } from "./file-system.ts";
+import { type File, type FileSystem, ioError, withFile } from "./file-system.ts";
 import { directoryOf, nameOf } from "./layout.ts";
 
 /**
@@ -76,9 +76,8 @@ class ChangedFile {
   }
 
   opened(path: string): File {
-    const write = async (chunks: readonly Uint8Array[], position: Positions) => {
-      for (const at of [position].flat()) this.#write(Buffer.concat(chunks), at);
-    };
+    const write = async (chunks: readonly Uint8Array[], position: number) =>
+      this.#write(Buffer.concat(chunks), position);
     return {
       path,
       size: async () => this.#size,

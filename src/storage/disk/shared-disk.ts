@@ -1,7 +1,7 @@
 import { assert } from "../../common/assert.ts";
 import { NODE_LIMITS } from "../../common/node-limits.ts";
 import { Semaphore } from "../../common/semaphore.ts";
-import { altered, type File, type FileSystem, type Positions } from "./file-system.ts";
+import { altered, type File, type FileSystem } from "./file-system.ts";
 import { HARD_STATE_FILE, KNOWN_DISKS_FILE, nameOf, pairOf } from "./layout.ts";
 
 /** Elections wait for these files, so their syncs go first. */
@@ -102,7 +102,7 @@ class SharedFile implements File {
     return this.#use((file) => file.truncate(length));
   }
 
-  writeAndSync(chunks: readonly Uint8Array[], position: Positions): Promise<void> {
+  writeAndSync(chunks: readonly Uint8Array[], position: number): Promise<void> {
     return this.#inTurn((file) => file.writeAndSync(chunks, position));
   }
 

@@ -10,24 +10,18 @@ import { byteLengthOf } from "../disk/file-system.ts";
  * entries, needs no second write to prove that the first was durable
  * (docs/internals/crash-safety.md).
  *
- * The first half of the file holds the first copies, and the second half the others, so that one
- * bad extent does not take both. Below cluster version 9 they are neighbours, with "BALSAJN2".
- *
  * A copy has 4 KiB. It begins with its own header, so no bytes of a user can be taken for one:
  *
- *   0 magic "BALSAJN3"     8 crc u32 of all later bytes   12 id u32
+ *   0 magic "BALSAJN2"     8 crc u32 of all later bytes   12 id u32
  *  16 sequence u64        24 oldest u64                   32 slots u32
- *  36 recordBytes u32     40 part u32                     44 zero u32
+ *  36 recordBytes u32     40 part u32                     44 nextSlots u32
  *  48 this part of the record, and zeros to the end
  *
  * A group in a record:
  *
  *   0 length u32 of the frames   4 prevChain u32   8 idLength u8   9 the log's id, then the frames
  */
-const MAGICS = { adjacent: Buffer.from("BALSAJN2"), distant: Buffer.from("BALSAJN3") } as const;
-const LAYOUTS = ["distant", "adjacent"] as const;
-/** The magics differ in one bit, so each layout begins its checksum with another value. */
-const CRC_SEEDS = { adjacent: 0, distant: crc32(MAGICS.distant) } as const;
+const MAGIC = Buffer.from("BALSAJN2");
 const CRC_AT = 8;
 const ID_AT = 12;
 const SEQUENCE_AT = 16;
@@ -35,6 +29,7 @@ const OLDEST_AT = 24;
 const SLOTS_AT = 32;
 const RECORD_BYTES_AT = 36;
 const PART_AT = 40;
+const NEXT_SLOTS_AT = 44;
 export const SLOT_HEADER_BYTES = 48;
 export const JOURNAL_COPY_BYTES = 4096;
 export const SLOT_BYTES = 2 * JOURNAL_COPY_BYTES;
@@ -52,25 +47,20 @@ const PREV_CHAIN_AT = 4;
 const ID_LENGTH_AT = 8;
 const LOG_ID_AT = 9;
 
-/** Whether the two copies of a slot are neighbours, or half the file apart. */
-export type JournalLayout = (typeof LAYOUTS)[number];
-
-export interface JournalShape {
-  readonly layout: JournalLayout;
-  /** The number of slots in the file. */
-  readonly slots: number;
-}
-
-export interface SlotHeader extends JournalShape {
+export interface SlotHeader {
   /** The random number by which hard states name this journal. */
   readonly id: number;
   /** The number of slots that were written before this one. */
   readonly sequence: number;
   /** The first slot that may hold entries that are in no segment. A record begins there. */
   readonly oldest: number;
+  /** The number of slots in the file. */
+  readonly slots: number;
   readonly recordBytes: number;
   /** The number of slots of the same record before this one. */
   readonly part: number;
+  /** The most slots that the next record may have. Earlier releases announce nothing, with 0. */
+  readonly nextSlots: number;
 }
 
 /** Consecutive frames of one log. */
@@ -83,16 +73,11 @@ export interface Group {
 
 /** Returns the positions of the two copies of the slot with this sequence number. */
 export function copiesOf(
-  { layout, slots }: JournalShape,
+  { slots }: Pick<SlotHeader, "slots">,
   sequence: number,
 ): readonly [number, number] {
-  const first = (sequence % slots) * strideOf(layout);
-  return [first, first + (layout === "distant" ? slots : 1) * JOURNAL_COPY_BYTES];
-}
-
-/** The distance from a copy of one slot to the same copy of the next. */
-export function strideOf(layout: JournalLayout): number {
-  return layout === "distant" ? JOURNAL_COPY_BYTES : SLOT_BYTES;
+  const first = (sequence % slots) * SLOT_BYTES;
+  return [first, first + JOURNAL_COPY_BYTES];
 }
 
 /** This limit is part of the format, because it tells a reader how far a torn write may reach. */
@@ -149,44 +134,42 @@ export function decodeGroups(record: Buffer): readonly DecodedGroup[] | undefine
   return groups;
 }
 
-/**
- * Writes one copy with the header and with the part of `record` that it names. If the copies are
- * adjacent, it writes both.
- */
+/** Fills both copies of `slot` with the header and with the part of `record` that it names. */
 export function encodeSlot(slot: Buffer, header: SlotHeader, record: Buffer): void {
   const view = viewOf(slot);
-  slot.set(MAGICS[header.layout], 0);
+  slot.set(MAGIC, 0);
   view.setUint32(ID_AT, header.id, true);
   writeU64(view, SEQUENCE_AT, header.sequence);
   writeU64(view, OLDEST_AT, header.oldest);
   view.setUint32(SLOTS_AT, header.slots, true);
   view.setUint32(RECORD_BYTES_AT, header.recordBytes, true);
   view.setUint32(PART_AT, header.part, true);
+  view.setUint32(NEXT_SLOTS_AT, header.nextSlots, true);
   const from = header.part * PART_BYTES;
   const to = Math.min(from + PART_BYTES, header.recordBytes);
   const copied = record.copy(slot, SLOT_HEADER_BYTES, from, to);
   slot.fill(0, SLOT_HEADER_BYTES + copied, JOURNAL_COPY_BYTES);
-  view.setUint32(CRC_AT, crcOf(slot, header.layout), true);
-  if (header.layout === "adjacent") slot.copyWithin(JOURNAL_COPY_BYTES, 0, JOURNAL_COPY_BYTES);
+  view.setUint32(CRC_AT, crcOf(slot), true);
+  slot.copyWithin(JOURNAL_COPY_BYTES, 0, JOURNAL_COPY_BYTES);
 }
 
 /** Decodes one copy of a slot. Returns undefined if it was never written, is torn or is corrupt. */
 export function decodeSlotHeader(copy: Uint8Array): SlotHeader | undefined {
-  const layout = LAYOUTS.find((one) => MAGICS[one].equals(copy.subarray(0, CRC_AT)));
-  if (copy.length < JOURNAL_COPY_BYTES || layout === undefined) return undefined;
+  if (copy.length < JOURNAL_COPY_BYTES || !MAGIC.equals(copy.subarray(0, MAGIC.length)))
+    return undefined;
   const view = viewOf(copy);
-  if (view.getUint32(CRC_AT, true) !== crcOf(copy, layout)) return undefined;
+  if (view.getUint32(CRC_AT, true) !== crcOf(copy)) return undefined;
   return {
-    layout,
     id: view.getUint32(ID_AT, true),
     sequence: readU64(view, SEQUENCE_AT),
     oldest: readU64(view, OLDEST_AT),
     slots: view.getUint32(SLOTS_AT, true),
     recordBytes: view.getUint32(RECORD_BYTES_AT, true),
     part: view.getUint32(PART_AT, true),
+    nextSlots: view.getUint32(NEXT_SLOTS_AT, true),
   };
 }
 
-function crcOf(copy: Uint8Array, layout: JournalLayout): number {
-  return crc32(copy.subarray(ID_AT, JOURNAL_COPY_BYTES), CRC_SEEDS[layout]);
+function crcOf(copy: Uint8Array): number {
+  return crc32(copy.subarray(ID_AT, JOURNAL_COPY_BYTES));
 }

@@ -105,15 +105,19 @@ export class JournalWriter {
   #writeNext(): void {
     const { holds, ring } = this;
     const { oldest } = holds;
-    const taken = this.#take(ring.room(oldest));
+    const room = ring.room(oldest);
+    const [first] = this.#waiting;
     const wasFull = this.#isFull;
-    this.#isFull = taken.length === 0 && this.#waiting.length > 0;
+    this.#isFull = first !== undefined && first.bytes > room;
     if (this.#isFull && !wasFull) this.#timesFull++;
     if (this.#isFull) return this.#waitForRoom();
-    if (taken.length === 0 && !this.#isRestDue()) return;
+    if (first === undefined && !this.#isRestDue()) return;
+    // If the first group is larger than was announced, this record is empty and announces it.
+    const taken = this.#take(Math.min(room, ring.announcedBytes));
+    const waitingBytes = this.#waiting.reduce((sum, { bytes }) => sum + bytes, 0);
     for (const { user } of taken) holds.add(user);
-    this.#declaresHolds = taken.length > 0;
-    this.#writing = ring.write(taken, oldest).then(
+    this.#declaresHolds = taken.length > 0 || oldest < ring.next;
+    this.#writing = ring.write(taken, oldest, waitingBytes).then(
       () => {
         this.#writing = undefined;
         for (const { written } of taken) written.resolve(true);

@@ -1,4 +1,3 @@
-import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { JOURNAL_BYTES } from "../../common/limits.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { type Random, randomInteger, type Scheduler } from "../../common/ports.ts";
@@ -29,8 +28,6 @@ interface JournalPlace {
   /** The hard state of the data directory, which says whether a journal must exist. */
   readonly hardState: HardStateStore;
   readonly space: DirectorySpace;
-  /** Returns the cluster version that this disk has recorded. It decides the layout. */
-  readonly clusterVersion: () => number;
 }
 
 /** Creates and deletes the journal that all logs of a node share. They also work without it. */
@@ -57,12 +54,11 @@ export class NodeJournal {
   async start(options: JournalOptions): Promise<boolean> {
     if (this.#writer !== undefined) return true;
     const { scheduler, random, bytes = JOURNAL_BYTES, failed } = options;
-    const { fileSystem, hardState, space, stored, clusterVersion } = this.#place;
+    const { fileSystem, hardState, space, stored } = this.#place;
     await this.#remove();
     if (!(await space.hasRoomFor(bytes))) return false;
     const journalId = randomInteger(random, 1, MAX_JOURNAL_ID);
-    const layout = clusterVersion() >= SINCE_VERSION.distantCopies ? "distant" : "adjacent";
-    const ring = await JournalRing.create(fileSystem, stored.path, journalId, bytes, layout).catch(
+    const ring = await JournalRing.create(fileSystem, stored.path, journalId, bytes).catch(
       (thrown: unknown) => {
         if (!isNoRoom(thrown)) throw thrown;
       },
@@ -72,7 +68,7 @@ export class NodeJournal {
       await this.#remove();
       return false;
     }
-    await hardState.update({ journalId, distantCopies: layout === "distant" });
+    await hardState.update({ journalId });
     this.#writer = new JournalWriter(ring, scheduler, failed);
     return true;
   }

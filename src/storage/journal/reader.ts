@@ -10,7 +10,6 @@ import {
   SLOT_HEADER_BYTES,
   type SlotHeader,
   slotsFor,
-  strideOf,
 } from "./format.ts";
 import {
   ABSENT_JOURNAL,
@@ -132,29 +131,18 @@ async function* slotsOf(file: File, newest: SlotHeader, end: number): AsyncItera
   const { slots, oldest } = newest;
   for (let sequence = oldest; sequence < end; ) {
     const count = Math.min(PIECE_SLOTS, end - sequence, slots - (sequence % slots));
-    const [first, second] = copiesOf(newest, sequence);
-    const firsts = await readCopies(file, newest, first, count);
-    const seconds = await readCopies(file, newest, second, count);
-    for (let at = 0; at < count; at++, sequence++)
-      yield { copy: newerOf(firsts[at], seconds[at]), position: copiesOf(newest, sequence)[0] };
+    const [start] = copiesOf(newest, sequence);
+    const piece = await readAt(file, start, count * SLOT_BYTES);
+    const copyAt = (position: number): Copy | undefined => {
+      const bytes = piece.subarray(position - start, position - start + JOURNAL_COPY_BYTES);
+      const header = headerAt(bytes, position);
+      return header?.id === newest.id ? { header, position, bytes } : undefined;
+    };
+    for (let at = 0; at < count; at++, sequence++) {
+      const [first, second] = copiesOf(newest, sequence);
+      yield { copy: newerOf(copyAt(first), copyAt(second)), position: first };
+    }
   }
-}
-
-/** Reads one copy each of `count` consecutive slots. A bad copy is undefined. */
-async function readCopies(
-  file: File,
-  { id, layout }: SlotHeader,
-  start: number,
-  count: number,
-): Promise<readonly (Copy | undefined)[]> {
-  const stride = strideOf(layout);
-  const piece = await readAt(file, start, (count - 1) * stride + JOURNAL_COPY_BYTES);
-  return Array.from({ length: count }, (_, at) => {
-    const bytes = piece.subarray(at * stride, at * stride + JOURNAL_COPY_BYTES);
-    const position = start + at * stride;
-    const header = headerAt(bytes, position);
-    return header?.id === id ? { header, position, bytes } : undefined;
-  });
 }
 
 function newerOf(first: Copy | undefined, second: Copy | undefined): Copy | undefined {

@@ -3,20 +3,20 @@ import type { File, FileSystem } from "../disk/file-system.ts";
 import { directoryOf } from "../disk/layout.ts";
 import {
   BLANK_COPY,
-  copiesOf,
   encodeGroups,
   encodeSlot,
   type Group,
-  type JournalLayout,
-  type JournalShape,
   maxRecordSlots,
   PART_BYTES,
   SLOT_BYTES,
   slotsFor,
-  strideOf,
 } from "./format.ts";
 
 const BLANKS_BYTES = 1 << 20;
+/** A smaller announcement would expose shorter corruption, but more groups would need two syncs. */
+const MIN_ANNOUNCED_SLOTS = 4;
+/** An announcement allows twice the size of the largest of this many records. */
+const RECENT_RECORDS = 16;
 
 /** Writes records into the slots of the journal's file. After the last slot comes the first. */
 export class JournalRing {
@@ -25,22 +25,24 @@ export class JournalRing {
   /** The largest record always fits while at most this many slots are in use. */
   readonly capacity: number;
   readonly #file: File;
-  readonly #shape: JournalShape;
+  readonly #slots: number;
   readonly #maxRecordSlots: number;
   readonly #record: Buffer;
   readonly #encoded: Buffer;
+  /** The sizes of the latest records, in slots. */
+  readonly #recent: number[] = [];
+  #announcedSlots = 1;
   #next = 0;
 
-  private constructor(file: File, id: number, shape: JournalShape) {
-    const { slots } = shape;
+  private constructor(file: File, id: number, slots: number) {
     this.id = id;
     this.#file = file;
-    this.#shape = shape;
+    this.#slots = slots;
     this.#maxRecordSlots = maxRecordSlots(slots);
     this.maxRecordBytes = this.#maxRecordSlots * PART_BYTES;
     this.capacity = slots - 2 * this.#maxRecordSlots;
     this.#record = Buffer.alloc(this.maxRecordBytes);
-    this.#encoded = Buffer.alloc(this.#maxRecordSlots * strideOf(shape.layout));
+    this.#encoded = Buffer.alloc(this.#maxRecordSlots * SLOT_BYTES);
   }
 
   /**
@@ -52,7 +54,6 @@ export class JournalRing {
     path: string,
     id: number,
     bytes: number,
-    layout: JournalLayout,
   ): Promise<JournalRing> {
     const slots = bytes / SLOT_BYTES;
     assert(
@@ -66,7 +67,7 @@ export class JournalRing {
         blanks.subarray(0, bytes - at * blanks.length),
       );
       await file.writeAndSync(pieces, 0);
-      const ring = new JournalRing(file, id, { layout, slots });
+      const ring = new JournalRing(file, id, slots);
       await ring.write([], 0);
       await fileSystem.syncDirectory(directoryOf(path));
       return ring;
@@ -87,34 +88,46 @@ export class JournalRing {
    * record before it has declared free, and recovery does not take them for lost ones.
    */
   room(oldest: number): number {
-    const free = this.#shape.slots - (this.#next - oldest) - this.#maxRecordSlots;
+    const free = this.#slots - (this.#next - oldest) - this.#maxRecordSlots;
     return Math.min(free * PART_BYTES, this.maxRecordBytes);
   }
 
-  /** Writes one record, and resolves when it is durable. Calls must not overlap. */
-  async write(groups: readonly Group[], oldest: number): Promise<void> {
-    const { id } = this;
-    const { layout, slots } = this.#shape;
-    const stride = strideOf(layout);
-    const recordBytes = encodeGroups(this.#record, groups);
-    const count = slotsFor(recordBytes);
-    const first = this.#next % slots;
-    for (let part = 0; part < count; part++) {
-      const header = { layout, id, sequence: this.#next++, oldest, slots, recordBytes, part };
-      encodeSlot(this.#encoded.subarray(part * stride), header, this.#record);
-    }
-    const bytes = count * stride;
-    const beforeEnd = Math.min(count, slots - first) * stride;
-    await this.#writeSlots(first, this.#encoded.subarray(0, beforeEnd));
-    if (beforeEnd < bytes) await this.#writeSlots(0, this.#encoded.subarray(beforeEnd, bytes));
+  /** The newest record has announced that the next one has at most this many bytes. */
+  get announcedBytes(): number {
+    return this.#announcedSlots * PART_BYTES;
   }
 
-  #writeSlots(first: number, encoded: Buffer): Promise<void> {
-    const copies = copiesOf(this.#shape, first);
-    return this.#file.writeAndSync(
-      [encoded],
-      this.#shape.layout === "distant" ? copies : copies[0],
-    );
+  /**
+   * Writes one record, and resolves when it is durable. Calls must not overlap.
+   * @param waitingBytes The size of the groups that already wait for the next record.
+   */
+  async write(groups: readonly Group[], oldest: number, waitingBytes = 0): Promise<void> {
+    const { id } = this;
+    const slots = this.#slots;
+    const recordBytes = encodeGroups(this.#record, groups);
+    const count = slotsFor(recordBytes);
+    assert(count <= this.#announcedSlots, "a record is no larger than was announced");
+    const nextSlots = this.#announce(count, slotsFor(waitingBytes));
+    const position = (this.#next % slots) * SLOT_BYTES;
+    for (let part = 0; part < count; part++) {
+      const header = { id, sequence: this.#next++, oldest, slots, recordBytes, part, nextSlots };
+      encodeSlot(this.#encoded.subarray(part * SLOT_BYTES), header, this.#record);
+    }
+    const bytes = count * SLOT_BYTES;
+    const beforeEnd = Math.min(bytes, slots * SLOT_BYTES - position);
+    await this.#file.writeAndSync([this.#encoded.subarray(0, beforeEnd)], position);
+    if (beforeEnd < bytes)
+      await this.#file.writeAndSync([this.#encoded.subarray(beforeEnd, bytes)], 0);
+  }
+
+  /** Limits the next record. Recovery knows that no torn write has destroyed more than that. */
+  #announce(recordSlots: number, waitingSlots: number): number {
+    this.#recent.push(recordSlots);
+    if (this.#recent.length > RECENT_RECORDS) this.#recent.shift();
+    const expected = Math.max(waitingSlots, ...this.#recent);
+    const wanted = Math.max(MIN_ANNOUNCED_SLOTS, 2 * expected);
+    this.#announcedSlots = Math.min(wanted, this.#maxRecordSlots);
+    return this.#announcedSlots;
   }
 
   close(): Promise<void> {

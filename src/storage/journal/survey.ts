@@ -65,8 +65,8 @@ function foundIn(copy: Uint8Array, position: number): Found {
 
 /** Goes round the ring once, from the first slot of the newest record. */
 function slotsFromNewestRecord(newest: SlotHeader, copies: readonly Found[]): readonly SlotState[] {
-  // Earlier releases create the file with zeros instead of blank copies.
-  const beganAsZeros = newest.layout === "adjacent" && !copies.includes("blank");
+  // Earlier releases announce nothing, and create the file with zeros instead of blank copies.
+  const beganAsZeros = newest.nextSlots === 0;
   return Array.from({ length: Math.min(newest.slots, copies.length) }, (_, after) => {
     const sequence = newest.sequence - newest.part + after;
     const unused = beganAsZeros && sequence < newest.slots ? "zeros" : "blank";
@@ -90,12 +90,11 @@ function slotsFromNewestRecord(newest: SlotHeader, copies: readonly Found[]): re
 function judge(newest: SlotHeader, slots: readonly SlotState[]): Survey {
   const recordSlots = slotsFor(newest.recordBytes);
   const end = slots.findIndex(({ isWritten }) => !isWritten);
-  const reach = end < recordSlots ? recordSlots : recordSlots + maxRecordSlots(newest.slots);
+  const nextSlots = newest.nextSlots === 0 ? maxRecordSlots(newest.slots) : newest.nextSlots;
+  const reach = end < recordSlots ? recordSlots : recordSlots + nextSlots;
   const beyond = slots.slice(reach);
-  // An extent that covers two distant copies also covers one copy of every other slot.
-  const isWide = beyond.some(isDestroyed) || beyond.every(({ bad }) => bad.length > 0);
   const atEnd = slots[end];
-  const isEndLost = atEnd !== undefined && isDestroyed(atEnd) && isWide;
+  const isEndLost = atEnd !== undefined && isDestroyed(atEnd) && beyond.some(isDestroyed);
   const what = "more is corrupt than a torn write explains, and the newest records may be lost";
   return {
     newest,

@@ -9,7 +9,7 @@ import {
   runFileCell,
 } from "../../../src/sim/matrix/file-cell.ts";
 import { RestartedCluster } from "../../../src/sim/matrix/restarted-cluster.ts";
-import { JOURNAL_COPY_BYTES } from "../../../src/storage/journal/format.ts";
+import { SLOT_BYTES } from "../../../src/storage/journal/format.ts";
 
 let image: ClusterImage;
 
@@ -26,9 +26,7 @@ function newestRecord() {
 /** Whether the slot at this position has entries that are in no segment. */
 function isNeeded(position: number): boolean {
   const { sequence, oldest, slots } = newestRecord();
-  return (
-    (sequence + 2 * slots - Math.floor(position / JOURNAL_COPY_BYTES)) % slots <= sequence - oldest
-  );
+  return (sequence + slots - Math.floor(position / SLOT_BYTES)) % slots <= sequence - oldest;
 }
 
 function flips(twice: boolean, needed: boolean): readonly InflictedFault[] {
@@ -84,7 +82,7 @@ describe("a journal that three logs share", () => {
 
   it("fails the case in which a node starts without its newest entry", async () => {
     const { sequence, slots } = newestRecord();
-    const position = (sequence % slots) * JOURNAL_COPY_BYTES;
+    const position = (sequence % slots) * SLOT_BYTES;
     const fault = { kind: "flip", file: JOURNAL_PATH, position, twice: true } as const;
     expect((await runFileCell(image, fault, 1)).failure).toMatch(/^n1 has opened .* only up to/);
   });

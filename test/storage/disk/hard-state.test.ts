@@ -136,14 +136,14 @@ describe("a corrupt hard state file", () => {
   it("is refused and unchanged if it has a newer version", async () => {
     const disk = await votedDisk();
     const { encodeRecord } = await import("../../../src/storage/disk/paired-record.ts");
-    const newer = { ...HARD_STATE_FORMAT, version: 5, versionOf: () => 5 };
+    const newer = { ...HARD_STATE_FORMAT, version: 4, versionOf: () => 4 };
     const value = { record: (await open(disk.fork())).current, trusted: true };
     disk.put("d/hard-state.1", encodeRecord(newer, 99, value));
     const before = disk.files().map((file) => disk.readFile(file));
     await expect(open(disk)).rejects.toMatchObject({
       kind: "config",
       message: expect.stringMatching(
-        /hard-state\.1 has format version 5, and this program knows 4/,
+        /hard-state\.1 has format version 4, and this program knows 3/,
       ),
     });
     expect(disk.files().map((file) => disk.readFile(file))).toEqual(before);

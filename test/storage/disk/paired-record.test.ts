@@ -73,20 +73,6 @@ describe("a record file", () => {
     });
   });
 
-  it("keeps earlier releases out only while it names a journal with distant copies", () => {
-    const earlier = { ...HARD_STATE_FORMAT, version: 3 };
-    const naming = (journalId: number | undefined, distantCopies: boolean) => {
-      const record = { ...hardState.record, journalId, distantCopies };
-      return encodeRecord(HARD_STATE_FORMAT, 1, { record, trusted: true });
-    };
-    expect(decodeRecord(earlier, naming(7, true))).toEqual({ kind: "newer", version: 4 });
-    expect(decodeRecord(earlier, naming(7, false)).kind).toBe("valid");
-    expect(decodeRecord(earlier, naming(undefined, true)).kind).toBe("valid");
-    expect(decodeRecord(HARD_STATE_FORMAT, naming(7, true))).toMatchObject({
-      value: { record: { journalId: 7, distantCopies: true } },
-    });
-  });
-
   it("has room for the longest hard state with a node name of 40 letters", () => {
     const most = MAX_STORED_NUMBER;
     const segment = { baseOffset: Offset(most), firstIndex: LogIndex(most) };

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { ALL_LOST, SimDisk } from "../../../src/sim/disk/index.ts";
-import { JOURNAL_COPY_BYTES } from "../../../src/storage/journal/format.ts";
+import { SLOT_BYTES } from "../../../src/storage/journal/format.ts";
 import { withoutSync } from "../../support/altered-file-system.ts";
 import { sampledOutcomes } from "../../support/sample.ts";
 import { digestOf } from "../log/support/disk-digest.ts";
@@ -93,7 +93,21 @@ describe("a crash at any disk operation loses nothing of logs that share a journ
       for (let records = 0; records < 3; records++) await node.append(2000, DEFAULT, A, B);
     });
     const labels = disk.operations.slice(before).map(({ label }) => label);
-    expect(labels).toContain(`write data/journal 0+${JOURNAL_COPY_BYTES}`);
+    expect(labels).toContain(`write data/journal 0+${SLOT_BYTES}`);
+  });
+
+  it("when an empty record announces a group that is larger than the recent ones", async () => {
+    const disk = new SimDisk();
+    const node = await newNode(disk, [A, B], 64);
+    await node.append(100, DEFAULT, A, B);
+    const start = node.journal.ring.next * SLOT_BYTES;
+    const before = disk.operations.length;
+    await survivesEveryCrash(disk, node, () => node.append(18_000, A));
+    const labels = disk.operations.slice(before).map(({ label }) => label);
+    expect(labels.filter((label) => label.startsWith("write data/journal")).slice(0, 2)).toEqual([
+      `write data/journal ${start}+${SLOT_BYTES}`,
+      `write data/journal ${start + SLOT_BYTES}+${5 * SLOT_BYTES}`,
+    ]);
   });
 
   it("when a full journal has room again, and reuses the slots at once", async () => {

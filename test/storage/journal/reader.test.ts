@@ -6,13 +6,13 @@ import { EXTENT_FILLS, extentOf } from "../../../src/sim/disk/extents.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
 import {
   copiesOf,
+  decodeSlotHeader,
+  encodeSlot,
   JOURNAL_COPY_BYTES,
-  type JournalLayout,
-  type JournalShape,
   maxRecordSlots,
   PART_BYTES,
   SLOT_BYTES,
-  strideOf,
+  SLOT_HEADER_BYTES,
 } from "../../../src/storage/journal/format.ts";
 import { readJournal } from "../../../src/storage/journal/reader.ts";
 import { endBehind, missingEntries } from "../../../src/storage/journal/replay.ts";
@@ -23,20 +23,24 @@ import { bytesOf, data, LARGE_SEGMENTS } from "../log/support/log-bench.ts";
 
 const PATH = "data/journal";
 const SLOTS = 32;
+/** A record may have 16 slots in a journal of this size. */
+const MANY_SLOTS = 128;
+/** What small records announce. */
+const REACH = 4;
 const ORDERS = "1-00000000000000aa";
 
 let disk: SimDisk;
-let shape: JournalShape;
+let shape: { readonly slots: number };
 let ring: JournalRing;
 /** Entries 1 to 4 are in the segment. */
 let segment: readonly Frame[];
 
-async function create(layout: JournalLayout) {
-  shape = { layout, slots: SLOTS };
+async function create(slots: number) {
+  shape = { slots };
   disk = new SimDisk();
   const fileSystem = disk.mount();
   await fileSystem.makeDirectory("data");
-  ring = await JournalRing.create(fileSystem, PATH, 7, SLOTS * SLOT_BYTES, layout);
+  ring = await JournalRing.create(fileSystem, PATH, 7, slots * SLOT_BYTES);
   const inputs = [1, 2, 3, 4].map((seed) => data(seed));
   segment = stampFrames(emptyTail(1), LARGE_SEGMENTS, Term(1), 1_000, inputs);
 }
@@ -100,56 +104,77 @@ function overwriteSlots(from: number, count: number, copy: Uint8Array) {
 describe.each(EXTENT_FILLS)("an extent of %s", (fill) => {
   const bytes = extentOf(fill, SLOTS * SLOT_BYTES, seededRandom(1));
   const copy = bytes.subarray(0, JOURNAL_COPY_BYTES);
-  const reach = maxRecordSlots(SLOTS);
 
   it.each([11, SLOTS + 3])("never loses one of %i slots silently", async (next) => {
-    await create("distant");
+    await create(SLOTS);
     await fillUpTo(next, 10);
     const intact = disk.readFile(PATH);
-    for (const copies of [1, 5, SLOTS, SLOTS + 1, SLOTS + 6, 2 * SLOTS - 1]) {
+    for (const copies of [1, 2 * REACH + 3, SLOTS, 2 * SLOTS - 1]) {
       const extent = bytes.subarray(0, copies * JOURNAL_COPY_BYTES);
       for (let at = 0; at + extent.length <= intact.length; at += JOURNAL_COPY_BYTES) {
         disk.patch(PATH, at, extent);
         const found = await readJournal(disk.mount(), PATH);
         const isRefused = !("groups" in found) || found.lost !== undefined;
         const outcome = isRefused ? "refused" : found.groups.get("")?.length;
-        expect(copies > SLOTS ? [10, "refused"] : [10], `${copies} at ${at}`).toContain(outcome);
+        expect(copies > 1 ? [10, "refused"] : [10], `${copies} at ${at}`).toContain(outcome);
         disk.patch(PATH, 0, intact);
       }
     }
   });
 
-  describe.each(["distant", "adjacent"] as const)("in both %s copies", (layout) => {
-    beforeEach(() => create(layout));
-
-    it.each([11, SLOTS - 1, SLOTS + 3])("is torn if one write at %i explains it", async (next) => {
+  describe.each([20, MANY_SLOTS - 1, MANY_SLOTS + 3])("near slot %i", (next) => {
+    beforeEach(async () => {
+      await create(MANY_SLOTS);
       await fillUpTo(next, 10);
-      overwriteSlots(next, reach, copy);
+    });
+
+    it.each([1, 3, 16])("is torn if it was announced for %i waiting slots", async (waiting) => {
+      await ring.write([], next - 10, waiting * PART_BYTES);
+      expect(ring.announcedBytes).toBeGreaterThanOrEqual(waiting * PART_BYTES);
+      overwriteSlots(ring.next, ring.announcedBytes / PART_BYTES, copy);
       expect(await contents()).toMatchObject({ corruptCopies: [], lost: undefined });
       expect(await foundAfter(segment)).toHaveLength(10);
     });
 
-    it.each([11, SLOTS + 11])("is corrupt if it is longer, and ends at %i", async (next) => {
-      await fillUpTo(next, 10);
-      overwriteSlots(next - reach - 1, reach + 1, copy);
-      expect((await contents()).lost?.byte).toBe(copiesOf(shape, next - reach - 1)[0]);
+    it.each([REACH + 1, 8])("is corrupt if it takes %i small records", async (count) => {
+      overwriteSlots(next - count, count, copy);
+      expect((await contents()).lost?.byte).toBe(copiesOf(shape, next - count)[0]);
     });
   });
 });
 
-describe("the journal of a release that leaves zeros in unused slots", () => {
-  it("opens whole after a torn write", async () => {
-    await create("adjacent");
-    overwriteSlots(1, SLOTS - 1, new Uint8Array(JOURNAL_COPY_BYTES));
-    await fillUpTo(11, 10);
-    corruptBothCopies(11);
-    expect(await contents()).toMatchObject({ corruptCopies: [], lost: undefined });
-    expect(await foundAfter(segment)).toHaveLength(10);
+describe("an announcement", () => {
+  it("grows with a large record, and shrinks after many small ones", async () => {
+    await create(MANY_SLOTS);
+    await write(segment, after(segment, 1, 3, 3000));
+    expect(ring.announcedBytes).toBe(6 * PART_BYTES);
+    await fillUpTo(ring.next + 16, 1);
+    expect(ring.announcedBytes).toBe(REACH * PART_BYTES);
   });
 });
 
-describe.each(["distant", "adjacent"] as const)("a journal with %s copies", (layout) => {
-  beforeEach(() => create(layout));
+describe("the journal of a release that announces nothing and leaves zeros in unused slots", () => {
+  it("opens whole after the longest torn write, and no longer one", async () => {
+    await create(MANY_SLOTS);
+    await fillUpTo(11, 10);
+    for (let position = 0; position < MANY_SLOTS * SLOT_BYTES; position += SLOT_BYTES) {
+      const copy = Buffer.from(disk.readPart(PATH, position, JOURNAL_COPY_BYTES));
+      const header = decodeSlotHeader(copy);
+      const slot = Buffer.alloc(SLOT_BYTES);
+      if (header) encodeSlot(slot, { ...header, nextSlots: 0 }, copy.subarray(SLOT_HEADER_BYTES));
+      disk.patch(PATH, position, slot);
+    }
+    const end = 11 + maxRecordSlots(MANY_SLOTS);
+    for (let slot = 11; slot < end; slot++) corruptBothCopies(slot);
+    expect(await contents()).toMatchObject({ corruptCopies: [], lost: undefined });
+    expect(await foundAfter(segment)).toHaveLength(10);
+    corruptBothCopies(end);
+    expect((await contents()).lost?.byte).toBe(11 * SLOT_BYTES);
+  });
+});
+
+describe("a journal", () => {
+  beforeEach(() => create(SLOTS));
 
   it("does not take a misplaced newer copy for a slot that was reused", async () => {
     await fillUpTo(11, 10);
@@ -228,9 +253,7 @@ describe.each(["distant", "adjacent"] as const)("a journal with %s copies", (lay
     await write(segment, frames, ring.next);
     const found = missingEntries(endOf(segment), (await contents()).groups.get("") ?? []);
     expect(bytesOf(found.map(({ frame }) => frame))).toEqual(bytesOf(frames));
-    expect(found.map(({ position }) => Math.floor(position / strideOf(layout)))).toEqual([
-      31, 31, 0,
-    ]);
+    expect(found.map(({ position }) => Math.floor(position / SLOT_BYTES))).toEqual([31, 31, 0]);
   });
 
   it("keeps room for a record, whose torn write then destroys nothing needed", async () => {
@@ -253,7 +276,7 @@ describe.each(["distant", "adjacent"] as const)("a journal with %s copies", (lay
     await write(segment, first);
     await write(first, second);
     corruptBothCopies(1);
-    expect((await contents()).lost?.byte).toBe(strideOf(layout));
+    expect((await contents()).lost?.byte).toBe(SLOT_BYTES);
     await write(second, after(second, 1, 1), 2);
     expect((await contents()).lost).toBeUndefined();
   });

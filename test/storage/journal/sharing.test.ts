@@ -49,13 +49,12 @@ async function crashed(ids: readonly LogId[] = [A, B]) {
 }
 
 describe("the groups of many logs", () => {
-  it("share one write for each copy, and one sync", async () => {
+  it("share one write and one sync", async () => {
     const disk = new SimDisk();
     const node = await newNode(disk, MANY, 128);
     await node.append(20, ...MANY);
     const labels = await operationsOf(disk, () => node.append(20, DEFAULT, ...MANY));
     expect(labels.map((label) => label.split(" ", 2).join(" "))).toEqual([
-      "write data/journal",
       "write data/journal",
       "sync data/journal",
     ]);
@@ -68,7 +67,7 @@ describe("the groups of many logs", () => {
     await node.append(100, A, B);
     const resume = node.stall(/journal$/);
     for (const id of [A, B, DEFAULT]) await node.append(100, id);
-    expect(await operationsOf(disk, async () => resume())).toHaveLength(6);
+    expect(await operationsOf(disk, async () => resume())).toHaveLength(4);
     await node.settle();
   });
 

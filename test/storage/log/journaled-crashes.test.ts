@@ -16,7 +16,6 @@ import {
   PATIENT,
   readAll,
   Timers,
-  SMALL_JOURNAL_BYTES,
 } from "./support/log-bench.ts";
 import { expectRecovery, TrackedLog } from "./support/tracked-log.ts";
 import { rounds, SEED } from "../../support/seed.ts";
@@ -158,9 +157,9 @@ describe("a log with a journal", () => {
 
   it("halts when both copies of a group are corrupt and a newer one is not", async () => {
     const disk = await journaled(9);
-    for (const byte of [0, SMALL_JOURNAL_BYTES / 2]) disk.flip("data/journal", byte + 4196);
+    for (const byte of [100, 4196]) disk.flip("data/journal", 8192 + byte);
     await expect(openLog(disk.mount())).rejects.toThrow(
-      /journal: byte 4096: both copies of a record are corrupt/,
+      /journal: byte 8192: both copies of a record are corrupt/,
     );
   });
 

@@ -188,7 +188,7 @@ describe("`verify` agrees with a start of the node", () => {
       { kind: "missing", file: journal },
       { kind: "cut", file: journal, length: 9000 },
       // Each copy of the first group, one of the second group, and one that was never written.
-      ...[50, disk.readFile(journal).length / 2 + 50, 4096 + 50, 5 * 4096].map(
+      ...[50, 4096 + 50, 3 * 4096 + 50, 5 * 4096].map(
         (position) => ({ kind: "flip", file: journal, position }) as const,
       ),
     ];

@@ -261,7 +261,7 @@ describe("verify, on the journal that a killed node left", () => {
 
   it("calls one bad copy of the newest record torn", async () => {
     const disk = await killedDisk();
-    const byte = (newestSlot(disk)?.sequence ?? 0) * 4096;
+    const byte = (newestSlot(disk)?.sequence ?? 0) * 8192;
     disk.flip(JOURNAL, byte + 100);
     for (const path of ["data", JOURNAL]) {
       const found = await verify(disk, path);

@@ -1,5 +1,4 @@
 import { Term } from "../../../../src/common/brand.ts";
-import { CLUSTER_VERSION } from "../../../../src/common/cluster-version.ts";
 import type { FatalError } from "../../../../src/common/errors.ts";
 import type { EntryType, Frame, PayloadSealer } from "../../../../src/common/frame.ts";
 import { type Scheduler, seededRandom } from "../../../../src/common/ports.ts";
@@ -27,7 +26,6 @@ export const CLUSTER: ClusterIdentity = {
   clusterId: "c1",
   voters: [{ nodeId: "n1", diskId: "d1" }],
   formed: true,
-  initialVersion: CLUSTER_VERSION,
 };
 
 export const LOG = "data/log";

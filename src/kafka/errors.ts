@@ -1,4 +1,4 @@
-import type { ErrorCode } from "../common/errors.ts";
+import { type ErrorCode, FatalError } from "../common/errors.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import { isOwnError } from "../wire/call-network.ts";
 
@@ -100,5 +100,6 @@ export function kafkaCodeOf(thrown: unknown, log: LogApi): KafkaCode {
   if (isOwnError(thrown))
     return thrown.outcome === "unknown" ? "REQUEST_TIMED_OUT" : CODE_OF[thrown.code];
   log.unexpected(thrown);
-  return "UNKNOWN_SERVER_ERROR";
+  // Clients try again after a fault of the disk, which may pass, or move the leadership.
+  return thrown instanceof FatalError ? "KAFKA_STORAGE_ERROR" : "UNKNOWN_SERVER_ERROR";
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
-import { LogError } from "../../src/common/errors.ts";
+import { FatalError, LogError } from "../../src/common/errors.ts";
 import { DEFAULT_LOG } from "../../src/common/log-id.ts";
 import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
 import type { LogApi } from "../../src/runtime/node-api.ts";
@@ -121,6 +121,13 @@ describe("An unexpected exception", () => {
     expect(await cluster.result(client.producer().append("b"))).toMatchObject({ offset: 1 });
     expect(await cluster.result(client.offsets())).toMatchObject({ highWatermark: 2 });
     expect([cluster.host(log.nodeId).service?.pending.bytes, countOf(log)]).toEqual([0, 1]);
+  });
+
+  it("lets a Kafka client try again if the disk has failed a read", async () => {
+    const { cluster, log, kafka } = await started();
+    vi.spyOn(log.replica().reader, "read").mockRejectedValue(new FatalError("io", "cannot read"));
+    expect((await cluster.result(fetchFrom(kafka, 0))).error).toBe("KAFKA_STORAGE_ERROR");
+    expect(countOf(log)).toBe(1);
   });
 
   it("does not send a Kafka client to another leader", async () => {

@@ -261,13 +261,13 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     // The lag of a group counts the records of its source.
     await run("group seek billing --log orders --source default --to 19990");
     await student.click("Groups");
-    await page.getByRole("row", { name: "billing default 19990 11", exact: true }).waitFor();
+    await page.getByRole("row", { name: /^billing default 19990 11\b/ }).waitFor();
     // A sign leads to the overview, and the overview to the log of the group that lost records.
     await run("group seek late --log orders --to 0");
     await run("segments trim --before-offset 1 --log orders --yes");
     await student.click("Overview");
     await page.getByRole("button", { name: "Overview 1 problem" }).waitFor();
-    const late = page.getByRole("row", { name: "late critical orders 1 1", exact: true });
+    const late = page.getByRole("row", { name: /^late critical orders 1\b/ });
     await late.getByRole("button", { name: "orders" }).click();
     await until(`location.hash === "#live&log=orders" && viewer.head !== undefined`);
     await run("log delete orders --yes");

@@ -193,7 +193,7 @@ class NodeSide implements ServerDuplex<object, object> {
   #admit(request: object): object {
     const { served, service } = this.#connection.listener;
     const admitted = service.admit(request, this.#headers.clusterId);
-    if (admitted === request) served?.(this.#headers.name);
+    if (admitted === request) served?.(this.#headers.name, this.#headers.clusterId);
     return admitted;
   }
 

@@ -18,8 +18,8 @@ export interface Route {
 export interface Listener {
   readonly process: SimProcess;
   readonly service: NodeService;
-  /** Receives the name of each call whose request the node accepts. */
-  readonly served?: (name: string) => void;
+  /** Receives each call whose request the node accepts, with the cluster that it names. */
+  readonly served?: (name: string, clusterId: string | undefined) => void;
   /** Called when the node pauses a stream. It returns the function that ends the pause. */
   readonly paused?: (name: string) => () => void;
 }

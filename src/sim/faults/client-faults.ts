@@ -132,7 +132,9 @@ const START_MS = 1200;
 function answerInstead(injection: FaultInjection, other: Simulation, addresses: Addresses): void {
   const { random, simulation } = injection;
   const host = other.members[0] as SimHost;
-  const served = (name: string): void => {
+  const served = (name: string, clusterId: string | undefined): void => {
+    // A program that has met the other cluster first asks for its members while it connects.
+    if (name === "Members" && clusterId === other.clusterId) return;
     // Clients ask for the status to find out which cluster answers.
     if (name !== "Status")
       simulation.misdirected.push({ call: name, timeMs: simulation.time.nowMs });

@@ -397,15 +397,25 @@ export class CompactedLog {
     trail?: LookupTrail,
   ): Promise<{ readonly at: number; readonly frames: CompactedFrames } | undefined> {
     this.#checkManifestIsKnown();
-    for (let at = firstEndingAfter(files, from); at < files.length; at++) {
-      const file = files[at] as CompactedFile;
-      trail?.note("segment", `compacted segment ${at + 1} of ${files.length} ends after ${from}`);
-      const frames = await this.#using(file, (opened) =>
-        this.#reader.read(opened, file, from, maxBytes, undefined, trail),
-      );
-      if (frames !== undefined) return { at, frames };
+    const first = firstEndingAfter(files, from);
+    // The first file may end in a hole. A compaction must not delete the next one meanwhile.
+    let last = first + 1;
+    while (files[last]?.frameBytes === 0) last++;
+    const later = files.slice(first + 1, last + 1).map(({ name }) => name);
+    this.#files.pin(later);
+    try {
+      for (let at = first; at < files.length; at++) {
+        const file = files[at] as CompactedFile;
+        trail?.note("segment", `compacted segment ${at + 1} of ${files.length} ends after ${from}`);
+        const frames = await this.#using(file, (opened) =>
+          this.#reader.read(opened, file, from, maxBytes, undefined, trail),
+        );
+        if (frames !== undefined) return { at, frames };
+      }
+      return undefined;
+    } finally {
+      await this.#files.unpin(later);
     }
-    return undefined;
   }
 
   /** Reads `file` for an outside caller, and records any corruption that the read finds. */

@@ -1,6 +1,7 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { Offset } from "../../../src/common/brand.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
+import { CompactedLogReader } from "../../../src/storage/compaction/compacted-reader.ts";
 import {
   decodeManifest,
   deletionsDroppedTo,
@@ -13,6 +14,7 @@ import {
   openOn,
   orderTo,
   readAll,
+  recordsOfRun,
 } from "./support/compacted-log-bench.ts";
 import { SourceLog } from "./support/source-log.ts";
 
@@ -48,6 +50,22 @@ describe("the compacted log", () => {
       ["b", "2"],
     ]);
     expect(compacted.upTo).toEqual({ index: 4, nextOffset: 6 });
+  });
+
+  // Seed 12540003 of the mix `everything` found this.
+  it("reads past a hole at the end of a file while the next file is replaced", async () => {
+    const { disk, source, compacted } = await bench();
+    const overwrite = () => {
+      for (const key of "abcd") source.entry(put(key, "x".repeat(1500))).seal(disk);
+      return compactAll(compacted, source);
+    };
+    await overwrite();
+    const [, second] = compacted.segments();
+    using read = vi.spyOn(CompactedLogReader.prototype, "read");
+    read.mockImplementationOnce(() => overwrite().then(() => undefined));
+    const found = await compacted.read(0 as Offset, 1);
+    expect(offsets(recordsOfRun(found))).toEqual([second.baseOffset]);
+    expect(disk.files().filter((path) => path.endsWith(second.file))).toEqual([]);
   });
 
   it("serves the same records after a restart", async () => {

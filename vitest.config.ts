@@ -68,6 +68,7 @@ export default defineConfig({
     projects: [
       {
         extends: true,
+        plugins: [builtSource],
         test: {
           name: "short",
           include: ["test/**/*.test.ts"],

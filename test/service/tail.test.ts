@@ -152,14 +152,16 @@ describe("Tail", () => {
     const linearizable = observe(log.tail({}));
     const local = observe(log.tail({ consistency: "CONSISTENCY_LOCAL" }));
     await until(() => node.waiting === 2);
+    // The node also has a timer that looks for a lag.
+    const others = [...timers];
     node.healthy = false;
     node.changed();
     node.healthy = true;
     node.changed();
-    expect(timers).toHaveLength(0);
+    expect(timers).toEqual(others);
     node.healthy = false;
     node.changed();
-    timers[0]?.();
+    timers.at(-1)?.();
     expect(await linearizable.ended).toMatchObject({ code: "NO_QUORUM", retryable: true });
     expect(node.waiting).toBe(1);
     await service.close();

@@ -271,7 +271,7 @@ describe("a simulation of everything", () => {
       record.appends.some(({ client, offset }) => client.endsWith(".s") && offset !== undefined);
     let isFound = false;
     for (let seed = 1; seed <= 30 && !isFound; seed++) {
-      const { record } = await runSimulation({ ...DEFAULT_RUN, seed, faults: "everything" });
+      const { record } = await run(seed, "everything", { ...AS_THEN, logs: true, names: true });
       isFound = record.namedLogs?.logs.some(hasResults) === true;
     }
     expect(isFound).toBe(true);

@@ -20,8 +20,8 @@ class OnTerminal implements AsyncDisposable {
   readonly ended: Promise<unknown>;
   shown = "";
 
-  constructor(cwd: string, words: readonly string[]) {
-    const command = ["exec", process.execPath, BALSA, ...words].join(" ");
+  constructor(cwd: string, words: readonly string[], setUp = "") {
+    const command = [setUp, "exec", process.execPath, BALSA, ...words].join(" ");
     this.#script = spawn("script", ["-qefc", command, "/dev/null"], { cwd, stdio: "pipe" });
     this.#script.stdout?.on("data", (chunk: Buffer) => (this.shown += chunk.toString()));
     this.ended = once(this.#script, "close");
@@ -114,12 +114,13 @@ describe.runIf(process.platform === "linux")("on a stopped terminal (Ctrl-S)", (
     const input = Array.from({ length: 20_000 }, (_, at) => `record ${at}\n`).join("");
     expect(await node.balsa(["append"], { input })).toMatchObject({ code: 0 });
     const words = ["tail", "-o", "start", "-e", "--endpoints", node.address];
-    await using terminal = new OnTerminal(node.directory, words);
+    // A line end may get lost if Ctrl-S arrives while the terminal turns it into two characters.
+    await using terminal = new OnTerminal(node.directory, words, "stty -opost;");
     await terminal.shows("record 0");
     terminal.press(CTRL_S);
     await new Promise((resolve) => setTimeout(resolve, 100));
     terminal.press(CTRL_Q);
     await terminal.ended;
-    expect(terminal.shown.replaceAll("\r", "")).toContain(input);
+    expect(terminal.shown).toContain(input);
   });
 });

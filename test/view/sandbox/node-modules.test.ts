@@ -13,7 +13,9 @@ describe("the browser's replacements for Node's modules", () => {
     fc.assert(
       fc.property(bytes, fc.nat(0xffff_ffff), (data, seed) => {
         expect(zlib.crc32(data)).toBe(nodeZlib.crc32(data));
-        expect(zlib.crc32(data, seed)).toBe(nodeZlib.crc32(data, seed));
+        // Some versions of Node wrongly forget the seed if the input is empty.
+        const continued = data.length === 0 ? seed : nodeZlib.crc32(data, seed);
+        expect(zlib.crc32(data, seed)).toBe(continued);
       }),
     );
   });

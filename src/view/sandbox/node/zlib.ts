@@ -4,8 +4,6 @@ import { crc32Short } from "../../../common/crc32.ts";
 
 export function crc32(bytes: Uint8Array, seed = 0): number {
   const { buffer, byteOffset, length } = bytes;
-  // Node's crc32 also returns 0 for empty input, whatever the seed.
-  if (length === 0) return 0;
   return crc32Short(new DataView(buffer, byteOffset, length), 0, length, seed);
 }
 

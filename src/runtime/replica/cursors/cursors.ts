@@ -194,7 +194,7 @@ export class Cursors implements CursorsApi {
     const members = all
       .filter(({ topics }) => topics.includes(topic.name))
       .map(({ name }): GroupMemberInfo => ({ name, state: "subscribed" }));
-    // A running group keeps its position in a topic that it has given up, which is no fault.
+    // A running group keeps its position in a topic that it has given up, which is not a fault.
     return { members, isPresent: all.length > 0 };
   }
 

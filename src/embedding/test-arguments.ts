@@ -92,6 +92,13 @@ export function checkDuration(name: string, ms: number): void {
   });
 }
 
+export function checkShare(share: number): void {
+  if (typeof share === "number" && share > 0 && share <= 1) return;
+  throw new LogError("INVALID_ARGUMENT", `the share of a core is ${shownOption(share)}`, {
+    hint: "give a number above 0 and at most 1, such as 0.1 for a tenth; 1 ends the throttle",
+  });
+}
+
 export function checkCondition(condition: unknown): void {
   if (typeof condition === "function") return;
   throw new LogError("INVALID_ARGUMENT", "the condition is not a function", {

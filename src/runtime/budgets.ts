@@ -12,6 +12,7 @@ import { DEFAULT_REMOTE_CACHE_BYTES } from "../storage/remote/block-cache.ts";
 import { BusyLogs } from "./busy-logs.ts";
 import { InflightWindows } from "./inflight-windows.ts";
 import { LowDisk } from "./low-disk.ts";
+import { ProcessorWatch } from "./processor-watch.ts";
 import { JobBudget } from "./replica/queues/job-budget.ts";
 import { type KeyBudgets, keyBudgets } from "./replica/reads/key-budgets.ts";
 import { Scrubber } from "./scrubber.ts";
@@ -65,6 +66,7 @@ export class NodeBudgets {
   readonly remoteCache: Budget;
   readonly inflight: InflightWindows;
   readonly lowDisk: LowDisk;
+  readonly processor: ProcessorWatch;
   readonly tick: SharedTick;
   /** Undefined if scrubbing is turned off. */
   readonly scrubber: Scrubber | undefined;
@@ -84,6 +86,7 @@ export class NodeBudgets {
     this.storage = new StorageBudgets(fileSystem, this.busyLogs, limits);
     this.sharedDisk = sharedDisk(fileSystem, namedLogFiles, limits.syncs);
     this.remoteCache = new Budget(options.remoteCacheBytes ?? DEFAULT_REMOTE_CACHE_BYTES);
+    this.processor = new ProcessorWatch(clock, scheduler, options.heartbeatIntervalMs);
     this.tick = new SharedTick(clock, scheduler, options.heartbeatIntervalMs);
     this.inflight = new InflightWindows(clock, options.maxInflightBytes);
     this.scrubber =

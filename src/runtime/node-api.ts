@@ -5,6 +5,7 @@ import type { TraceEvent } from "../common/trace.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import type { SegmentStatus } from "../storage/types.ts";
 import type { MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
+import type { ProcessorLoad } from "./processor-watch.ts";
 import type { Problem } from "./problems.ts";
 import type { ReplicaApi, LogStatus } from "./replica/replica-api.ts";
 
@@ -85,6 +86,7 @@ export interface NodeApi {
   logs(): readonly LogApi[];
   readonly catalogue: CatalogueApi;
   readonly limits: NodeLimits;
+  readonly processor: ProcessorLoad;
   /** Returns why the cluster cannot rely on this node in every log, or undefined if it can. */
   whyNotReady(): string | undefined;
   /**

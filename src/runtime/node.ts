@@ -28,6 +28,7 @@ import { addNodeGauges, addReadinessGauges } from "./metrics/node-gauges.ts";
 import type { CatalogueApi, NodeApi, LogApi } from "./node-api.ts";
 import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
 import { type Problem, problemsOf } from "./problems.ts";
+import type { ProcessorLoad } from "./processor-watch.ts";
 import { whyNotReady } from "./readiness.ts";
 import type { Replica } from "./replica/replica.ts";
 
@@ -179,6 +180,7 @@ export class LogNode implements NodeApi {
       await directory.close();
       throw thrown;
     }
+    budgets.processor.start();
     const { incarnation } = directory.hardState.current;
     node.#context.tracer.trace("node.started", { incarnation });
     node.#joined = node.#join().catch(node.#context.fail);
@@ -220,6 +222,10 @@ export class LogNode implements NodeApi {
 
   get limits(): NodeLimits {
     return this.#context.budgets.limits;
+  }
+
+  get processor(): ProcessorLoad {
+    return this.#context.budgets.processor;
   }
 
   whyNotReady(): string | undefined {
@@ -454,6 +460,7 @@ export class LogNode implements NodeApi {
   #stop(error: LogError): void {
     this.#bootstrap.stop();
     this.#space.stop();
+    this.#context.budgets.processor.stop();
     this.#directory.journal.writer?.stop();
     this.#members.stop();
     this.#eraser.stop();

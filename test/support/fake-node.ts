@@ -49,6 +49,7 @@ const noNamedLogs = () => new LogError("UNAVAILABLE", "a fake node has only the 
  */
 export class FakeNode implements NodeApi, LogApi {
   limits = NODE_LIMITS;
+  processor = { delayMs: 0, isShort: false };
   readonly nodeId: NodeId;
   readonly id = DEFAULT_LOG.id;
   readonly name = DEFAULT_LOG.name;

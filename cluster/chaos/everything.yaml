@@ -10,6 +10,7 @@ faults:
   - { do: kill-all, for: 100ms-1s }
   - { do: pause, node: leader, for: 200ms-4s }
   - { do: pause, node: follower, for: 1s-5s }
+  - { do: throttle, node: any, for: 1s-5s, share: 0.02-0.3 }
   - { do: restart, node: any, for: 500ms-1s }
   - { do: transfer, node: follower, for: 100ms-1s }
   - { do: isolate, node: leader, for: 1s-5s }

@@ -34,6 +34,10 @@ export function prepareFault(
         begin: () => cluster.pause(target),
         end: () => cluster.resume(target),
       };
+    case "throttle": {
+      const { min, max } = plan.share;
+      return throttleFault(cluster, target, min + random.next() * (max - min));
+    }
     case "restart":
       return {
         nodes: [target],
@@ -79,6 +83,15 @@ function killFault(cluster: ChaosCluster, nodes: readonly NodeId[]): PreparedFau
     facts: { stopped: nodes },
     begin: async () => void (await Promise.all(nodes.map((nodeId) => cluster.kill(nodeId)))),
     end: async () => void (await Promise.all(nodes.map(async (nodeId) => cluster.start(nodeId)))),
+  };
+}
+
+function throttleFault(cluster: ChaosCluster, node: NodeId, share: number): PreparedFault {
+  return {
+    nodes: [node],
+    facts: { hinders: true },
+    begin: async () => cluster.throttle?.(node, share),
+    end: async () => cluster.throttle?.(node, 1),
   };
 }
 

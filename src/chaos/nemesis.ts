@@ -116,6 +116,7 @@ export class Nemesis {
 export function possibleFaults(cluster: ChaosCluster, { faults }: Scenario): readonly FaultPlan[] {
   const can = {
     processes: true,
+    processors: cluster.throttle !== undefined,
     links: cluster.links !== undefined,
     disks: cluster.disks !== undefined,
   };

@@ -4,6 +4,7 @@ import type { NodeId } from "../common/brand.ts";
 import { parseObject } from "../sim/campaign/trace-file.ts";
 import { driverMs, type UnexpectedExit } from "./cluster.ts";
 import type { Reaper } from "./reaper.ts";
+import { Throttle } from "./throttle.ts";
 
 /** An error message quotes at most this many of the last lines of a node. */
 const QUOTED_LINES = 12;
@@ -39,6 +40,8 @@ export class NodeProcess {
   #readTo: number;
   #isEnding = false;
   #isPaused = false;
+  #share = 1;
+  #throttle: Throttle | undefined;
 
   constructor(nodeId: NodeId, outputPath: string, command: NodeCommand, reaper: Reaper) {
     const { args, env, detached } = command;
@@ -60,6 +63,8 @@ export class NodeProcess {
     this.#ended = new Promise((resolve) => {
       const over = (code: number | null, reason: string): void => {
         this.isRunning = false;
+        // The system may give its number to another process.
+        this.#throttle?.end();
         if (!this.#isEnding) this.ownExit = this.#describeExit(nodeId, code, reason);
         resolve(code);
       };
@@ -87,10 +92,17 @@ export class NodeProcess {
 
   setPaused(isPaused: boolean): void {
     this.#isPaused = isPaused;
-    this.#child.kill(isPaused ? "SIGSTOP" : "SIGCONT");
+    this.#schedule();
   }
 
-  /** Resolves when the process has ended. A paused process is resumed, so that it gets SIGTERM. */
+  /** Gives the process this share of the time while it is not paused. */
+  setShare(share: number): void {
+    if (share === this.#share) return;
+    this.#share = share;
+    this.#schedule();
+  }
+
+  /** Resolves when the process has ended. A pause or a throttle ends, so that SIGTERM works. */
   async end(signal: "SIGKILL" | "SIGTERM"): Promise<void> {
     this.#isEnding = true;
     this.#child.kill(signal);
@@ -117,6 +129,14 @@ export class NodeProcess {
     const bytes = readFrom(this.#outputPath, this.#readTo);
     this.#readTo += bytes.lastIndexOf("\n") + 1;
     return linesOf(bytes);
+  }
+
+  #schedule(): void {
+    this.#throttle?.end();
+    this.#child.kill(this.#isPaused ? "SIGSTOP" : "SIGCONT");
+    const { pid } = this;
+    const isThrottled = pid !== undefined && this.isUp && !this.#isPaused && this.#share < 1;
+    this.#throttle = isThrottled ? new Throttle(pid, this.#share) : undefined;
   }
 
   #lines(): readonly string[] {

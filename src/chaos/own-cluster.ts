@@ -69,6 +69,8 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
   readonly #ports: number[] = [];
   /** The newest process of each node. */
   readonly #processes = new Map<NodeId, NodeProcess>();
+  /** A share belongs to the node, so each of its processes gets it. */
+  readonly #shares = new Map<NodeId, number>();
   readonly #earlierExits: NodeExit[] = [];
   readonly #trace = new NodeTrace();
   readonly #closed = new AbortController();
@@ -171,6 +173,7 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
     const { outputPath } = this.node(nodeId);
     const command = this.#commandOf(nodeId, program);
     this.#processes.set(nodeId, new NodeProcess(nodeId, outputPath, command, this.#reaper));
+    this.process(nodeId).setShare(this.#shares.get(nodeId) ?? 1);
   }
 
   /** Starts the nodes that are down, and resolves when all listen and have a leader. */
@@ -248,6 +251,11 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
 
   async resume(nodeId: NodeId): Promise<void> {
     this.process(nodeId).setPaused(false);
+  }
+
+  throttle(nodeId: NodeId, share: number): void {
+    this.#shares.set(nodeId, share);
+    this.#processes.get(nodeId)?.setShare(share);
   }
 
   /** Deletes the data directory of a node that is down. */

@@ -9,13 +9,14 @@ import { InvalidValue, parseDurationMs, quoted } from "../runtime/config/quantit
 import { parseYamlAs } from "../runtime/config/yaml-file.ts";
 
 /** What the driver must control for a fault to be possible. */
-type FaultNeed = "processes" | "links" | "disks";
+type FaultNeed = "processes" | "processors" | "links" | "disks";
 
 /** Every fault, with what it needs and what it does. */
 export const FAULTS = {
   kill: { need: "processes", means: "SIGKILL; started again at the end" },
   "kill-all": { need: "processes", means: "SIGKILL of every node at once; all started again" },
   pause: { need: "processes", means: "SIGSTOP; SIGCONT at the end" },
+  throttle: { need: "processors", means: "the node gets only a share of a core" },
   restart: { need: "processes", means: "stopped gracefully, started again at once" },
   transfer: { need: "processes", means: "the leader hands over to the node" },
   remove: { need: "processes", means: "no member any more, so its process ends; then added again" },
@@ -49,6 +50,8 @@ export interface FaultPlan {
   readonly lasts: RangeMs;
   /** The delay, for `delay` and `slow-sync`. */
   readonly by: RangeMs;
+  /** The share of a core, for `throttle`. */
+  readonly share: { readonly min: number; readonly max: number };
 }
 
 export interface Scenario {
@@ -66,6 +69,7 @@ export interface Scenario {
 
 const NAMES = Object.keys(FAULTS) as [FaultName, ...FaultName[]];
 const DEFAULT_BY = "50ms-300ms";
+const DEFAULT_SHARE = "0.05-0.3";
 
 const range = z
   .string("needs a time such as 2s or 500ms-3s")
@@ -79,14 +83,26 @@ const range = z
     }
   });
 
+const NO_SHARE = "needs a share of a core above 0 and at most 1, such as 0.1 or 0.05-0.3";
+
+const shares = z
+  .string(NO_SHARE)
+  .regex(/^[\d.]+(-[\d.]+)?$/, NO_SHARE)
+  .transform((text) => {
+    const [min = 0, max = min] = text.split("-").map(Number);
+    return { min, max };
+  })
+  .refine(({ min, max }) => min > 0 && min <= max && max <= 1, NO_SHARE);
+
 const faultSchema = z.strictObject(
   {
     do: z.enum(NAMES, "needs the name of a fault"),
     node: z.enum(["leader", "follower", "any"], "is leader, follower or any").default("any"),
     for: range,
     by: range.prefault(DEFAULT_BY),
+    share: shares.prefault(DEFAULT_SHARE),
   },
-  "a fault has the keys do, node, for and by",
+  "a fault has the keys do, node, for, by and share",
 );
 
 const NO_LOGS = "is a number from 0 to 9";

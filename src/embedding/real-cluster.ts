@@ -9,7 +9,7 @@ import { type Client, CLIENT_SETTINGS } from "../client/log-client.ts";
 import { refuseOtherLog } from "../client/log-option.ts";
 import { refuseMistakes } from "../client/mistakes.ts";
 import { LogError } from "../common/errors.ts";
-import { REAL_FAULTS, type RealFault, RealFaults } from "./real-faults.ts";
+import { DEFAULT_FAULTS, REAL_FAULTS, type RealFault, RealFaults } from "./real-faults.ts";
 import type { StateCallOptions } from "./replicated-state.ts";
 import {
   checkCalm,
@@ -18,6 +18,7 @@ import {
   checkDuration,
   checkFaults,
   checkNode,
+  checkShare,
   checkUp,
   DEFAULT_TIMEOUT_MS,
   groupNumbers,
@@ -67,6 +68,7 @@ export class RealCluster implements AsyncDisposable {
   readonly #clients: Client[] = [];
   /** The nodes that the test itself has killed or paused. */
   readonly #held = new Set<string>();
+  readonly #throttled = new Set<string>();
   readonly #injected: string[] = [];
   /** What each node had printed when the cluster was closed. */
   readonly #lastOutputs = new Map<string, string>();
@@ -215,6 +217,18 @@ export class RealCluster implements AsyncDisposable {
   }
 
   /**
+   * Gives the node only this share of a core, above 0 and at most 1. As the limit of a container
+   * does, it lasts through pauses and restarts. A share of 1 ends it.
+   */
+  throttle(node: string, share: number): void {
+    this.#process(node);
+    checkShare(share);
+    if (share < 1) this.#throttled.add(node);
+    else this.#throttled.delete(node);
+    this.#own.throttle(node, share);
+  }
+
+  /**
    * Cuts all links between nodes of different groups. The nodes that are not listed form one more
    * group, so `partition(["n1"])` isolates n1. The test itself can still reach all nodes.
    */
@@ -265,14 +279,15 @@ export class RealCluster implements AsyncDisposable {
     return this.#process(node).isUp;
   }
 
-  /** Starts injecting random faults of the given kinds, by default of all kinds. */
-  startFaults(kinds: readonly RealFault[] = REAL_FAULTS): void {
+  /** Starts injecting random faults of the given kinds, by default of all but `throttle`. */
+  startFaults(kinds: readonly RealFault[] = DEFAULT_FAULTS): void {
     this.#checkOpen();
     checkFaults(kinds, REAL_FAULTS);
     checkCalm(this.#faults !== undefined);
     const seed = this.#seed + this.#injected.length;
     const log = (line: string): void => void this.#injected.push(line);
-    this.#faults = new RealFaults(this.#own, this.#held, kinds, seed, log);
+    const spared = { held: this.#held, throttled: this.#throttled };
+    this.#faults = new RealFaults(this.#own, spared, kinds, seed, log);
   }
 
   /**

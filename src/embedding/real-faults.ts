@@ -7,7 +7,7 @@ import { type FaultPlan, parseScenario, type Scenario } from "../chaos/scenario.
 import { CALM_MS, ROUND_MS } from "./test-faults.ts";
 
 /** A kind of random fault of real nodes. A cluster survives all of them, and a program must too. */
-export type RealFault = "kill" | "pause" | "network" | "disk";
+export type RealFault = "kill" | "pause" | "network" | "disk" | "throttle";
 
 /** A failed write only ends a node, as `kill` does, and a full disk fails a correct program. */
 const CHAOS_FAULTS: Readonly<Record<RealFault, readonly FaultPlan["do"][]>> = {
@@ -15,9 +15,19 @@ const CHAOS_FAULTS: Readonly<Record<RealFault, readonly FaultPlan["do"][]>> = {
   pause: ["pause"],
   network: ["isolate", "mute", "deaf", "ring", "delay", "reset"],
   disk: ["short-write", "hang", "slow-sync"],
+  throttle: ["throttle"],
 };
 
 export const REAL_FAULTS = Object.keys(CHAOS_FAULTS) as readonly RealFault[];
+/** A throttle comes only by name, so that existing tests keep their faults and their times. */
+export const DEFAULT_FAULTS: readonly RealFault[] = ["kill", "pause", "network", "disk"];
+
+/** The nodes to which the test itself has done something, which no random fault may undo. */
+export interface Spared {
+  /** The nodes that it has killed or paused. */
+  readonly held: ReadonlySet<string>;
+  readonly throttled: ReadonlySet<string>;
+}
 
 /** Injects the faults of `balsa chaos` in rounds, like the simulated cluster, until `stop`. */
 export class RealFaults {
@@ -25,18 +35,15 @@ export class RealFaults {
   readonly #stopped = new AbortController();
   readonly #done: Promise<void>;
 
-  /**
-   * @param held the nodes that the test itself has killed or paused, which stay as they are
-   * @param log receives a line for each fault that begins
-   */
+  /** @param log receives a line for each fault that begins */
   constructor(
     own: OwnCluster,
-    held: ReadonlySet<string>,
+    spared: Spared,
     kinds: readonly RealFault[],
     seed: number,
     log: (line: string) => void,
   ) {
-    this.#cluster = sparing(own, held);
+    this.#cluster = sparing(own, spared);
     this.#done = kinds.length === 0 ? Promise.resolve() : this.#run(scenarioOf(kinds), seed, log);
     // `stop` reports the error.
     this.#done.catch(() => undefined);
@@ -75,8 +82,8 @@ function scenarioOf(kinds: readonly RealFault[]): Scenario {
   return parseScenario("test", text, "cluster.startFaults()");
 }
 
-/** Returns a view of the cluster in which no fault changes the process of a node in `held`. */
-function sparing(own: OwnCluster, held: ReadonlySet<string>): ChaosCluster {
+/** Returns a view of the cluster in which no fault undoes what the test has done to a node. */
+function sparing(own: OwnCluster, { held, throttled }: Spared): ChaosCluster {
   const unlessHeld =
     (verb: "kill" | "start" | "restart" | "pause" | "resume") =>
     async (nodeId: string): Promise<void> => {
@@ -91,6 +98,9 @@ function sparing(own: OwnCluster, held: ReadonlySet<string>): ChaosCluster {
     restart: unlessHeld("restart"),
     pause: unlessHeld("pause"),
     resume: unlessHeld("resume"),
+    throttle: (nodeId, share) => {
+      if (!throttled.has(nodeId)) own.throttle(nodeId, share);
+    },
     leader: () => own.leader(),
     trace: () => own.trace(),
     unexpectedExits: () => own.unexpectedExits(),

@@ -21,6 +21,7 @@ describe("scenarios that come with Balsa", () => {
       "members",
       "partitions",
       "pauses",
+      "slow-processors",
     ]);
     for (const { summary } of listScenarios()) expect(summary).toMatch(/^[A-Z].{10,90}$/);
   });
@@ -52,6 +53,7 @@ describe("a scenario file", () => {
           node: "any",
           lasts: { minMs: 500, maxMs: 2000 },
           by: { minMs: 50, maxMs: 300 },
+          share: { min: 0.05, max: 0.3 },
         },
       ],
     });
@@ -63,6 +65,24 @@ describe("a scenario file", () => {
     writeFileSync(join(directory, "mine.yml"), MINIMAL);
     expect(findScenario(join(directory, "mine.yml"))).toEqual(parseScenario("mine", MINIMAL, ""));
   });
+
+  it.each([
+    ["0.1", { min: 0.1, max: 0.1 }],
+    ["0.02-1", { min: 0.02, max: 1 }],
+  ])("takes the share %s", (text, share) => {
+    const file = MINIMAL.replace("kill,", `throttle, share: ${text},`);
+    expect(parseScenario("mine", file, "mine.yaml").faults).toMatchObject([{ share }]);
+  });
+
+  it.each(["0", "1.5", "10%", "0.3-0.1", "0.1.2", "-0.1", "[1]"])(
+    "refuses the share %s",
+    (text) => {
+      const file = MINIMAL.replace("kill,", `throttle, share: ${text},`);
+      expect(() => parseScenario("mine", file, "mine.yaml")).toThrow(
+        /:5: faults.share.*such as 0.1/,
+      );
+    },
+  );
 
   it.each([
     ["an unknown fault", MINIMAL.replace("kill,", "explode,"), "mine.yaml:5: faults.do"],

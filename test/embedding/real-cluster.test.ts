@@ -2,6 +2,7 @@ import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { connect as connectSocket, createServer } from "node:net";
+import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { releasePorts, reservePorts } from "../../src/chaos/free-ports.ts";
 import { BALSA, OwnCluster } from "../../src/chaos/own-cluster.ts";
@@ -24,6 +25,30 @@ function listens(address: string): Promise<boolean> {
       () => false,
     )
     .finally(() => socket.destroy());
+}
+
+/** Blocks this thread while it asks the system whether the node's process is stopped. */
+function isStopped(cluster: RealCluster, node: string): boolean {
+  const lines = execFileSync("ps", ["-A", "-ww", "-o", "stat=,args="], { encoding: "utf8" });
+  const config = join(cluster.directory, `${node}.yaml`);
+  return lines.split("\n").some((line) => line.endsWith(config) && /^\s*T/.test(line));
+}
+
+/** Returns when the process has stopped and continued, without a turn of the event loop. */
+function waitForCycle(cluster: RealCluster, node: string): void {
+  const endMs = performance.now() + 120_000;
+  for (const wanted of [true, false, true])
+    while (isStopped(cluster, node) !== wanted) expect(performance.now()).toBeLessThan(endMs);
+}
+
+/** Returns whether the process was stopped or not, or both, in the time of several cycles. */
+async function statesOf(cluster: RealCluster, node: string): Promise<readonly boolean[]> {
+  const states = new Set<boolean>();
+  for (let look = 0; look < 8; look++) {
+    await cluster.sleep(30);
+    states.add(isStopped(cluster, node));
+  }
+  return [...states];
 }
 
 async function errorOf(call: () => unknown): Promise<unknown> {
@@ -119,6 +144,31 @@ describe("a cluster of three real nodes", () => {
     await cluster.restart(killed);
   });
 
+  it("throttles a node through a pause, a restart and random faults, until told", async () => {
+    expect(() => cluster.throttle("n4", 0.5)).toThrow("there is no node");
+    for (const share of [0, 1.5, Number.NaN, "0.5", undefined])
+      expect(() => cluster.throttle("n1", share as never)).toThrow("the share of a core is");
+    cluster.throttle("n1", 0.5);
+    waitForCycle(cluster, "n1");
+    cluster.pause("n1");
+    await eventually("n1 has stopped", () => isStopped(cluster, "n1"));
+    expect(await statesOf(cluster, "n1")).toEqual([true]);
+    cluster.resume("n1");
+    waitForCycle(cluster, "n1");
+    await cluster.kill("n1");
+    await cluster.restart("n1");
+    cluster.startFaults(["throttle"]);
+    await eventually(
+      "a random throttle",
+      () => isStopped(cluster, "n2") || isStopped(cluster, "n3"),
+    );
+    await cluster.stopFaults();
+    for (const node of ["n2", "n3"]) expect(await statesOf(cluster, node)).toEqual([false]);
+    waitForCycle(cluster, "n1");
+    cluster.throttle("n1", 1);
+    expect(await statesOf(cluster, "n1")).toEqual([false]);
+  });
+
   it("halts a node whose sync fails, and restarts it with a disk that works", async () => {
     cluster.failDisk("n2", "sync-error");
     await client.producer().append({ value: "y" });
@@ -150,6 +200,7 @@ describe("a cluster of three real nodes", () => {
 
   it("leaves no node, client or file when it closes", async () => {
     cluster.pause("n1");
+    cluster.throttle("n2", 0.01);
     cluster.startFaults();
     await Promise.all([cluster.close(), cluster.close()]);
     expect(cluster.output("n2")).toContain("EIO");
@@ -209,6 +260,7 @@ describe("a runner that does not close its cluster", () => {
   it.each([
     ["is killed while a node is paused", 'cluster.pause("n1"); process.kill(process.pid, 9)', null],
     ["ends while a disk hangs", 'await cluster.connect(); cluster.failDisk("n1", "hang")', 0],
+    ["ends while a node is throttled", 'cluster.throttle("n1", 1e-6); await cluster.sleep(300)', 0],
   ])("leaves nothing behind when it %s", async (_, end, exitCode) => {
     const program = `
       import { startCluster } from "balsa/testing";

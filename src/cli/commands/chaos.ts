@@ -192,7 +192,7 @@ async function runOnLocalCluster(
     throw new Failure(
       EXIT.invalidValue,
       "INVALID_ARGUMENT",
-      `${scenario.name} breaks links or disks: that is possible only on nodes of its own`,
+      `${scenario.name} breaks links, disks or CPUs: that is possible only on nodes of its own`,
       `balsa chaos run ${scenario.name} --own`,
     );
   const left: string[] = scenario.faults.flatMap((plan) =>

@@ -752,7 +752,9 @@ async function atMember<Answer>(
         throw new LogError("UNAVAILABLE", `the address of the leader ${leader} is not known`);
       }
       address = addressOf(members, member, leader);
-      return await ask(await context.binding.channel(address, signal), signal);
+      const answer = await ask(await context.binding.channel(address, signal), signal);
+      retries.accepted();
+      return answer;
     } catch (thrown) {
       const { binding } = context;
       const error =

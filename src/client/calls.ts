@@ -110,6 +110,7 @@ export async function callCluster<Name extends UnaryName>(
         const channel = await binding.channel(address, attempt.signal, isLocal);
         isSent = true;
         const answer = await channel.unary(name, request, attempt.signal, isChange);
+        retries.accepted();
         const isSlow = clock.nowMs() - startedMs > SLOW_READ_MS;
         if (isSlow && !isChange && !isLocal) endpoints.avoid(address);
         return answer;

@@ -17,8 +17,6 @@ interface Members {
   addresses: string[];
   /** The position in `addresses` of the member to read from. */
   next: number;
-  /** The logs in which searches for the leader are pausing, each with the number of searches. */
-  readonly pausing: Map<Endpoints, number>;
 }
 
 /**
@@ -39,8 +37,7 @@ export class Endpoints {
   /** `first` selects the endpoint to use first, so that clients spread over the members. */
   constructor(given: readonly string[], first: number, members?: Members) {
     this.given = given;
-    const next = first % given.length;
-    this.#members = members ?? { addresses: [...given], next, pausing: new Map() };
+    this.#members = members ?? { addresses: [...given], next: first % given.length };
   }
 
   /** Returns endpoints for another log, with the same members but a leader of its own. */
@@ -50,21 +47,6 @@ export class Endpoints {
 
   get addresses(): readonly string[] {
     return this.#members.addresses;
-  }
-
-  /** The number of the client's logs that wait to ask for their leader again. */
-  get logsWithoutLeader(): number {
-    return this.#members.pausing.size;
-  }
-
-  /** Counts this log in {@link logsWithoutLeader} until `pause` has ended. */
-  async withoutLeader(pause: Promise<unknown>): Promise<void> {
-    const { pausing } = this.#members;
-    pausing.set(this, (pausing.get(this) ?? 0) + 1);
-    await pause;
-    const left = (pausing.get(this) ?? 0) - 1;
-    if (left > 0) pausing.set(this, left);
-    else pausing.delete(this);
   }
 
   /** Replaces the addresses that were learned earlier. Addresses that remain keep their order. */

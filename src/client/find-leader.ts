@@ -1,12 +1,30 @@
 import { Scope } from "../common/scope.ts";
 import type { ClientContext } from "./calls.ts";
 import type { LeaderInfo } from "./endpoints.ts";
+import { MAX_BUDGET_WAIT_MS } from "./retries.ts";
 
 /** A node answers from memory, so one that takes longer is not worth waiting for. */
 const ASK_TIMEOUT_MS = 500;
 
-/** Asks one node whether it leads the log. A failed call counts as "no". */
+/**
+ * Asks one node whether it has replaced a silent leader. Slow leaders are silent too, in all their
+ * logs, so the question takes its turn in the budget of retries.
+ */
 export async function askIfLeader(
+  context: ClientContext,
+  address: string,
+  signal: AbortSignal,
+): Promise<LeaderInfo | undefined> {
+  const { binding, retryBudget } = context;
+  const request = { log: binding.name, isLasting: false, maxWaitMs: MAX_BUDGET_WAIT_MS };
+  await retryBudget.turn(request, signal);
+  const leader = signal.aborted ? undefined : await ask(context, address, signal);
+  if (leader !== undefined) retryBudget.succeeded();
+  return leader;
+}
+
+/** Asks one node whether it leads the log. A failed call counts as "no". */
+async function ask(
   { binding, scheduler }: ClientContext,
   address: string,
   signal: AbortSignal,
@@ -23,7 +41,7 @@ export async function askIfLeader(
 /** Asks all nodes, and sends later reads to the one that leads. Returns whether there is one. */
 export async function turnToLeader(context: ClientContext, signal: AbortSignal): Promise<boolean> {
   const addresses = [...context.endpoints.addresses];
-  const answers = await Promise.all(addresses.map((one) => askIfLeader(context, one, signal)));
+  const answers = await Promise.all(addresses.map((one) => ask(context, one, signal)));
   const newest = Math.max(...answers.map((answer) => answer?.term ?? 0));
   const leader = addresses.find((_, at) => answers[at]?.term === newest);
   if (leader !== undefined) context.endpoints.prefer(leader);

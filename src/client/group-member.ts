@@ -74,7 +74,8 @@ export class GroupMember {
     while (!left.aborted) {
       const { address } = retries;
       const startedMs = clock.nowMs();
-      const served = await this.#serve(address, left).catch((thrown) => LogError.from(thrown));
+      const serving = this.#serve(address, retries, left);
+      const served = await serving.catch((thrown) => LogError.from(thrown));
       if (left.aborted) return;
       const reason = binding.failed(address, served);
       if (this.#isActive || clock.nowMs() - startedMs > SETTLED_MS) retries.reset();
@@ -96,7 +97,7 @@ export class GroupMember {
   }
 
   /** Joins the group on one stream, and resolves with the reason when that stream ends. */
-  async #serve(address: string, left: AbortSignal): Promise<LogError> {
+  async #serve(address: string, retries: Retries, left: AbortSignal): Promise<LogError> {
     const { from = "start", leaseMs = DEFAULT_LEASE_MS, name, source } = this.#settings;
     const sourceId = source === this.#context ? undefined : await logIdOf(source, { signal: left });
     this.#first ??= await startOffset(source, from, { signal: left });
@@ -113,6 +114,7 @@ export class GroupMember {
       memberName: this.#context.processName,
     };
     const stream = new MemberStream(this.#context, address, channel, join, (opened) => {
+      retries.accepted();
       liveness.term = opened.term;
       if (!left.aborted) this.#activated(stream, opened);
     });

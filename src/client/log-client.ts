@@ -19,6 +19,7 @@ import { LogBinding } from "./log-binding.ts";
 import { createLogs, idIn, type LogOptions, type Logs } from "./logs.ts";
 import type { Names, Signatures } from "./mistakes.ts";
 import { isFinal, Retries, type RetryOptions, retryPolicy } from "./retries.ts";
+import { RetryBudget } from "./retry-budget.ts";
 
 /** The settings of a client that do not depend on its network. */
 export interface ClientSettings {
@@ -87,7 +88,13 @@ export async function openClient(
     network.close();
   };
   const binding = new ClusterBinding({ network, scheduler, endpoints, clusterId, end });
-  const shared = { endpoints, policy, closing: closing.signal, unanswered: { batches: 0 } };
+  const shared = {
+    endpoints,
+    policy,
+    retryBudget: new RetryBudget(ports.clock, scheduler),
+    closing: closing.signal,
+    unanswered: { batches: 0 },
+  };
   const learnMembers = (address: string): Promise<boolean> => learnMembersAt(context, address);
   const context = firstContext({ ...ports, ...shared, learnMembers }, binding);
   const news = new MemberNews();

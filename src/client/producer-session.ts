@@ -192,6 +192,7 @@ export class ProducerSession {
     void stream.ended.then((reason) => scope.end(reason));
     try {
       const opened = await this.#opened(stream);
+      retries.accepted();
       liveness.term = opened.term;
       this.#uploadsTo = address;
       this.#context.endpoints.leaderFound(address, { id: opened.leaderId, term: opened.term });

@@ -6,6 +6,7 @@ import { sleep, within } from "../common/scope.ts";
 import { shownOption } from "./append-arguments.ts";
 import type { Endpoints } from "./endpoints.ts";
 import type { LogBinding } from "./log-binding.ts";
+import type { RetryBudget } from "./retry-budget.ts";
 
 /** Options for retries. Each retry follows a random delay from 0 to a limit that doubles. */
 export interface RetryOptions {
@@ -122,6 +123,8 @@ export interface RetryContext {
   /** All calls to nodes go through this binding. */
   readonly binding: LogBinding;
   readonly policy: RetryPolicy;
+  /** All logs of the client share it. */
+  readonly retryBudget: RetryBudget;
   /** Asks a node for the addresses of the members, and resolves with whether it has answered. */
   readonly learnMembers: (address: string) => Promise<boolean>;
 }
@@ -142,11 +145,9 @@ const ELECTION_MS = 5000;
 const ELECTION_PAUSE_SHARE = 0.1;
 /** The limit of the pauses while that share is less. */
 const ELECTION_PAUSE_MS = 50;
-/**
- * Each log that lacks a leader adds this much to the limit. Otherwise the attempts of many logs
- * would take the processor from their elections.
- */
-const ELECTION_PAUSE_MS_PER_LOG = 4;
+/** A loop waits for the budget as long as it has failed so far, but within these limits. */
+const MIN_BUDGET_WAIT_MS = 1000;
+export const MAX_BUDGET_WAIT_MS = 5000;
 /** A leader that reports corruption for this long is not going to be replaced. */
 const HANDOVER_MS = 5000;
 /** A stream that lasts this long counts as served, so its failure starts a new series. */
@@ -171,6 +172,8 @@ export class Retries {
   /** The nodes whose latest answer was `CORRUPT`, each with the time of its first such answer. */
   readonly #corruptSinceMs = new Map<string, number>();
   #hasAskedForMembers = false;
+  /** True from a pause until a node serves the loop. */
+  #isRetrying = false;
 
   constructor(context: RetryContext, target: "leader" | "member", limits: RetryLimits = {}) {
     this.#context = context;
@@ -220,33 +223,44 @@ export class Retries {
     if (!explainsLess) this.#last = error;
     if (!policy.enabled || isFinal(error)) return error;
     if (isHopeless) return this.#last;
+    if (this.#patienceLeftMs > 0) return undefined;
     const waitedMs = nowMs - this.#waitsSinceMs;
-    if (waitedMs < (this.#limits.patienceMs ?? Number.POSITIVE_INFINITY)) return undefined;
     return gaveUp(new LogError("TIMEOUT", "no node serves the call"), this.#last, waitedMs);
   }
 
   /** Waits until the attempt after this error is due, or the signal aborts. Never rejects. */
   async pause({ retryAfterMs = 0 }: LogError, signal: AbortSignal): Promise<void> {
-    const { endpoints, learnMembers, scheduler } = this.#context;
+    const { binding, learnMembers, retryBudget, scheduler } = this.#context;
     const [corrupt] = this.#corruptSinceMs.keys();
     if (corrupt !== undefined && !this.#hasAskedForMembers) {
       // A new client knows only the endpoints that it was given.
       await within(signal, learnMembers(corrupt)).catch(() => undefined);
       this.#hasAskedForMembers = true;
     }
-    if (this.#isRedirected) return;
+    this.#isRetrying = true;
+    // A named leader is likely to serve the loop, so only the node's own wish delays the attempt.
+    if (this.#isRedirected && retryAfterMs === 0) return;
     const { maxPauseMs = Number.POSITIVE_INFINITY } = this.#limits;
-    const isElecting = this.#target === "leader" && this.#elapsedMs < ELECTION_MS;
-    const shortMs = Math.max(
-      ELECTION_PAUSE_MS,
-      ELECTION_PAUSE_SHARE * this.#elapsedMs,
-      ELECTION_PAUSE_MS_PER_LOG * endpoints.logsWithoutLeader,
-    );
+    const elapsedMs = this.#elapsedMs;
+    const isLasting = elapsedMs >= ELECTION_MS;
+    const isElecting = this.#target === "leader" && !isLasting;
+    const shortMs = Math.max(ELECTION_PAUSE_MS, ELECTION_PAUSE_SHARE * elapsedMs);
     const drawnMs = this.#backoff.next(isElecting ? Math.min(shortMs, maxPauseMs) : maxPauseMs);
     const pauseMs = Math.min(maxPauseMs, Math.max(drawnMs, retryAfterMs));
-    const paused = sleep(scheduler, pauseMs, signal).catch(() => undefined);
-    if (isElecting) void endpoints.withoutLeader(paused);
-    await paused;
+    await sleep(scheduler, pauseMs, signal).catch(() => undefined);
+    const maxWaitMs = Math.min(
+      Math.max(MIN_BUDGET_WAIT_MS, elapsedMs),
+      MAX_BUDGET_WAIT_MS,
+      maxPauseMs - pauseMs,
+      Math.max(0, this.#patienceLeftMs),
+    );
+    await retryBudget.turn({ log: binding.name, isLasting, maxWaitMs }, signal);
+  }
+
+  /** Records that a node has accepted an attempt. If that was a retry, other loops may follow. */
+  accepted(): void {
+    if (this.#isRetrying) this.#context.retryBudget.succeeded();
+    this.#isRetrying = false;
   }
 
   /** Begins a new series, because a node has served the loop. */
@@ -272,6 +286,12 @@ export class Retries {
 
   get #elapsedMs(): number {
     return this.#sinceMs === undefined ? 0 : this.#context.clock.nowMs() - this.#sinceMs;
+  }
+
+  get #patienceLeftMs(): number {
+    const nowMs = this.#context.clock.nowMs();
+    const { patienceMs = Number.POSITIVE_INFINITY } = this.#limits;
+    return patienceMs - (nowMs - (this.#waitsSinceMs ?? nowMs));
   }
 
   /** Turns the client away from a node, and returns whether the error names another leader. */

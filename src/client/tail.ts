@@ -269,6 +269,7 @@ export class TailIterator<V> implements Tail<V> {
       using untilEnd = this.#untilEndTime(signal);
       try {
         for await (const batch of this.#stream(address, untilEnd?.signal ?? signal, attempt)) {
+          retries.accepted();
           if (batch.length > 0) yield batch;
           if (this.#done) return;
         }

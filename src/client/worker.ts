@@ -184,6 +184,7 @@ export class Worker<V> {
 
   #accepted({ knowsVerdicts = false, queueId, workerId }: QueueJoined): void {
     this.#joined = { queueId, workerId };
+    this.#retries.accepted();
     this.#lastFailure = undefined;
     this.#outage?.end();
     this.#outage = undefined;

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { type AppendStream, LeaderLivenessCheck } from "../../src/client/append-stream.ts";
 import type { ClientContext } from "../../src/client/calls.ts";
+import { RetryBudget } from "../../src/client/retry-budget.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { type Client, codecs, connect, type Producer } from "../../src/index.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
@@ -100,7 +101,7 @@ describe("An append whose leader is silent", () => {
 });
 
 describe("LeaderLivenessCheck", () => {
-  it("asks another node only after waiting half a second for an answer", () => {
+  it("asks another node only after waiting half a second for an answer", async () => {
     vi.useFakeTimers();
     onTestFinished(() => void vi.useRealTimers());
     let asked = 0;
@@ -108,6 +109,7 @@ describe("LeaderLivenessCheck", () => {
       endpoints: { addresses: ["here", "there"] },
       clock: systemClock,
       scheduler: systemScheduler,
+      retryBudget: new RetryBudget(systemClock, systemScheduler),
       binding: {
         channel(address: string) {
           expect(address).toBe("there");
@@ -119,15 +121,15 @@ describe("LeaderLivenessCheck", () => {
     } as unknown as ClientContext;
     const stream = { address: "here", heardMs: 0, owesAnswer: false };
     using _ = new LeaderLivenessCheck(context, stream as unknown as AppendStream, 1);
-    const pass = () => vi.advanceTimersByTime(250);
-    for (let turn = 0; turn < 8; turn++) pass();
+    const pass = () => vi.advanceTimersByTimeAsync(250);
+    for (let turn = 0; turn < 8; turn++) await pass();
     stream.owesAnswer = true;
     for (let turn = 0; turn < 8; turn++) {
       stream.heardMs = performance.now();
-      pass();
+      await pass();
     }
     expect(asked).toBe(0);
-    pass();
+    await pass();
     expect(asked).toBe(1);
   });
 });

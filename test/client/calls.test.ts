@@ -1,4 +1,3 @@
-import { setMaxListeners } from "node:events";
 import { describe, expect, it } from "vitest";
 import { Backoff, Retries, retryPolicy } from "../../src/client/retries.ts";
 import { Endpoints } from "../../src/client/endpoints.ts";
@@ -89,10 +88,8 @@ describe("Backoff", () => {
 });
 
 describe("Retries", () => {
-  const newEndpoints = () => new Endpoints(["a:1"], 0);
-
   /** Returns the longest pause of a search for the leader that has taken this long. */
-  async function pauseAfter(elapsedMs, options = {}, limits = {}, endpoints = newEndpoints()) {
+  async function pauseAfter(elapsedMs, options = {}, limits = {}) {
     let [nowMs, pauseMs] = [0, 0];
     const after = (delayMs, run) => {
       pauseMs = delayMs;
@@ -101,7 +98,8 @@ describe("Retries", () => {
     };
     const context = {
       clock: { nowMs: () => nowMs },
-      endpoints,
+      binding: { name: "orders" },
+      retryBudget: { turn: () => undefined },
       scheduler: { after },
       random: { next: () => 0.9999 },
       policy: retryPolicy(options),
@@ -117,32 +115,6 @@ describe("Retries", () => {
   it("finds a leader at most a tenth late while many logs take turns for elections", async () => {
     const pauses = await Promise.all([0, 500, 1100, 3000, 60_000].map((ms) => pauseAfter(ms)));
     expect(pauses).toEqual([49, 49, 109, 299, 499]);
-  });
-
-  it("asks less often only while many logs of the client lack a leader", async () => {
-    const endpoints = newEndpoints();
-    const ended = new AbortController();
-    setMaxListeners(0, ended.signal);
-    const search = (log) => {
-      const retries = new Retries(
-        {
-          clock: { nowMs: () => 0 },
-          endpoints: log,
-          scheduler: { after: () => () => undefined },
-          random: seededRandom(1),
-          policy: retryPolicy({}),
-        },
-        "leader",
-      );
-      return retries.pause(new LogError("NO_QUORUM", "no leader is known"), ended.signal);
-    };
-    const logs = Array.from({ length: 80 }, () => endpoints.forLog());
-    // Two searches in one log count once.
-    const searches = [...logs, ...logs].map(search);
-    expect(await pauseAfter(0, {}, {}, endpoints)).toBe(319);
-    ended.abort();
-    await Promise.all(searches);
-    expect(await pauseAfter(0, {}, {}, endpoints)).toBe(49);
   });
 
   it("draws its pause below a worker's limit, so that workers do not retry in step", async () => {

@@ -35,6 +35,7 @@ import { checkIsGiven, checkSeekIsGiven, shownOption } from "./append-arguments.
 import {
   CALL_OPTIONS,
   callCluster,
+  callRetries,
   type CallOptions,
   type ClientContext,
   logIdOf,
@@ -46,7 +47,7 @@ import { sourceContext, storedSource } from "./group-source.ts";
 import type { Names as NamesOf, Signatures } from "./mistakes.ts";
 import { createQueueAdmin, QUEUE_SIGNATURES, type QueueAdmin } from "./queue-admin.ts";
 import { checkFrom, type From, FROM_NAMES, startOffset } from "./read-options.ts";
-import { mayPass, Retries } from "./retries.ts";
+import { mayPass } from "./retries.ts";
 
 /** A segment of one member, why it is still there, and when it will be deleted. */
 export type SegmentOutlook = WireSegmentOutlook;
@@ -734,7 +735,7 @@ async function atMember<Answer>(
 ): Promise<Answer> {
   using scope = openScope(context, options);
   const { signal } = scope;
-  const retries = new Retries(context, "member");
+  const retries = callRetries(context, "member", options);
   const request = { cluster: true, brief: true };
   const fetch = async (): Promise<readonly WireNodeStatus[]> =>
     (await callCluster(context, "read", "Status", request, { signal })).nodes;

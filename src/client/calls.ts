@@ -70,6 +70,20 @@ export function openScope(context: ClientContext, options?: CallOptions): Scope 
     : scope.limit(scheduler, options.timeoutMs);
 }
 
+/**
+ * Begins the attempts of a call in a scope from {@link openScope}. A slow link extends the default
+ * timeout only for an attempt that is under way. Attempts that fail have not waited for the link.
+ */
+export function callRetries(
+  context: ClientContext,
+  target: "leader" | "member",
+  options: CallOptions | null,
+): Retries {
+  return new Retries(context, target, {
+    patienceMs: options?.timeoutMs ?? context.policy.maxElapsedMs,
+  });
+}
+
 /** The client gives up on a member that does not answer a read in this time: it may be paused. */
 const READ_TIMEOUT_MS = 3000;
 /** After a linearizable read that took this long, the next one goes to another member. */
@@ -93,7 +107,7 @@ export async function callCluster<Name extends UnaryName>(
   const isLocal =
     name === "Status" || (request as Partial<OffsetsRequest>).consistency === "CONSISTENCY_LOCAL";
   using scope = openScope(context, options);
-  const retries = new Retries(context, isChange ? "leader" : "member");
+  const retries = callRetries(context, isChange ? "leader" : "member", options);
   /** True if an earlier attempt may have made the change. */
   let maybeDone = false;
   try {

@@ -60,13 +60,25 @@ export class Endpoints {
   }
 
   /** Returns the address of the leader if it is known, and otherwise that of any member. */
-  leaderOrNext(): string {
-    return this.#leaderAddress ?? this.anyMember();
+  leaderOrNext(except?: ReadonlySet<string>): string {
+    return this.#leaderAddress ?? this.anyMember(except);
   }
 
-  /** Returns a member to read from. It stays the same until the client turns to another. */
-  anyMember(): string {
-    return this.#members.addresses[this.#members.next] as string;
+  /**
+   * Returns a member to read from. It stays the same until the client turns to another.
+   * @param except the members to pass over, unless there is no other
+   */
+  anyMember(except?: ReadonlySet<string>): string {
+    const { addresses, next } = this.#members;
+    const present = addresses[next] as string;
+    if (except?.has(present) !== true) return present;
+    const inTurn = [...addresses.slice(next), ...addresses.slice(0, next)];
+    return inTurn.find((address) => !except.has(address)) ?? present;
+  }
+
+  /** Adds the address of a leader that a node has named. */
+  add(address: string): void {
+    if (!this.#members.addresses.includes(address)) this.#members.addresses.push(address);
   }
 
   /** Moves on to the next member after a failure at `address`. */
@@ -85,13 +97,15 @@ export class Endpoints {
    * @returns whether the error names another leader, which may be tried at once
    */
   leaderFailed(address: string, error: LogError): boolean {
-    if (LEADER_ERRORS.has(error.code)) return false;
+    if (LEADER_ERRORS.has(error.code)) {
+      this.#leaderAddress ??= address;
+      return false;
+    }
     const { leader } = error;
     const named = leader !== undefined && leader !== address && leader !== this.#leaderAddress;
     this.#leaderAddress = leader === address ? undefined : leader;
-    if (leader !== undefined && !this.#members.addresses.includes(leader))
-      this.#members.addresses.push(leader);
     if (leader === undefined) this.avoid(address);
+    else this.add(leader);
     return named;
   }
 

@@ -51,8 +51,10 @@ export class ProducerSession {
   #producerId: number;
   readonly #closing = new Scope();
   #lastFailure: LogError | undefined;
-  /** The address of the node that opened the latest stream. */
+  /** The address of the node that has opened the current stream. */
   #uploadsTo: string | undefined;
+  /** The time at which a slow link last delayed an earlier stream. */
+  #congestedMs = Number.NEGATIVE_INFINITY;
   /** True if the last stream ended because the leader temporarily accepts no appends. */
   #isRefused = false;
   /** True if the last stream was closed because it was idle. All its appends were answered. */
@@ -103,8 +105,11 @@ export class ProducerSession {
     const address = this.#uploadsTo;
     // Appends that the leader keeps refusing do not count as progress.
     const isStuck = this.#isRefused && this.#sender.stream?.acknowledged !== true;
-    if (address === undefined || isStuck) return Number.POSITIVE_INFINITY;
-    return this.#context.binding.congestion(address)();
+    if (isStuck) return Number.POSITIVE_INFINITY;
+    const { binding, clock } = this.#context;
+    // Without a stream, the bytes on the link are those of other calls.
+    if (address === undefined) return clock.nowMs() - this.#congestedMs;
+    return Math.min(clock.nowMs() - this.#congestedMs, binding.congestion(address)());
   }
 
   /**
@@ -214,6 +219,8 @@ export class ProducerSession {
     } catch (thrown) {
       return LogError.from(thrown);
     } finally {
+      this.#congestedMs = this.#context.clock.nowMs() - this.sinceCongested();
+      this.#uploadsTo = undefined;
       this.#sender.stream = undefined;
       if (stream.acknowledged) retries.reset();
       stream.cancel(new LogError("ABORTED", "the stream is not needed any more"));

@@ -1,7 +1,7 @@
 import { countHolding } from "../common/binary-search.ts";
 import { copyError, type ErrorCode, LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
-import type { Cancel } from "../common/ports.ts";
+import { type Cancel, MAX_EXTENSION_MS } from "../common/ports.ts";
 import { abortError, within } from "../common/scope.ts";
 import { checkAppendOptions, kindOf } from "./append-arguments.ts";
 import {
@@ -436,7 +436,8 @@ export class LogProducer<V> implements Producer<V> {
     const patientMs = nowMs - this.sinceCongested() + this.#context.policy.maxElapsedMs;
     for (const append of this.#buffer.unsettled()) {
       const { deadlineMs, isPatient } = append;
-      const dueMs = isPatient ? Math.max(deadlineMs, patientMs) : deadlineMs;
+      const latestMs = isPatient ? deadlineMs + MAX_EXTENSION_MS : deadlineMs;
+      const dueMs = Math.min(latestMs, Math.max(deadlineMs, patientMs));
       if (dueMs <= nowMs) this.#giveUp(append, error);
       else next = Math.min(next, dueMs);
     }

@@ -172,6 +172,13 @@ export class Retries {
   /** The nodes whose latest answer was `CORRUPT`, each with the time of its first such answer. */
   readonly #corruptSinceMs = new Map<string, number>();
   #hasAskedForMembers = false;
+  /**
+   * The nodes that have failed in this round. All loops of a client share its choice of a member,
+   * so without this, the others could send a loop back to the same node every time.
+   */
+  readonly #tried = new Set<string>();
+  /** The leader that a member has named when it refused a read. It needs no other node's answer. */
+  #named: string | undefined;
   /** True from a pause until a node serves the loop. */
   #isRetrying = false;
 
@@ -186,7 +193,8 @@ export class Retries {
   /** The node for the next attempt. */
   get address(): string {
     const { endpoints } = this.#context;
-    return this.#target === "leader" ? endpoints.leaderOrNext() : endpoints.anyMember();
+    if (this.#target === "leader") return endpoints.leaderOrNext(this.#tried);
+    return this.#named ?? endpoints.anyMember(this.#tried);
   }
 
   /** The failure that best explains why the attempts do not succeed. */
@@ -271,6 +279,8 @@ export class Retries {
     this.#isRedirected = false;
     this.#last = undefined;
     this.#corruptSinceMs.clear();
+    this.#tried.clear();
+    this.#named = undefined;
   }
 
   /** Restarts the time limit, because a node has accepted the loop, if only briefly. */
@@ -297,7 +307,12 @@ export class Retries {
   /** Turns the client away from a node, and returns whether the error names another leader. */
   #leave(address: string, error: LogError): boolean {
     const { endpoints } = this.#context;
+    const { leader } = error;
+    const tried = this.#tried.add(address);
+    if (leader !== undefined) endpoints.add(leader);
+    if (endpoints.addresses.every((one) => tried.has(one))) tried.clear();
     if (this.#target === "leader") return endpoints.leaderFailed(address, error);
+    this.#named = leader === undefined || tried.has(leader) ? undefined : leader;
     endpoints.avoid(address);
     return false;
   }

@@ -23,19 +23,32 @@ export interface Scheduler {
 /** Returns the milliseconds since a slow link last delayed calls, or Infinity if it never did. */
 export type SinceCongested = () => number;
 
-/** Calls `run` after `delayMs`, but not before the link has been free of congestion for as long. */
+/**
+ * A slow link extends a time limit by at most this long, because the bytes of other calls may fill
+ * the link forever. The largest batch needs nine minutes at 64 kbit/s.
+ */
+export const MAX_EXTENSION_MS: number = 15 * 60_000;
+
+/**
+ * Calls `run` after `delayMs`, but not before the link has been free of congestion for as long, or
+ * {@link MAX_EXTENSION_MS} have passed in addition.
+ * @param passedMs the part of `delayMs` that is already over
+ */
 export function afterCongestion(
   scheduler: Pick<Scheduler, "after">,
   delayMs: number,
   sinceCongested: SinceCongested | undefined,
   run: () => void,
+  passedMs = 0,
 ): Cancel {
+  let allowedMs = MAX_EXTENSION_MS;
   const look = (): void => {
-    const leftMs = delayMs - (sinceCongested?.() ?? Number.POSITIVE_INFINITY);
+    const leftMs = Math.min(allowedMs, delayMs - (sinceCongested?.() ?? Number.POSITIVE_INFINITY));
+    allowedMs -= leftMs;
     if (leftMs > 0) cancel = scheduler.after(leftMs, look);
     else run();
   };
-  let cancel = scheduler.after(delayMs, look);
+  let cancel = scheduler.after(delayMs - passedMs, look);
   return () => cancel();
 }
 

@@ -1,5 +1,5 @@
 import { LogError } from "./errors.ts";
-import type { Scheduler, SinceCongested } from "./ports.ts";
+import { afterCongestion, type Scheduler, type SinceCongested } from "./ports.ts";
 import { deferred } from "./promises.ts";
 
 /**
@@ -47,14 +47,11 @@ export class Scope {
    * @param sinceCongested if given, the time counts from the last congestion of this link
    */
   limit(scheduler: Scheduler, timeoutMs: number, sinceCongested?: SinceCongested): this {
-    const expire = (): void => {
-      const leftMs = timeoutMs - (sinceCongested?.() ?? Number.POSITIVE_INFINITY);
-      if (leftMs > 0) this.#cleanups.push(scheduler.after(leftMs, expire));
-      else this.end(new LogError("TIMEOUT", `no answer within ${Math.round(timeoutMs)} ms`));
-    };
-    const lastMs = timeoutMs / 4;
-    const cancel = scheduler.after(timeoutMs - lastMs, () =>
-      this.#cleanups.push(scheduler.after(lastMs, expire)),
+    const expire = (): void =>
+      this.end(new LogError("TIMEOUT", `no answer within ${Math.round(timeoutMs)} ms`));
+    const firstMs = timeoutMs - timeoutMs / 4;
+    const cancel = scheduler.after(firstMs, () =>
+      this.#cleanups.push(afterCongestion(scheduler, timeoutMs, sinceCongested, expire, firstMs)),
     );
     this.#cleanups.push(cancel);
     return this;

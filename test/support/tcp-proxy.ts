@@ -10,6 +10,8 @@ export class TcpProxy implements AsyncDisposable {
   connections = 0;
   /** The rate limit for each direction of each new connection. */
   bytesPerSecond = Number.POSITIVE_INFINITY;
+  /** The delay that the slow connections add to each piece, as a starved process does. */
+  delayMs = 0;
   /** If true, slow connections stay open but carry nothing, as if the process were paused. */
   isFrozen = false;
   readonly #server: Server;
@@ -77,7 +79,7 @@ export class TcpProxy implements AsyncDisposable {
     for await (const chunk of from as AsyncIterable<Buffer>)
       for (let at = 0; at < chunk.length && !to.destroyed; at += PIECE_BYTES) {
         const piece = chunk.subarray(at, at + PIECE_BYTES);
-        await sleep((1000 * piece.length) / this.bytesPerSecond);
+        await sleep(this.delayMs + (1000 * piece.length) / this.bytesPerSecond);
         if (this.isFrozen) continue;
         this.bytes += piece.length;
         to.write(piece);

@@ -24,7 +24,17 @@ const TICK_MS = 250;
 const LONGEST_TICK_MS = 2 * TICK_MS;
 /** This many bytes in one tick count as data, because pings and their answers take fewer. */
 const DATA_BYTES = 512;
-/** If a ping takes this long while data moves, it has been queued behind that data. */
+/**
+ * A process that is short of processor time answers pings late, too. So a late ping shows a slow
+ * link only if this many bytes were ahead of it or of its answer.
+ */
+const QUEUE_BYTES = 16 << 10;
+/**
+ * A very slow link shows sooner, by bytes that move in this many ticks while one ping waits. A slow
+ * process would have answered the ping when it sent the first of them.
+ */
+const TRICKLE_TICKS = 4;
+/** If a ping takes this long behind such a queue, it has waited for the link. */
 const SLOW_PING_MS = 100;
 /**
  * How long a slow link may seem to stand still. TCP waits before it repeats lost packets, and the
@@ -58,7 +68,11 @@ export interface ConnectionWatchers {
 interface Ping {
   /** The time since the ping was sent or a byte last moved. */
   silentMs: number;
-  /** True if bytes have moved while the ping waited for its answer. */
+  /** The bytes written since the previous ping, and those read from the tick before this one on. */
+  bytesAhead: number;
+  /** The number of ticks in which bytes have moved while the ping waited for its answer. */
+  movingTicks: number;
+  /** True if a queue of bytes has moved while the ping waited for its answer. */
   isBehindData: boolean;
   /** True if the link was known to be slow while the ping waited for its answer. */
   isOnSlowLink: boolean;
@@ -101,6 +115,7 @@ class Keepalive {
   /** The ping that has no answer yet. */
   #ping: Ping | undefined;
   #sincePingMs = 0;
+  #takenAtPing = 0;
   /** The time since the link was last slow: a ping waited behind data for more than one tick. */
   #sinceSlowMs = Number.POSITIVE_INFINITY;
   /** The time without a byte from the peer, while there is no HTTP/2 session. */
@@ -149,12 +164,16 @@ class Keepalive {
     if (session.closed && moved) this.#ping = undefined;
     if (this.#ping !== undefined) {
       if (read >= DATA_BYTES) confirmReceipt(session);
+      this.#ping.bytesAhead += read;
       return this.#wait(this.#ping, moved, passedMs);
     }
     const hasData = read + taken >= DATA_BYTES || this.#wasBlocked;
     const isUsed = this.#times.withoutCalls || taken > 0 || handle.hasRef();
     const isDue = isUsed && this.#sincePingMs >= this.#times.everyMs;
-    if (hasData || isDue) this.#sendPing(session, hasData);
+    if (!hasData && !isDue) return;
+    // The bytes that a blocked write still holds are ahead of this ping, too.
+    this.#sendPing(session, read + bytesWritten - this.#takenAtPing);
+    this.#takenAtPing = this.#taken;
   }
 
   get #isSlow(): boolean {
@@ -163,21 +182,32 @@ class Keepalive {
 
   #wait(ping: Ping, moved: boolean, passedMs: number): void {
     ping.silentMs = moved ? 0 : ping.silentMs + passedMs;
-    ping.isBehindData ||= moved;
+    if (moved) {
+      ping.movingTicks++;
+      ping.isBehindData = ping.bytesAhead >= QUEUE_BYTES || ping.movingTicks >= TRICKLE_TICKS;
+    }
     if (ping.isBehindData) this.#watchers.congestion?.note();
     ping.isOnSlowLink ||= this.#isSlow;
     const { everyMs, timeoutMs } = this.#times;
     if (ping.silentMs >= timeoutMs + (ping.isOnSlowLink ? everyMs : 0)) this.#tcp.destroy();
   }
 
-  #sendPing(session: Http2Session, amongData: boolean): void {
-    this.#ping = { silentMs: 0, isBehindData: false, isOnSlowLink: false };
+  #sendPing(session: Http2Session, bytesAhead: number): void {
+    const ping = {
+      silentMs: 0,
+      bytesAhead,
+      movingTicks: 0,
+      isBehindData: false,
+      isOnSlowLink: false,
+    };
+    this.#ping = ping;
     this.#sincePingMs = 0;
     // A session that is closing sends no ping, and still ends when its peer is silent.
     session.ping((error, tookMs) => {
       if (error !== null) return;
       this.#ping = undefined;
-      if (amongData && tookMs >= SLOW_PING_MS) this.#watchers.congestion?.note();
+      const wasQueued = ping.bytesAhead >= QUEUE_BYTES && tookMs >= SLOW_PING_MS;
+      if (wasQueued) this.#watchers.congestion?.note();
     });
   }
 }

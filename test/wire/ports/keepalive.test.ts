@@ -1,7 +1,7 @@
 import type { Http2Session } from "node:http2";
 import type { Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { keepAlive } from "../../../src/wire/ports/keepalive.ts";
+import { Congestion, keepAlive } from "../../../src/wire/ports/keepalive.ts";
 import { ReceiveWindow } from "../../../src/wire/ports/receive-window.ts";
 
 const TICK_MS = 250;
@@ -17,6 +17,7 @@ class Link {
   destroyed = false;
   bytesRead = 0;
   readonly _handle = { bytesWritten: 0, writeQueueSize: 0, hasRef: () => true };
+  readonly congestion = new Congestion();
   contacts = 0;
   windowBytes = 65_535;
   #answer: ((error: null, tookMs: number) => void) | undefined;
@@ -30,6 +31,7 @@ class Link {
     } as unknown as Http2Session;
     const times = { everyMs: 2000, timeoutMs: 4000, withoutCalls: true };
     keepAlive(this as unknown as Socket, () => session, times, {
+      congestion: this.congestion,
       onData: () => this.contacts++,
       window: new ReceiveWindow(session, MAX_WINDOW_BYTES),
     });
@@ -46,6 +48,14 @@ class Link {
       if (link === "fast") this.#answer?.(null, 1);
       vi.advanceTimersByTime(TICK_MS);
     }
+  }
+
+  /** Writes some bytes. The next ping is answered late, and a few bytes arrive before that. */
+  answerLate(bytes: number, lateTicks: number): void {
+    this._handle.bytesWritten += bytes;
+    vi.advanceTimersByTime(TICK_MS);
+    this.receive("slow", lateTicks, 100);
+    this.#answer?.(null, 150 + lateTicks * TICK_MS);
   }
 
   /** Nothing arrives any more: for how long does it count as contact, and when does it end? */
@@ -72,6 +82,29 @@ describe("silence", () => {
     const link = new Link();
     link.receive("slow", 8, ONE_MBIT);
     expect(link.fallSilent()).toEqual({ contactMs: 2000, endMs: 6000 });
+  });
+});
+
+describe.each([0, 2])("a ping whose answer is %i ticks late", (lateTicks) => {
+  it("shows a slow link if it was sent behind many bytes", () => {
+    const link = new Link();
+    link.answerLate(ONE_MBIT, lateTicks);
+    expect(link.congestion.sinceMs()).toBe(0);
+  });
+
+  it("shows only a slow process if it was sent behind a few calls", () => {
+    const link = new Link();
+    for (let pings = 0; pings < 20; pings++) link.answerLate(3000, lateTicks);
+    expect(link.congestion.sinceMs()).toBe(Infinity);
+    expect(link.fallSilent().contactMs).toBe(0);
+  });
+});
+
+describe("a link of 40 kbit/s", () => {
+  it("is known to be slow before a read gives up", () => {
+    const link = new Link();
+    link.receive("slow", 5, 1250);
+    expect(link.congestion.sinceMs()).toBe(0);
   });
 });
 

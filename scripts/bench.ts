@@ -26,6 +26,7 @@ import { measureLogsInTurn } from "./bench/many-logs/measure-in-turn.ts";
 import { measureManyLogs } from "./bench/many-logs/measure-many-logs.ts";
 import { type BenchOptions, parseBenchOptions, USAGE } from "./bench/options.ts";
 import { summarizeProfiles } from "./bench/profile-summary.ts";
+import { measureRecovery } from "./bench/recovery/measure-recovery.ts";
 import { allFigures, type BenchReport, printReport } from "./bench/report.ts";
 import { measurePeers } from "./bench/peers/measure-peers.ts";
 import { installedSystems } from "./bench/peers/subjects.ts";
@@ -92,6 +93,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   // This comes first, so that a missing system is reported before minutes have passed.
   const others = options.peers ? installedSystems() : [];
   const profiled = { ...options, nodeFlags: (name: string) => profileFlags(profile, name) };
+  const recovery = await measureRecovery(others, options);
   const lacksKafka = options.peers && !others.some(({ name }) => name.startsWith("Kafka"));
   const kafkaPort = lacksKafka ? [] : await measureKafkaPort(profiled);
   const peers = options.peerTable ? await measurePeers(others, options) : [];
@@ -136,6 +138,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
       ...manyLogs,
       ...logsInTurn,
       ...logsGrowth,
+      ...recovery,
       ...jobs,
       ...commands,
       ...idle,

@@ -133,6 +133,11 @@ export const BENCHMARKS = [
     id: "P45",
     sentence: "1024 appends in flight, in turns with other systems.",
   },
+  {
+    name: "recovery",
+    id: "P46",
+    sentence: "Time until nodes with a CPU limit serve their load again after a pause.",
+  },
 ] as const;
 
 export type BenchmarkName = (typeof BENCHMARKS)[number]["name"];

@@ -17,9 +17,9 @@ Measures a running cluster of three nodes beside the ceiling: a bare pipeline wi
 transport and the same syncs that decides nothing.
 
   --headlines       the README's table, beside etcd and NATS, in less than ten minutes
-  --only NAME,NAME  only these benchmarks; failover, waiting-jobs, crowds, growth and …-growth run
-                    only when named, and kafka-…, which need a JDK and Maven, when named or with
-                    --peers
+  --only NAME,NAME  only these benchmarks; failover, recovery, waiting-jobs, crowds, growth and
+                    …-growth run only when named, and kafka-…, which need a JDK and Maven, when
+                    named or with --peers
   --peers           etcd, NATS and Kafka beside Balsa, where they are installed: a table of
                     appends, and the benchmarks from cold-append on; with an --only that names
                     none before cold-append, no table
@@ -49,6 +49,7 @@ const WHEN_NAMED: readonly BenchmarkName[] = [
   "history-growth",
   "logs-growth",
   "queue-growth",
+  "recovery",
   "waiting-jobs",
 ];
 
@@ -56,6 +57,7 @@ const WHEN_NAMED: readonly BenchmarkName[] = [
 function hasPeers(name: BenchmarkName): boolean {
   return (
     isContest(name) ||
+    name === "recovery" ||
     (name.startsWith("logs-") && name !== "logs-growth") ||
     JOB_BENCHMARKS.has(name) ||
     isPortLoad(name)

@@ -1,0 +1,85 @@
+/** Limits and pauses the nodes, and prints a `Recovery`. usage: recovery-load TARGET_JSON PID… */
+import { setTimeout as sleep } from "node:timers/promises";
+import { exitOnSignals } from "../child.ts";
+import { shareOfCore } from "../idle.ts";
+import { appenders, createLogs, openLogsClient } from "../many-logs/logs-client.ts";
+import type { PeerTarget } from "../peers/systems.ts";
+import { limitCpu } from "./cpu-limits.ts";
+import {
+  type Append,
+  isServed,
+  LOGS,
+  NEVER_MS,
+  PASSES,
+  PER_SECOND,
+  recoveredAtMs,
+  SERVED_MS,
+} from "./recovered.ts";
+
+export interface Recovery {
+  /** The limit of each node, in percent of a core. */
+  readonly limit: number;
+  /** How many appends of the last pass before the pause were served, under that limit. */
+  readonly servedBefore: number;
+  /** The time since the end of the pause, or null for never. */
+  readonly recoveredMs: number | null;
+  /** How many appends of the last pass were served. */
+  readonly servedAtEnd: number;
+}
+
+const PAUSE_MS = 1200;
+const PASS_MS = (1000 * LOGS) / PER_SECOND;
+/** The limit is this many times what a node needs for the load. */
+const HEADROOM = 2;
+const POLL_MS = 500;
+
+const [target = "{}", ...words] = process.argv.slice(2);
+const pids = words.map(Number);
+exitOnSignals();
+const client = await openLogsClient(JSON.parse(target) as PeerTarget);
+await createLogs(client, LOGS);
+const all = await appenders(client, { first: 0, logs: LOGS });
+
+// The load keeps its pace whatever the answers are, as that of many independent users does.
+const appends: Append[] = [];
+setInterval(() => {
+  const append: Append = { sentMs: performance.now() };
+  void all[appends.length % LOGS]?.().then(
+    () => (append.ackedMs = performance.now()),
+    () => undefined,
+  );
+  appends.push(append);
+}, 1000 / PER_SECOND);
+
+function servedOfLastPass(): number {
+  const decided = appends.filter(({ sentMs }) => sentMs < performance.now() - SERVED_MS);
+  return decided.slice(-LOGS).filter(isServed).length;
+}
+
+// A new node needs more, until its code is optimized.
+const need = await shareOfCore(pids, { settleMs: 4 * PASS_MS, measuredMs: 2 * PASS_MS });
+const limit = (HEADROOM * need) / pids.length;
+limitCpu(pids, limit / 100);
+await sleep(PASS_MS + SERVED_MS);
+const servedBefore = servedOfLastPass();
+
+for (const pid of pids) process.kill(pid, "SIGSTOP");
+await sleep(PAUSE_MS);
+for (const pid of pids) process.kill(pid, "SIGCONT");
+
+const [resumedMs, first] = [performance.now(), appends.length];
+const endMs = resumedMs + NEVER_MS + PASSES * PASS_MS + SERVED_MS;
+let atMs: number | undefined;
+while (atMs === undefined && performance.now() < endMs) {
+  await sleep(POLL_MS);
+  atMs = recoveredAtMs(appends.slice(first));
+}
+const afterMs = Math.ceil((atMs ?? Infinity) - resumedMs);
+const recovery: Recovery = {
+  limit: Number(limit.toFixed(1)),
+  servedBefore,
+  recoveredMs: afterMs < NEVER_MS ? afterMs : null,
+  servedAtEnd: servedOfLastPass(),
+};
+console.log(JSON.stringify(recovery));
+process.exit(0);

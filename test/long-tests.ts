@@ -16,6 +16,7 @@ export const LONGEST_TESTS: readonly string[] = [
   "test/compatibility/data.test.ts",
   "test/compatibility/journal-data.test.ts",
   "test/compatibility/named-logs-data.test.ts",
+  "test/compatibility/partitions-data.test.ts",
   "test/compatibility/queues-data.test.ts",
   "test/compatibility/surface.test.ts",
   "test/containers/cluster.test.ts",

@@ -11,6 +11,7 @@ import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";
 import { versionsOf } from "../support/cluster-versions.ts";
 import { type Library, PreviousRelease, RELEASES } from "../support/previous-release.ts";
+import { Reminders } from "../support/reminders.ts";
 
 const INDEXED = { keyIndex: true };
 
@@ -108,7 +109,10 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     await using cluster = await OwnCluster.create(options);
     await cluster.startAll(previous.program);
     const billed = hasQueues ? new BilledOrders(cluster) : undefined;
-    await billed?.round(library);
+    const hasPartitions = clusterVersion >= SINCE_VERSION.partitions;
+    const reminders = hasPartitions ? new Reminders(cluster) : undefined;
+    const round = (by: Library) => Promise.all([billed?.round(by), reminders?.round(by)]);
+    await round(library);
     const hasNamedLogs = clusterVersion >= SINCE_VERSION.logs;
     const loads = [await loadOn(cluster, library)];
     if (hasNamedLogs) {
@@ -127,7 +131,7 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
       await underLoad(clients, () => cluster.kill(nodeId, "SIGTERM"));
       cluster.start(nodeId, program);
       await balsaAt(cluster, "wait", "--for", "healthy");
-      await Promise.all([progress(...clients), billed?.round(nodeId === "n2" ? library : present)]);
+      await Promise.all([progress(...clients), round(nodeId === "n2" ? library : present)]);
     };
     for (const nodeId of cluster.nodeIds) await restart(nodeId);
     // The old release can still read everything, so one node is downgraded and upgraded again.
@@ -176,6 +180,7 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     expect((await orders.offsets()).highWatermark).toBe(1);
 
     await Promise.all(clients.map((one) => one.stop()));
+    await reminders?.finish();
     await untilSettled(cluster);
     for (const load of loads) expect(await lost(cluster, load.log, load.clients)).toEqual([]);
   });

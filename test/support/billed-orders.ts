@@ -1,7 +1,7 @@
-import kafkajs from "kafkajs";
 import { expect } from "vitest";
 import type { OwnCluster } from "../../src/chaos/own-cluster.ts";
 import type { Client, Job, Log } from "../../src/index.ts";
+import { readToEnd } from "./kafka-group.ts";
 import type { Library } from "./previous-release.ts";
 import { eventually, PATIENT } from "./until.ts";
 
@@ -76,26 +76,9 @@ export class BilledOrders {
   }
 
   async #ship({ admin }: Client, added: readonly number[]): Promise<void> {
-    const brokers = [...this.#nodes.brokers];
-    const logLevel = kafkajs.logLevel.NOTHING;
-    const kafka = new kafkajs.Kafka({ brokers, logLevel, retry: { retries: 12 } });
-    const consumer = kafka.consumer({ groupId: GROUP, maxWaitTimeInMs: 100 });
-    // After an election, the group may deliver a record of this round again.
-    const shipped = new Set<number>();
-    try {
-      await consumer.connect();
-      await consumer.subscribe({ topic: ORDERS, fromBeginning: true });
-      await consumer.run({
-        eachMessage: async ({ message }) => void shipped.add(Number(message.value)),
-      });
-      await eventually("the group has committed all orders", async () => {
-        const { kafkaGroups } = await admin.names();
-        return kafkaGroups[0]?.nextOffset === this.#orders.length;
-      });
-    } finally {
-      await consumer.disconnect();
-    }
-    expect([...shipped]).toEqual(added);
+    const reading = { brokers: this.#nodes.brokers, groupId: GROUP, topic: ORDERS };
+    const shipped = await readToEnd(admin, { ...reading, records: this.#orders.length });
+    expect(shipped.map(Number)).toEqual(added);
   }
 }
 

@@ -10,6 +10,7 @@ export const RELEASES = [
   { commit: "58ebfe4e", clusterVersion: 5 },
   { commit: "daa994e0", clusterVersion: 7 },
   { commit: "727ea1a4", clusterVersion: 8 },
+  { commit: "1a9a60fe", clusterVersion: 9 },
 ] as const;
 
 /** The exports of the package. An old release has only some of them. */

@@ -70,6 +70,32 @@ const READING_QUEUES = [
   "queue delete send --yes --log jobs",
   "restore ./named-backups --data-dir ./planned --dry-run",
 ];
+/** These leave a topic with partitions, and a queue with a dead letter and a job for later. */
+const WRITING_PARTITIONS = [
+  "log create clicks --partitions 2",
+  "log extend clicks --partitions 3",
+  "append --log clicks@1 -k a one",
+  "append --log clicks@1 --delay 1h two",
+  "queue work remind --log clicks@1 --max-attempts 1 --dead-letters jobs --until-empty -- false",
+  "queue set remind --log clicks@1 --window 1000 --rate 10/s",
+  "queue pause remind --log clicks@1",
+  "group seek counting --kafka --topic clicks --to start",
+  "wait --for healthy --timeout 4m",
+];
+const READING_PARTITIONS = [
+  "log list",
+  "log describe clicks",
+  "config get --log clicks",
+  "tail --log clicks@1 -o start -e",
+  "queue list --log clicks@1",
+  "queue describe remind --log clicks@1",
+  "group describe counting --kafka",
+  "queue resume remind --log clicks@1",
+  "queue redrive remind --log clicks@1 --dry-run",
+  "queue redrive remind --log clicks@1 --yes",
+  "queue retry remind --delayed --log clicks@1",
+  "log delete clicks --yes",
+];
 const READING = [
   "tail -o start -e",
   "tail --group billing -o start -n 1",
@@ -136,6 +162,8 @@ const SUPERVISED = [
   "chaos run pause.yaml --duration 1s",
   "cluster down",
 ];
+/** These need a cluster with proxies, and run before the others. */
+const ISOLATING = ["wait --for healthy --timeout 4m", "cluster isolate n3", "cluster heal"];
 /** Commands that fail. Their exit codes are part of the public surface. */
 const FAILING = ["tail -n abc", "tail --no-such-flag", "get 999999", "verify ./nothing"];
 const SCENARIO =
@@ -157,6 +185,7 @@ const REQUESTS_NAMED = [
   "GET /logs/orders/records?from=abc",
 ];
 const REQUESTS_QUEUES = ["GET /metrics", "GET /logs/jobs/records?key=a&from=newest&limit=1"];
+const REQUESTS_PARTITIONS = ["GET /metrics", "GET /logs/clicks@1/records?from=0&to=2"];
 
 /** Adds the JSON, pages and metrics that the commands and three nodes of `root` produce. */
 export async function addAnswers(surface: Surface, root: string): Promise<void> {
@@ -187,6 +216,10 @@ export async function addAnswers(surface: Surface, root: string): Promise<void> 
   await run(WRITING_QUEUES);
   for (const address of addresses) await addPages(surface, address, REQUESTS_QUEUES);
   await run(READING_QUEUES);
+  if (!existsSync(join(root, "src/cli/commands/queue-redrive.ts"))) return;
+  await run(WRITING_PARTITIONS);
+  for (const address of addresses) await addPages(surface, address, REQUESTS_PARTITIONS);
+  await run(READING_PARTITIONS);
 }
 
 /** Adds the answers of the commands that talk to the supervisor of the program in `root`. */
@@ -197,13 +230,15 @@ export async function addSupervised(surface: Surface, root: string): Promise<voi
   writeFileSync(procfile, readFileSync(procfile, "utf8").replaceAll(BALSA, program));
   writeFileSync(cluster.path("pause.yaml"), SCENARIO);
   const where = { cwd: cluster.directory };
-  const supervisor = spawn(process.execPath, [program, "cluster", "up"], {
+  const hasProxies = existsSync(join(root, "src/server/peer-proxies.ts"));
+  const up = ["cluster", "up", ...(hasProxies ? ["--proxies"] : [])];
+  const supervisor = spawn(process.execPath, [program, ...up], {
     ...where,
     stdio: "ignore",
   });
   try {
     await eventually("the file of the supervisor", () => cluster.hasFile);
-    await addJson(surface, root, SUPERVISED, where);
+    await addJson(surface, root, [...(hasProxies ? ISOLATING : []), ...SUPERVISED], where);
   } finally {
     supervisor.kill();
   }

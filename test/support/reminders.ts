@@ -88,7 +88,7 @@ async function append(client: Client, name: string, round: number, runAt: number
   return [late, soon];
 }
 
-/** Works until a job has run and only `open` jobs are left. Returns the offsets of those that ran. */
+/** Works until a job has run and only `open` jobs are left. Returns the offsets that ran. */
 async function workUntilOpen(log: Log, open: number): Promise<readonly number[]> {
   const stop = new AbortController();
   const ran: number[] = [];

@@ -26,6 +26,7 @@ transport and the same syncs that decides nothing.
   --gigabytes N     long logs of N GB besides those of 1 GB, for tail, restart, memory, catch-up
                     and lookup
   --kills N         leaders killed for failover (default 10)
+  --cpus N          the limit of each node for recovery, in cores (default: twice what it needs)
   --seconds N       measured seconds of each run, after one of warm-up (default 4)
   --rounds N        runs of each figure; the median counts (default 3)
   --slices N        turns of ${SLICE_SECONDS} seconds for each system (default 7); they replace
@@ -75,6 +76,8 @@ export interface BenchOptions {
   readonly headlines: boolean;
   /** The number of leaders to kill for `failover`. */
   readonly kills: number;
+  /** The limit of each node for `recovery`, in cores, instead of one that fits the machine. */
+  readonly cpus: number | undefined;
   /** Lengths of the long logs. */
   readonly gigabytes: readonly number[];
   readonly seconds: number;
@@ -118,6 +121,7 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
       rounds: { type: "string", default: "3" },
       slices: { type: "string", default: "7" },
       kills: { type: "string", default: "10" },
+      cpus: { type: "string" },
       gigabytes: { type: "string", default: "1" },
       dir: { type: "string", default: repositoryPath("data/bench") },
       out: { type: "string" },
@@ -138,6 +142,7 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
     peers: values.peers || headlines,
     peerTable: values.peers && named?.every(hasPeers) !== true,
     kills: Math.ceil(positive("kills", values.kills)),
+    cpus: values.cpus === undefined ? undefined : positive("cpus", values.cpus),
     gigabytes: [...new Set([1, positive("gigabytes", values.gigabytes)])].sort((a, b) => a - b),
     seconds: positive("seconds", values.seconds),
     rounds: Math.ceil(positive("rounds", values.rounds)),

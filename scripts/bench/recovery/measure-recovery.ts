@@ -23,7 +23,7 @@ const ROWS: readonly Row[] = [
 /** A round takes minutes. From `others`, only NATS with syncs is measured. */
 export async function measureRecovery(
   others: readonly Subject[],
-  { names, directory, rounds }: BenchOptions,
+  { names, directory, rounds, cpus }: BenchOptions,
 ): Promise<readonly Figure[]> {
   if (!names.has("recovery")) return [];
   // A machine that allows no limit is reported before minutes have passed.
@@ -33,7 +33,7 @@ export async function measureRecovery(
     [BALSA, ...nats],
     { directory, rounds },
     (nodes) => {
-      const words = [JSON.stringify(nodes.target), ...nodes.pids.map(String)];
+      const words = [JSON.stringify(nodes.target), JSON.stringify({ pids: nodes.pids, cpus })];
       return runScript<Recovery>("recovery/recovery-load", words, []);
     },
   );

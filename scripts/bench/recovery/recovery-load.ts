@@ -1,4 +1,4 @@
-/** Limits and pauses the nodes, and prints a `Recovery`. usage: recovery-load TARGET_JSON PID… */
+/** Prints a {@link Recovery}. usage: recovery-load TARGET_JSON NODES_JSON */
 import { setTimeout as sleep } from "node:timers/promises";
 import { exitOnSignals } from "../child.ts";
 import { shareOfCore } from "../idle.ts";
@@ -17,7 +17,8 @@ import {
 } from "./recovered.ts";
 
 export interface Recovery {
-  /** The limit of each node, in percent of a core. */
+  /** What a node needs for the load, and its limit, in percent of a core. */
+  readonly need: number;
   readonly limit: number;
   /** How many appends of the last pass before the pause were served, under that limit. */
   readonly servedBefore: number;
@@ -33,8 +34,8 @@ const PASS_MS = (1000 * LOGS) / PER_SECOND;
 const HEADROOM = 2;
 const POLL_MS = 500;
 
-const [target = "{}", ...words] = process.argv.slice(2);
-const pids = words.map(Number);
+const [target = "{}", nodes = "{}"] = process.argv.slice(2);
+const { pids, cpus } = JSON.parse(nodes) as { pids: number[]; cpus?: number };
 exitOnSignals();
 const client = await openLogsClient(JSON.parse(target) as PeerTarget);
 await createLogs(client, LOGS);
@@ -57,8 +58,9 @@ function servedOfLastPass(): number {
 }
 
 // A new node needs more, until its code is optimized.
-const need = await shareOfCore(pids, { settleMs: 4 * PASS_MS, measuredMs: 2 * PASS_MS });
-const limit = (HEADROOM * need) / pids.length;
+const times = { settleMs: 4 * PASS_MS, measuredMs: 2 * PASS_MS };
+const need = (await shareOfCore(pids, times)) / pids.length;
+const limit = cpus === undefined ? HEADROOM * need : 100 * cpus;
 limitCpu(pids, limit / 100);
 await sleep(PASS_MS + SERVED_MS);
 const servedBefore = servedOfLastPass();
@@ -76,6 +78,7 @@ while (atMs === undefined && performance.now() < endMs) {
 }
 const afterMs = Math.ceil((atMs ?? Infinity) - resumedMs);
 const recovery: Recovery = {
+  need: Number(need.toFixed(1)),
   limit: Number(limit.toFixed(1)),
   servedBefore,
   recoveredMs: afterMs < NEVER_MS ? afterMs : null,

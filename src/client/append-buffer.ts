@@ -90,6 +90,8 @@ export interface PendingAppend {
   readonly recordCount: number;
   /** The number of bytes that this append adds to `bufferedBytes`. */
   readonly bytes: number;
+  /** The time of the call, on the monotonic clock. */
+  readonly sinceMs: number;
   /** The time at which the append times out, on the monotonic clock. */
   readonly deadlineMs: number;
   /**
@@ -129,6 +131,8 @@ export interface AppendOutcomes {
   /** @param first acknowledges the first record; its offset is -1 if the log has forgotten it */
   readonly written: (append: PendingAppend, first: AppendAck) => void;
   readonly failed: (append: PendingAppend, error: LogError) => void;
+  /** Receives each batch that the leader has decided, even if its callers have given up. */
+  readonly answered: (batch: SentBatch) => void;
 }
 
 /** Appends that share one entry of the log. */
@@ -339,6 +343,7 @@ export class AppendBuffer {
     if (isPlaced)
       this.#acknowledgedEnd = Math.max(this.#acknowledgedEnd, offset + batch.recordCount);
     let next = offset;
+    this.#outcomes.answered(batch);
     for (const append of batch.appends) {
       this.#bytes -= append.bytes;
       if (append.state !== "settled") {
@@ -352,6 +357,7 @@ export class AppendBuffer {
 
   /** Fails the appends of a sent batch and removes it, so that it is not sent again. */
   reject(batch: SentBatch, error: LogError): void {
+    if (error.code === "EXPECTATION_FAILED") this.#outcomes.answered(batch);
     this.#remove(batch);
     for (const append of batch.appends) {
       this.#bytes -= append.bytes;

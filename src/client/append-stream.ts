@@ -21,6 +21,7 @@ import {
   type ProducerLimits,
   type SentBatch,
 } from "./append-buffer.ts";
+import type { Backlog } from "./backlog.ts";
 import type { ClientContext } from "./calls.ts";
 import { wireCondition } from "./conditions.ts";
 import { askIfLeader } from "./find-leader.ts";
@@ -46,13 +47,20 @@ export class BatchSender {
   readonly #context: ClientContext;
   readonly #limits: ProducerLimits;
   readonly #buffer: AppendBuffer;
+  readonly #backlog: Backlog;
   #scheduled = false;
   /** The number of `flush` calls that are waiting. */
   #flushing = 0;
   #lingered = false;
   #cancelLinger: Cancel | undefined;
 
-  constructor(context: ClientContext, limits: ProducerLimits, buffer: AppendBuffer) {
+  constructor(
+    context: ClientContext,
+    limits: ProducerLimits,
+    buffer: AppendBuffer,
+    backlog: Backlog,
+  ) {
+    this.#backlog = backlog;
     this.#context = context;
     this.#limits = limits;
     this.#buffer = buffer;
@@ -131,6 +139,7 @@ export class BatchSender {
    */
   #waitsForAnswer(): boolean {
     const own = this.#buffer.sentBatches;
+    if (own > 1 && this.#backlog.isSlow) return true;
     return own > 0 && this.#context.unanswered.batches - own >= CONGESTED_BATCHES;
   }
 }

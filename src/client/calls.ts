@@ -7,8 +7,10 @@ import type { CallNetwork, RequestOf, ResponseOf, UnaryName } from "../wire/call
 import type { OffsetsRequest } from "../wire/messages/log-messages.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import { shownOption } from "./append-arguments.ts";
+import type { TimeLimit } from "./backlog.ts";
 import { refuseDryRun, refuseOtherLog } from "./log-option.ts";
 import type { Mistakes, Names } from "./mistakes.ts";
+import type { ReadWindow } from "./read-window.ts";
 import { isFinal, Retries, type RetryContext } from "./retries.ts";
 
 /** The ports through which a client uses time, randomness and the network, real or simulated. */
@@ -38,6 +40,8 @@ export interface ClientContext extends Omit<ClientPorts, "network">, RetryContex
   readonly forLog: (name: string, id?: string) => ClientContext;
   /** Counts the batches that the producers of all logs have sent and that await their answer. */
   readonly unanswered: { batches: number };
+  /** All logs of the client share it. */
+  readonly readWindow: ReadWindow;
   /**
    * The highest end of the log that this client has seen in acknowledgements and reads. A node
    * answers a local read with `session: true` only when it has reached this offset.
@@ -84,6 +88,13 @@ export function callRetries(
   });
 }
 
+/** Returns the time limit that the caller has set, or else the client's. */
+export function timeLimitOf({ policy }: ClientContext, options?: CallOptions): TimeLimit {
+  const timeoutMs = options?.timeoutMs ?? undefined;
+  const hasSignal = timeoutMs === undefined && options?.signal !== undefined;
+  return { timeoutMs: timeoutMs ?? policy.maxElapsedMs, hasSignal };
+}
+
 /** The client gives up on a member that does not answer a read in this time: it may be paused. */
 const READ_TIMEOUT_MS = 3000;
 /** After a linearizable read that took this long, the next one goes to another member. */
@@ -108,11 +119,16 @@ export async function callCluster<Name extends UnaryName>(
     name === "Status" || (request as Partial<OffsetsRequest>).consistency === "CONSISTENCY_LOCAL";
   using scope = openScope(context, options);
   const retries = callRetries(context, isChange ? "leader" : "member", options);
+  const sinceMs = clock.nowMs();
+  const limit = timeLimitOf(context, options);
   /** True if an earlier attempt may have made the change. */
   let maybeDone = false;
   try {
     for (;;) {
       scope.signal.throwIfAborted();
+      using place = isChange
+        ? undefined
+        : await context.readWindow.enter(scope.signal, sinceMs, limit, retries.last !== undefined);
       const { address } = retries;
       const startedMs = clock.nowMs();
       let isSent = false;
@@ -130,6 +146,7 @@ export async function callCluster<Name extends UnaryName>(
         return answer;
       } catch (thrown) {
         const error = LogError.from(thrown);
+        place?.failed(error);
         const isOver = scope.signal.aborted;
         maybeDone ||= isChange && isSent && (error.outcome === "unknown" || isOver);
         // The leader has decided, so it stays the node to call. It aborts a handover that fails.

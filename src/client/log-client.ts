@@ -18,6 +18,7 @@ import { type Log, LogHandle, OpenWriters } from "./log.ts";
 import { LogBinding } from "./log-binding.ts";
 import { createLogs, idIn, type LogOptions, type Logs } from "./logs.ts";
 import type { Names, Signatures } from "./mistakes.ts";
+import { ReadWindow } from "./read-window.ts";
 import { isFinal, Retries, type RetryOptions, retryPolicy } from "./retries.ts";
 import { RetryBudget } from "./retry-budget.ts";
 
@@ -94,6 +95,7 @@ export async function openClient(
     retryBudget: new RetryBudget(ports.clock, scheduler),
     closing: closing.signal,
     unanswered: { batches: 0 },
+    readWindow: new ReadWindow(ports.clock),
   };
   const learnMembers = (address: string): Promise<boolean> => learnMembersAt(context, address);
   const context = firstContext({ ...ports, ...shared, learnMembers }, binding);

@@ -11,8 +11,10 @@ import {
   type ProducerLimits,
   producerLimits,
   type ProducerOptions,
+  type SentBatch,
 } from "./append-buffer.ts";
 import { BatchSender } from "./append-stream.ts";
+import { Backlog } from "./backlog.ts";
 import {
   CALL_OPTIONS,
   type CallOptions,
@@ -20,6 +22,7 @@ import {
   type ClientContext,
   openScope,
   sawEnd,
+  timeLimitOf,
 } from "./calls.ts";
 import {
   CONDITION_OPTIONS,
@@ -98,6 +101,7 @@ export class LogProducer<V> implements Producer<V> {
   readonly #codec: Codec<V>;
   readonly #limits: ProducerLimits;
   readonly #buffer: AppendBuffer;
+  readonly #backlog: Backlog;
   readonly #sender: BatchSender;
   readonly #session: ProducerSession;
   readonly #delayLimit: DelayLimit;
@@ -137,11 +141,13 @@ export class LogProducer<V> implements Producer<V> {
     this.#call = call;
     this.#codec = options.codec ?? (plainValues as unknown as Codec<V>);
     this.#limits = producerLimits(options);
+    this.#backlog = new Backlog(context.clock);
     this.#buffer = new AppendBuffer(this.#limits, {
+      answered: (batch) => this.#answered(batch),
       written: (append, first) => this.#written(append, first),
       failed: (append, error) => this.#failedLate(append, error),
     });
-    this.#sender = new BatchSender(context, this.#limits, this.#buffer);
+    this.#sender = new BatchSender(context, this.#limits, this.#buffer, this.#backlog);
     this.#name = options.name;
     this.#stopsOnFailure = options.stopOnFailure === true;
     this.#session = new ProducerSession(context, this.#buffer, this.#sender, options);
@@ -242,18 +248,23 @@ export class LogProducer<V> implements Producer<V> {
     const expect = conditionIn(this.#call, options, inputs, mistakes);
     const bytes = payload.length + APPEND_OVERHEAD_BYTES;
     this.#checkRoom(bytes);
+    const limit = timeLimitOf(this.#context, options);
+    const refusal = this.#backlog.refusal(bytes, this.#buffer.bytes, limit);
+    if (refusal !== undefined) throw refusal;
     this.#isNumbered = sequence !== undefined;
     if (sequence !== undefined) {
       this.#nextSequence = sequence + recordCount;
       this.#failed.repeated(this.#nextSequence);
     }
     const { signal, timeoutMs = this.#context.policy.maxElapsedMs } = options;
+    const sinceMs = clock.nowMs();
     const span = this.#context.startSpan?.(recordCount, this.#context.binding.name);
     const append: PendingAppend = {
       payload,
       recordCount,
       bytes,
-      deadlineMs: clock.nowMs() + Number(timeoutMs),
+      sinceMs,
+      deadlineMs: sinceMs + Number(timeoutMs),
       isPatient: options.timeoutMs === undefined,
       sequence,
       expect,
@@ -285,6 +296,12 @@ export class LogProducer<V> implements Producer<V> {
       this.#buffer.giveUp(append, copyError(LogError.from(thrown), { outcome: "failed" }));
     }
     this.#sender.schedule();
+  }
+
+  #answered({ appends }: SentBatch): void {
+    const { deadlineMs, sinceMs } = appends[0] as PendingAppend;
+    const work = appends.reduce((sum, { bytes }) => sum + bytes, 0);
+    this.#backlog.answered(work, this.#buffer.bytes, sinceMs, deadlineMs - sinceMs);
   }
 
   #written(append: PendingAppend, first: AppendAck): void {
@@ -449,6 +466,9 @@ export class LogProducer<V> implements Producer<V> {
   #giveUp(append: PendingAppend, why: LogError): void {
     const last = this.#session.lastFailure;
     const sent = append.state === "sent";
+    const bySignal = this.#context.clock.nowMs() < append.deadlineMs;
+    if (why.code === "TIMEOUT")
+      this.#backlog.timedOut(this.#buffer.bytes, append.sinceMs, bySignal);
     if (!sent && why.code === "TIMEOUT" && last !== undefined)
       return this.#buffer.giveUp(append, gaveUp(why, last));
     const hint = sent

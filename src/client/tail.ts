@@ -30,6 +30,7 @@ import {
   type TailOptions,
   timeOf,
 } from "./read-options.ts";
+import type { Place } from "./read-window.ts";
 import {
   addRecords,
   type Codec,
@@ -88,6 +89,8 @@ export interface Tail<V = Uint8Array> extends AsyncIterable<LogRecord<V>>, Async
 
 /** What one node has done for a tail. */
 interface Attempt {
+  /** The tail counts as a read in flight until its first message. */
+  readonly place: Place;
   /** The node has advanced the tail, or has no more records. */
   isServed: boolean;
   /** An answer has failed the client's checks. No node knows of that, so the program must. */
@@ -259,13 +262,18 @@ export class TailIterator<V> implements Tail<V> {
 
   /** Reads from one stream after another. Each begins where the previous one broke off. */
   async *#resuming(signal: AbortSignal): AsyncGenerator<LogRecord[], void, void> {
-    const { policy } = this.#context;
+    const { clock, policy, readWindow } = this.#context;
     const retries = new Retries(this.#context, "member", { patienceMs: policy.maxElapsedMs });
+    const sinceMs = clock.nowMs();
+    // The signal of a tail usually is no time limit.
+    const limit = { timeoutMs: this.#options.timeoutMs ?? Infinity, hasSignal: false };
     await this.#lookUp({ signal });
     while (!this.#done) {
+      const isRetry = this.#begun || retries.last !== undefined;
+      using place = await readWindow.enter(signal, sinceMs, limit, isRetry);
       const { address } = retries;
       const from = this.#position;
-      const attempt: Attempt = { isServed: false, hasBadAnswer: false };
+      const attempt: Attempt = { isServed: false, hasBadAnswer: false, place };
       using untilEnd = this.#untilEndTime(signal);
       try {
         for await (const batch of this.#stream(address, untilEnd?.signal ?? signal, attempt)) {
@@ -276,6 +284,7 @@ export class TailIterator<V> implements Tail<V> {
         throw new LogError("UNAVAILABLE", "the node ended the stream");
       } catch (thrown) {
         const error = this.#naming(LogError.from(thrown));
+        place.failed(error);
         if (signal.aborted) {
           // The next tail with a short time limit shall not end at the same silent node.
           if (error.code === "TIMEOUT" && !attempt.isServed) retries.failed(address, error);
@@ -377,6 +386,7 @@ export class TailIterator<V> implements Tail<V> {
     const source = joinsMessages ? arrivals(open, from, maxBytes, background) : open(from);
     try {
       for await (const arrived of source) {
+        attempt.place[Symbol.dispose]();
         const messages = "frames" in arrived ? [arrived] : arrived;
         // An empty first message does not count, because the node may then fail to read.
         const isServed = ({ highWatermark, nextOffset }: TailResponse): boolean =>

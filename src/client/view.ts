@@ -1,7 +1,6 @@
 import { copyError, LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
 import { Scope } from "../common/scope.ts";
-import { Semaphore } from "../common/semaphore.ts";
 import type { GetResponse, TailResponse } from "../wire/messages/log-messages.ts";
 import { invalid, kindOf, shownOption } from "./append-arguments.ts";
 import type { AppendAck } from "./append-buffer.ts";
@@ -10,7 +9,6 @@ import {
   callCluster,
   type CallOptions,
   type ClientContext,
-  openScope,
   sawEnd,
 } from "./calls.ts";
 import { CONDITION_OPTIONS, type ConditionOptions } from "./conditions.ts";
@@ -136,12 +134,6 @@ export interface View<V = Uint8Array> extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/**
- * The most concurrent gets; further ones wait. A node handles all calls that have arrived in a
- * single iteration of its event loop.
- */
-const MAX_GETS = 64;
-
 export class KeyValueView<V> implements View<V> {
   readonly #context: ClientContext;
   readonly #codec: Codec<V>;
@@ -149,7 +141,6 @@ export class KeyValueView<V> implements View<V> {
   readonly #linearizable: LinearizableGets;
   readonly #newProducer: () => Producer<V>;
   readonly #closing = new AbortController();
-  readonly #gets = new Semaphore(MAX_GETS);
   /** The producer is created on first use, so that reading does not need the right to append. */
   #producer: Producer<V> | undefined;
   #position: number | undefined;
@@ -270,28 +261,16 @@ export class KeyValueView<V> implements View<V> {
 
   async #ask(key: string, options: GetOptions): Promise<GetResponse> {
     refuseOtherLog(options, this.#context.binding.name);
-    if (this.#gets.tryAcquire()) return this.#askNow(key, options);
-    // The wait for a permit counts towards the call's timeout.
-    using scope = openScope(this.#context, options);
-    await this.#gets.acquire(scope.signal);
-    return await this.#askNow(key, { ...options, signal: scope.signal });
-  }
-
-  /** Performs the get, and then releases the permit that the caller took from `#gets`. */
-  async #askNow(key: string, { consistency, ...options }: GetOptions): Promise<GetResponse> {
+    const { consistency, ...limits } = options;
     const request = {
       key: Buffer.from(key),
       consistency: consistency === "local" ? "CONSISTENCY_LOCAL" : "CONSISTENCY_LINEARIZABLE",
     } as const;
-    try {
-      const answer = await (consistency === "local"
-        ? callCluster(this.#context, "read", "Get", request, options)
-        : this.#linearizable.get(request, options));
-      sawEnd(this.#context, answer.highWatermark);
-      return answer;
-    } finally {
-      this.#gets.release();
-    }
+    const answer = await (consistency === "local"
+      ? callCluster(this.#context, "read", "Get", request, limits)
+      : this.#linearizable.get(request, limits));
+    sawEnd(this.#context, answer.highWatermark);
+    return answer;
   }
 
   #append(key: string, value: V | null, options?: ChangeOptions): Promise<AppendAck> {

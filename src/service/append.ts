@@ -21,6 +21,7 @@ import type {
   StreamedAppend,
 } from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
+import type { QueuedCall } from "../wire/ports/call-queue.ts";
 import { countNewRecords } from "../wire/records/record-batch.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import type { ServiceContext } from "./context.ts";
@@ -91,6 +92,9 @@ export function appendStream(context: ServiceContext, pending: PendingAppends, c
   new AppendStream(context, pending, call).start();
 }
 
+/** This many appends of a stream, or this many bytes, cost the node about as much as a call. */
+const LIKE_A_CALL = { appends: 8, bytes: 32 << 10 };
+
 interface Opened extends OpenProducer {
   readonly term: Term;
 }
@@ -118,6 +122,9 @@ class AppendStream {
   #opened: Opened | undefined;
   readonly #pending: PendingAppends;
   readonly #share: PendingShare = { bytes: 0 };
+  /** The appends that wait for a turn of the event loop, the oldest last. */
+  #untaken: StreamedAppend[] = [];
+  readonly #turn: QueuedCall = { kind: AppendStream, begin: () => this.#take() };
   /** The reason why the stream accepts no more appends. Undefined while it accepts them. */
   #ending: LogError | undefined;
   #inputEnded = false;
@@ -150,6 +157,7 @@ class AppendStream {
     const unsubscribe = log.onChange(() => this.#checkLeadership());
     this.#stopWatching = () => {
       unsubscribe();
+      this.#context.queue.withdraw(this.#turn);
       this.#pending.forget(this.#pauseOrResume);
     };
     const signal = calls.track(call, "append");
@@ -166,12 +174,45 @@ class AppendStream {
     try {
       const { open, appends } = accept(received);
       this.#open(open);
-      for (const append of appends) this.#append(append);
+      const isWaiting = this.#untaken.length > 0;
+      this.#untaken = [...appends.toReversed(), ...this.#untaken];
+      if (isWaiting) return;
     } catch (thrown) {
-      this.#context.log.unexpected(thrown);
-      this.#refuse(visibleError(thrown));
+      this.#break(thrown);
     }
+    if (this.#untaken.length > 0 && this.#context.queue.mayBegin()) this.#take();
+    else this.#awaitTurn();
+  }
+
+  /** Passes appends on, as long as this turn has room. One message may hold seconds of work. */
+  #take(): void {
+    const { queue } = this.#context;
+    try {
+      do {
+        let bytes = 0;
+        for (let taken = 0; taken < LIKE_A_CALL.appends && bytes < LIKE_A_CALL.bytes; taken++) {
+          const append = this.#untaken.pop();
+          if (append === undefined) break;
+          bytes += append.batch.length;
+          this.#append(append);
+        }
+        queue.charge(Math.floor(bytes / LIKE_A_CALL.bytes));
+      } while (this.#untaken.length > 0 && queue.mayBegin());
+    } catch (thrown) {
+      this.#break(thrown);
+    }
+    this.#endIfDone();
+    this.#awaitTurn();
+  }
+
+  #awaitTurn(): void {
+    if (this.#untaken.length > 0) this.#context.queue.add(this.#turn);
     this.#pauseOrResume();
+  }
+
+  #break(thrown: unknown): void {
+    this.#context.log.unexpected(thrown);
+    this.#refuse(visibleError(thrown));
   }
 
   #open(open: OpenProducer | null): void {
@@ -260,11 +301,13 @@ class AppendStream {
   #refuse(reason: LogError): void {
     // Each append has its own outcome, so the error that ends the stream carries no outcome.
     this.#ending ??= copyError(reason, { outcome: "failed" });
+    for (const { sequence } of this.#untaken.splice(0).toReversed())
+      this.#fail(sequence, this.#ending);
     this.#endIfDone();
   }
 
   #endIfDone(): void {
-    if (this.#ended || this.#share.bytes > 0) return;
+    if (this.#ended || this.#share.bytes > 0 || this.#untaken.length > 0) return;
     if (this.#ending === undefined && !this.#inputEnded) return;
     this.#acks.flush();
     this.#leave();
@@ -273,6 +316,7 @@ class AppendStream {
 
   #leave(): void {
     this.#ended = true;
+    this.#untaken = [];
     this.#stopWatching();
   }
 
@@ -289,7 +333,8 @@ class AppendStream {
     const pending = this.#pending;
     // The stream may have no answer of its own left that would wake it.
     if (pending.full) pending.whenRoom(this.#pauseOrResume);
-    const mustPause = this.#writesBlocked || pending.full || pending.isUsedUp(this.#share);
+    const lacksRoom = pending.full || pending.isUsedUp(this.#share);
+    const mustPause = lacksRoom || this.#writesBlocked || this.#untaken.length > 0;
     if (mustPause === this.#isPaused) return;
     this.#isPaused = mustPause;
     if (mustPause) this.#call.pause();

@@ -5,6 +5,7 @@ import type { Counter, NodeMetrics, Series } from "../runtime/metrics/metrics.ts
 import type { NodeApi, LogApi } from "../runtime/node-api.ts";
 import type { KeyReads } from "../runtime/replica/reads/read-newest.ts";
 import type { CallNetwork, ServerCall } from "../wire/call-network.ts";
+import type { CallQueue } from "../wire/ports/call-queue.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import type { KeyDispatchers } from "./key-dispatcher.ts";
 import type { MemberStatusClient } from "./member-status.ts";
@@ -23,6 +24,8 @@ export interface ServiceContext {
   /** Reaches the client ports of the other members. */
   readonly network: CallNetwork;
   readonly calls: OpenCalls;
+  /** Spreads the work of all clients over the turns of the event loop. */
+  readonly queue: CallQueue;
   readonly keyReads: KeyReads;
   readonly keyDispatchers: KeyDispatchers;
   readonly metrics: ServiceMetrics;

@@ -16,6 +16,7 @@ import {
   type ServerStream,
 } from "../wire/call-network.ts";
 import type { Received } from "../wire/method.ts";
+import { CallQueue } from "../wire/ports/call-queue.ts";
 import * as admin from "./admin.ts";
 import { append, appendStream, delayLimit } from "./append.ts";
 import type { ServiceContext } from "./context.ts";
@@ -44,6 +45,8 @@ export interface NodeServiceOptions {
   readonly scheduler: Scheduler;
   /** The network that reaches the client ports of the other members. */
   readonly network: CallNetwork;
+  /** The queue in which the calls of the port wait. By default, the service has its own. */
+  readonly queue?: CallQueue;
   readonly continueSpan?: ServiceContext["continueSpan"];
 }
 
@@ -84,6 +87,7 @@ export class NodeService {
       node,
       network,
       members,
+      queue: options.queue ?? new CallQueue(options.clock, options.scheduler),
       keyReads,
       keyDispatchers,
       http: {},

@@ -55,6 +55,9 @@ interface RecordsOptions extends LogHandlers {
   readonly maxRequests: number;
   /** Marks the connection of an accepted request as in use, so that it stays open until the end. */
   readonly keep: (connection: Connection) => void;
+  /** Resolves when an accepted request may be served. */
+  readonly takeTurn: () => Promise<void>;
+  readonly refused: { busy: number };
 }
 
 /** A request, its response, and the state that serving it has built so far. */
@@ -165,6 +168,7 @@ export class HttpRecords {
       if (method === "OPTIONS")
         return void response.writeHead(204, { ...SAFE_HEADERS, ...ALLOW }).end();
       const call = this.#admit(exchange, connection);
+      await this.#options.takeTurn();
       const context = await this.#contextOf(exchange, call);
       const query = method === "POST" ? appendQueryOf(request) : undefined;
       const upload = query && new Upload({ context, pending }, headers, query);
@@ -233,10 +237,12 @@ export class HttpRecords {
     };
     const refusal = access?.refusal(call, log);
     if (refusal !== undefined) throw this.#withChallenge(refusal, call);
-    if ([...this.#open.values()].filter(({ kind }) => kind === call.kind).length >= maxRequests)
+    if ([...this.#open.values()].filter(({ kind }) => kind === call.kind).length >= maxRequests) {
+      this.#options.refused.busy++;
       throw new LogError("BACKPRESSURE", `this node serves ${maxRequests} ${call.kind} already`, {
         hint: "send again a little later, or to another node",
       });
+    }
     this.#open.set(response, call);
     response.once("close", () => this.#open.delete(response));
     connection.socket.setNoDelay(true);

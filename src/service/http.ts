@@ -28,10 +28,18 @@ export interface HttpService {
   /** The `host:port` on which the service listens. */
   readonly address: string;
   readonly connections: Connections;
+  /** Counts the requests for records that were refused because too many were being served. */
+  readonly calls: { readonly refused: { readonly busy: number } };
   /** Ends the requests whose callers have lost their right. */
   endRefused(): void;
   close(): Promise<void>;
 }
+
+/**
+ * The connections that the system keeps until the node accepts them. Each is a request, and to
+ * refuse one costs almost as much as to serve it. In a longer queue, all callers would give up.
+ */
+const MAX_WAITING_CONNECTIONS = 64;
 
 /**
  * Serves metrics, health probes and records over HTTP.
@@ -51,6 +59,8 @@ export async function startHttp(
   const node = log.context.node;
   const connections = new Connections(limits, scheduler, tls !== undefined);
   const connectionOf = new WeakMap<Socket, Connection>();
+  const arrivals = new Arrivals();
+  const refused = { busy: 0 };
   const records = new HttpRecords({
     ...log,
     scheduler,
@@ -58,6 +68,8 @@ export async function startHttp(
     scheme: tls === undefined ? "http" : "https",
     maxRequests: Math.max(1, Math.floor(limits.connections / 5)),
     keep: (connection) => connections.use(connection, true),
+    takeTurn: () => arrivals.settled(),
+    refused,
   });
   const serve = (request: IncomingMessage, response: ServerResponse) => {
     // An error in one response must end only that response.
@@ -85,6 +97,7 @@ export async function startHttp(
     purpose: "metrics",
     connections,
     serve: (connection) => {
+      arrivals.count++;
       if (secured === undefined) return emit(connection, connection.socket);
       secured.accept(connection.socket, (encrypted, caller) => {
         connection.caller = caller;
@@ -92,14 +105,43 @@ export async function startHttp(
       });
     },
     allowHalfOpen: true,
+    backlog: MAX_WAITING_CONNECTIONS,
   });
   log.context.http.address = port.address;
   return {
     address: port.address,
     connections,
+    calls: { refused },
     endRefused: () => records.endRefused(),
     close: () => port.close(),
   };
+}
+
+/** A request waits for the arrival of at most this many others. */
+const MAX_AWAITED_ARRIVALS = 16;
+
+/**
+ * Lets waiting connections in before a request is served. Node.js accepts only one connection in
+ * each turn of the event loop. If each turn also served a request, no two appends would share a
+ * sync, and probes would wait behind all of them.
+ */
+class Arrivals {
+  count = 0;
+  #settled: Promise<void> | undefined;
+
+  /** Resolves after a turn without a new connection. */
+  settled(): Promise<void> {
+    return (this.#settled ??= this.#watch());
+  }
+
+  async #watch(): Promise<void> {
+    const most = this.count + MAX_AWAITED_ARRIVALS;
+    const endOfTurn = () => new Promise<void>((resolve) => systemScheduler.defer(resolve));
+    await endOfTurn();
+    for (let seen = -1; this.count > seen && this.count < most; await endOfTurn())
+      seen = this.count;
+    this.#settled = undefined;
+  }
 }
 
 function send({ method }: IncomingMessage, response: ServerResponse, page: Page): void {

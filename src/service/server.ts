@@ -9,6 +9,7 @@ import { NodeConnections } from "../wire/grpc/calls.ts";
 import { GrpcPort } from "../wire/grpc/grpc-port.ts";
 import { namedPath } from "../wire/log-routing.ts";
 import { MEMBERS_PING } from "../wire/grpc/members-ping.ts";
+import { CallQueue } from "../wire/ports/call-queue.ts";
 import { type GrpcPortLimits, portLimits } from "../wire/ports/port-limits.ts";
 import { logService } from "../wire/protos.ts";
 import type { TlsCredentials } from "../wire/tls/tls.ts";
@@ -67,9 +68,10 @@ const SERVER_OPTIONS = {
  */
 export async function startService(options: ServiceOptions): Promise<Service> {
   const { node, version, configuration = [], scheduler = systemScheduler } = options;
-  const { AppendStream, GetStream, JoinGroup, Work } = logService();
+  const { AppendStream, GetStream, JoinGroup, Status, Work } = logService();
   const streaming = [AppendStream.path, GetStream.path, JoinGroup.path, Work.path];
   if (options.access !== undefined) options.access.node = node;
+  const queue = new CallQueue(systemClock, systemScheduler);
   const port = new GrpcPort({
     listen: options.listen,
     purpose: "clients",
@@ -81,6 +83,9 @@ export async function startService(options: ServiceOptions): Promise<Service> {
     keepalive: { everyMs: 10_000, timeoutMs: 10_000, withoutCalls: true },
     tls: options.tls,
     guard: options.access,
+    queue,
+    // An operator must be able to look at a node that others flood with the same call.
+    forEveryCaller: [Status.path, namedPath(Status.path) ?? Status.path],
   });
   const service = new NodeService({
     node,
@@ -88,6 +93,7 @@ export async function startService(options: ServiceOptions): Promise<Service> {
     configuration,
     metrics: options.metrics ?? new NodeMetrics(),
     clock: systemClock,
+    queue,
     scheduler,
     network: new NodeConnections({ tls: options.tls, toNodes: true }),
     continueSpan: (traceparent, log) =>

@@ -1,11 +1,11 @@
-import type { PortCalls } from "../../wire/ports/port-calls.ts";
+import type { RefusedCalls } from "../../wire/ports/port-calls.ts";
 import type { Connections } from "../../wire/ports/connections.ts";
 import type { NodeMetrics, Series } from "./metrics.ts";
 
-/** The usage counters of a listening port. An HTTP port has no `calls`. */
+/** The usage counters of a listening port. The Kafka port has no `calls`. */
 export interface CountedPort {
   readonly connections: Connections;
-  readonly calls?: PortCalls;
+  readonly calls?: { readonly refused: Partial<RefusedCalls>; readonly requestBytes?: number };
 }
 
 /**
@@ -32,7 +32,11 @@ export function addPortMetrics(
   metrics.gauge(
     "balsa_request_bytes",
     "Request bytes that are in memory and not taken yet, by port.",
-    () => each(({ calls }) => (calls ? { held: calls.requestBytes } : {}), ""),
+    () =>
+      each(
+        ({ calls }) => (calls?.requestBytes === undefined ? {} : { held: calls.requestBytes }),
+        "",
+      ),
   );
   metrics.counted(
     "balsa_calls_refused_total",

@@ -160,13 +160,19 @@ interface RequestTap {
 export function tapRequest(stream: ServerHttp2Stream, tap: RequestTap): boolean {
   const [decode] = stream.listeners("data") as ((piece: Buffer) => void)[];
   if (decode === undefined) return false;
-  const push = stream.push.bind(stream);
-  stream.push = (piece: Buffer | null, encoding) => {
-    if (piece !== null) tap.arrived(piece);
-    return push(piece, encoding);
-  };
+  onArrival(stream, (piece) => tap.arrived(piece));
   stream.off("data", decode).on("data", (piece: Buffer) => decode(tap.decoding(piece)));
   return true;
+}
+
+/** Reports each piece of a stream, even if nobody reads it, until the result is called. */
+export function onArrival(stream: Readable, listener: (piece: Buffer) => void): () => void {
+  const push = stream.push.bind(stream);
+  stream.push = (piece: Buffer | null, encoding) => {
+    if (piece !== null) listener(piece);
+    return push(piece, encoding);
+  };
+  return () => void (stream.push = push);
 }
 
 /**

@@ -3,17 +3,19 @@ import {
   type Http2Server,
   type Http2Session,
   type IncomingHttpHeaders,
+  type OutgoingHttpHeaders,
   type ServerHttp2Stream,
 } from "node:http2";
 import type { Socket } from "node:net";
 import { logVerbosity, type Server, ServerCredentials, setLogVerbosity } from "@grpc/grpc-js";
-import type { LogError } from "../../common/errors.ts";
+import { LogError } from "../../common/errors.ts";
 import { FIRST_CALL_TIMEOUT_MS } from "../../common/limits.ts";
 import type { Scheduler } from "../../common/ports.ts";
 import { http2ServerOf, interceptStreams } from "./grpc-internals.ts";
 import { drainBeforeResetLimit } from "./stream-resets.ts";
 import { keepAlive, type KeepaliveTimes } from "../ports/keepalive.ts";
 import { ReceiveWindow } from "../ports/receive-window.ts";
+import type { CallQueue } from "../ports/call-queue.ts";
 import { PortCalls } from "../ports/port-calls.ts";
 import type { GrpcPortLimits } from "../ports/port-limits.ts";
 import { Port, type PortAddress } from "../ports/port.ts";
@@ -61,10 +63,22 @@ interface GrpcPortOptions extends PortAddress {
   /** If this is set, every connection must use TLS. */
   readonly tls?: TlsCredentials | undefined;
   readonly guard?: PortGuard | undefined;
+  /** If this is set, calls wait in it, and are refused when the node is too busy. */
+  readonly queue?: CallQueue;
+  /** Paths of the methods whose calls take turns by connection, so that every caller gets some. */
+  readonly forEveryCaller?: readonly string[];
 }
 
 /** How long the library may take to tell clients that their connections close. */
 const GOAWAY_MS = 100;
+
+/** The answer is made once, because a refusal must cost much less than a call. */
+const TOO_BUSY = headersOf(
+  new LogError("BACKPRESSURE", "the node gets more calls than it can serve", {
+    hint: "make fewer calls, or give the nodes more processor time",
+    retryAfterMs: 500,
+  }),
+);
 
 /**
  * The port of a grpc-js server. It accepts the connections itself and hands them to the server,
@@ -192,6 +206,7 @@ export class GrpcPort {
   /** Adds the checks of `calls` before and after the library's own listener. */
   #guardCalls(http2Server: Http2Server): void {
     const streaming = new Set<unknown>(this.#options.streaming);
+    const { forEveryCaller, queue, scheduler } = this.#options;
     interceptStreams(http2Server, ({ stream, headers, rawHeaders, serve }) => {
       if (!this.calls.admit(stream, rawHeaders)) return;
       const connection = stream.session && this.#connectionOf.get(stream.session);
@@ -199,8 +214,17 @@ export class GrpcPort {
       if (connection === undefined) return stream.close(constants.NGHTTP2_REFUSED_STREAM);
       if (!this.#guard(stream, headers, connection)) return;
       this.#use(stream, connection);
-      serve();
-      this.calls.watch(stream, streaming.has(headers[":path"]));
+      const { ":path": path = "" } = headers;
+      const begin = (): void => {
+        serve();
+        this.calls.watch(stream, streaming.has(path));
+      };
+      if (queue === undefined || queue.mayBegin()) return begin();
+      this.calls.wait(queue, stream, {
+        kind: forEveryCaller?.includes(path) === true ? connection : path,
+        begin,
+        refuse: () => refuse(stream, TOO_BUSY, scheduler),
+      });
     });
   }
 
@@ -212,7 +236,7 @@ export class GrpcPort {
     const refusal = guard.refusal(call);
     if (refusal !== undefined) {
       if (refusal.code === "PERMISSION_DENIED") this.calls.refused.rights++;
-      refuse(stream, refusal, this.#options.scheduler);
+      refuse(stream, headersOf(refusal), this.#options.scheduler);
       guard.ended?.(call, refusal.code);
       return false;
     }
@@ -232,21 +256,27 @@ export class GrpcPort {
   }
 }
 
+/** Returns the headers of an answer that has only this error. */
+function headersOf(refusal: LogError): OutgoingHttpHeaders {
+  const { code, details, metadata } = toStatus(refusal);
+  return {
+    ...metadata.toHttp2Headers(),
+    ":status": 200,
+    "content-type": "application/grpc+proto",
+    "grpc-status": code,
+    "grpc-message": encodeURI(details),
+  };
+}
+
 /**
  * Answers a call with an error, without a handler. Anything else that the client sends is ignored.
  */
-function refuse(stream: ServerHttp2Stream, refusal: LogError, scheduler: Scheduler): void {
-  const { code, details, metadata } = toStatus(refusal);
-  stream.respond(
-    {
-      ...metadata.toHttp2Headers(),
-      ":status": 200,
-      "content-type": "application/grpc+proto",
-      "grpc-status": code,
-      "grpc-message": encodeURI(details),
-    },
-    { endStream: true },
-  );
+function refuse(
+  stream: ServerHttp2Stream,
+  refusal: OutgoingHttpHeaders,
+  scheduler: Scheduler,
+): void {
+  stream.respond(refusal, { endStream: true });
   // In newer versions of Node a reset in the same turn drops the answer, which is not sent yet.
   scheduler.defer(() => stream.close(constants.NGHTTP2_NO_ERROR));
 }

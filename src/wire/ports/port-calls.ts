@@ -1,6 +1,7 @@
 import { constants, type ServerHttp2Stream } from "node:http2";
 import { MAX_HEADER_BYTES } from "../../common/limits.ts";
-import { tapRequest } from "../grpc/grpc-internals.ts";
+import { onArrival, tapRequest } from "../grpc/grpc-internals.ts";
+import type { CallQueue, QueuedCall } from "./call-queue.ts";
 
 export interface CallLimits {
   /** The maximum number of calls that are open at the same time. */
@@ -11,6 +12,8 @@ export interface CallLimits {
 
 /** Counts the calls that this node ended, by reason. */
 export interface RefusedCalls {
+  /** The call had waited too long, because more calls came than the node could serve. */
+  busy: number;
   /** Too many calls were open. */
   calls: number;
   /** The call's headers were too large. */
@@ -36,7 +39,7 @@ const MIN_SLICE_BYTES = 4096;
  * that have received nothing for the longest time end.
  */
 export class PortCalls {
-  readonly refused: RefusedCalls = { calls: 0, headers: 0, rights: 0, memory: 0 };
+  readonly refused: RefusedCalls = { busy: 0, calls: 0, headers: 0, rights: 0, memory: 0 };
   readonly #limits: CallLimits;
   /** The calls that have received bytes, the one that received least recently first. */
   readonly #calls = new Set<Call>();
@@ -72,6 +75,34 @@ export class PortCalls {
     this.#open++;
     stream.once("close", () => this.#open--);
     return true;
+  }
+
+  /** Lets a call wait for its turn. It is dropped if its caller gives up meanwhile. */
+  wait(
+    queue: CallQueue,
+    stream: ServerHttp2Stream,
+    { kind, begin, refuse }: Required<QueuedCall>,
+  ): void {
+    const call = new Call(stream);
+    const stopCounting = onArrival(stream, (piece) => this.#hold(call, call.held + costOf(piece)));
+    const leave = (): boolean => {
+      stopCounting();
+      this.#forget(call);
+      queue.withdraw(queued);
+      stream.off("close", leave);
+      return !stream.destroyed && !stream.closed;
+    };
+    const queued: QueuedCall = {
+      kind,
+      begin: () => leave() && begin(),
+      refuse: () => {
+        if (!leave()) return;
+        this.refused.busy++;
+        refuse();
+      },
+    };
+    stream.on("close", leave);
+    queue.add(queued);
   }
 
   /**

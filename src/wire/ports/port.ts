@@ -17,6 +17,8 @@ interface PortOptions extends PortAddress {
   readonly serve: (connection: Connection) => void;
   /** Whether a client may end its half first and still read, as HTTP/1 allows. */
   readonly allowHalfOpen?: boolean;
+  /** Replaces {@link MAX_BACKLOG}. */
+  readonly backlog?: number;
 }
 
 /**
@@ -98,13 +100,13 @@ async function addressesOf(name: string): Promise<readonly string[]> {
 }
 
 function listening(options: PortOptions, host: string, port: number): Promise<Server> {
-  const { connections, serve, allowHalfOpen = false } = options;
+  const { connections, serve, allowHalfOpen = false, backlog = MAX_BACKLOG } = options;
   const server = createServer({ allowHalfOpen }, (socket) => {
     const connection = connections.admit(socket);
     if (connection !== undefined) serve(connection);
   });
   return new Promise((resolve, reject) => {
-    server.once("error", reject).listen({ port, host, backlog: MAX_BACKLOG }, () => {
+    server.once("error", reject).listen({ port, host, backlog }, () => {
       server.off("error", reject);
       // The system could not accept a connection; the node goes on.
       server.on("error", () => connections.closed.noFile++);

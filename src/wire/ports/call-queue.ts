@@ -1,0 +1,118 @@
+import type { Clock, Scheduler } from "../../common/ports.ts";
+
+/** The calls that begin in one turn of the event loop. The number follows the node's speed. */
+const CALLS_PER_TURN = { least: 2, first: 32, most: 256 };
+const GROWTH = 1.125;
+/** A longer turn has had too many calls. A CPU limit alone stops a process for up to 100 ms. */
+const LONG_TURN_MS = 200;
+/** A longer turn counts as this long, because a pause says nothing about the load. */
+const MAX_COUNTED_TURN_MS = 300;
+/** Calls that have waited without a break for this long are more than a burst. */
+const BURST_MS = 1000;
+/** After a burst, a call waits at most this long. */
+const MAX_WAIT_MS = 400;
+
+/** A call that has arrived. Exactly one of its functions is called, unless it is withdrawn. */
+export interface QueuedCall {
+  /** The kinds take turns, so that a flood of one kind does not hold up the others. */
+  readonly kind: unknown;
+  readonly begin: () => void;
+  /** If this is omitted, the call waits as long as it takes. */
+  readonly refuse?: () => void;
+}
+
+/** The waiting calls of one kind, oldest first. */
+interface Line {
+  readonly sinceMs: number;
+  readonly arrivalsMs: Map<QueuedCall, number>;
+}
+
+/**
+ * Begins only a few calls in each turn of the event loop, so that Raft's messages and timers run in
+ * between. The other calls wait here, where they cost little to refuse or to drop
+ * (docs/internals/budgets.md#more-calls-than-a-node-can-serve).
+ */
+export class CallQueue {
+  readonly #clock: Clock;
+  readonly #scheduler: Pick<Scheduler, "defer">;
+  /** The lines by kind. The first one is served next. */
+  readonly #lines = new Map<unknown, Line>();
+  #perTurn = CALLS_PER_TURN.first;
+  #begun = 0;
+  /** Undefined unless a call has arrived or begun in this turn. */
+  #turnSinceMs: number | undefined;
+  /** The sum of the turns so far. Waiting times are measured on this clock. */
+  #countedMs = 0;
+
+  constructor(clock: Clock, scheduler: Pick<Scheduler, "defer">) {
+    this.#clock = clock;
+    this.#scheduler = scheduler;
+  }
+
+  /** Takes a place in this turn for a call that has just arrived, if there is one. */
+  mayBegin(): boolean {
+    this.#watchTurn();
+    if (this.#lines.size > 0 || this.#begun >= this.#perTurn) return false;
+    this.#begun++;
+    return true;
+  }
+
+  /** Counts further work in this turn, in the unit of a small call. */
+  charge(calls: number): void {
+    this.#begun += calls;
+  }
+
+  /** Adds a call that may not begin yet. */
+  add(call: QueuedCall): void {
+    const line = this.#lines.get(call.kind) ?? { sinceMs: this.#countedMs, arrivalsMs: new Map() };
+    line.arrivalsMs.set(call, this.#countedMs);
+    this.#lines.set(call.kind, line);
+    this.#watchTurn();
+  }
+
+  /** Removes a call, if it still waits. */
+  withdraw(call: QueuedCall): void {
+    const line = this.#lines.get(call.kind);
+    line?.arrivalsMs.delete(call);
+    if (line?.arrivalsMs.size === 0) this.#lines.delete(call.kind);
+  }
+
+  #watchTurn(): void {
+    if (this.#turnSinceMs !== undefined) return;
+    this.#turnSinceMs = this.#clock.nowMs();
+    this.#scheduler.defer(() => this.#nextTurn());
+  }
+
+  #nextTurn(): void {
+    const turnMs = this.#clock.nowMs() - (this.#turnSinceMs ?? 0);
+    const { least, most } = CALLS_PER_TURN;
+    if (turnMs > LONG_TURN_MS) this.#perTurn = Math.max(least, this.#perTurn / 2);
+    else if (this.#begun >= this.#perTurn) this.#perTurn = Math.min(most, this.#perTurn * GROWTH);
+    this.#countedMs += Math.min(turnMs, MAX_COUNTED_TURN_MS);
+    this.#turnSinceMs = undefined;
+    this.#begun = 0;
+    if (this.#lines.size === 0) return;
+    this.#watchTurn();
+    for (const line of this.#lines.values()) this.#refuseOverdue(line);
+    // A line that is put back is visited again.
+    for (const [kind, line] of this.#lines) {
+      if (this.#begun >= this.#perTurn) return;
+      const [call] = line.arrivalsMs.keys();
+      this.#lines.delete(kind);
+      if (call === undefined) continue;
+      line.arrivalsMs.delete(call);
+      if (line.arrivalsMs.size > 0) this.#lines.set(kind, line);
+      this.#begun++;
+      call.begin();
+    }
+  }
+
+  #refuseOverdue({ sinceMs, arrivalsMs }: Line): void {
+    if (this.#countedMs - sinceMs < BURST_MS) return;
+    for (const [call, arrivalMs] of arrivalsMs) {
+      if (this.#countedMs - arrivalMs <= MAX_WAIT_MS || call.refuse === undefined) return;
+      arrivalsMs.delete(call);
+      call.refuse();
+    }
+  }
+}

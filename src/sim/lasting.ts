@@ -31,7 +31,7 @@ export async function outlastFault(nemesis: Nemesis, workload: Workload): Promis
   await simulation.runFor(randomInteger(simulation.fork(), 0, BEGIN_WITHIN_MS));
 
   const fromMs = simulation.time.nowMs;
-  nemesis.injectPermanent();
+  nemesis.injectLast();
   const { flooded, graceMs = 0, trouble } = nemesis.faults.at(-1) ?? {};
   if (flooded !== undefined) work.flood(flooded);
   queue?.begin(trouble, nemesis.faults);
@@ -49,7 +49,8 @@ export async function outlastFault(nemesis: Nemesis, workload: Workload): Promis
   return { fromMs: fromMs + graceMs, untilMs, clients, elections, troubled: queue?.record };
 }
 
-function electionsSince({ events }: Simulation, fromMs: number): Record<string, number> {
+/** Returns the number of elections that were won since `fromMs`, by the name of the log. */
+export function electionsSince({ events }: Simulation, fromMs: number): Record<string, number> {
   const counts = new Map<string, number>();
   for (const event of events) {
     if (event.time < fromMs || !("event" in event) || event.event !== "election.won") continue;

@@ -4,15 +4,15 @@ import { Workload } from "./clients/workload.ts";
 import { createSimulation } from "./cluster/create-simulation.ts";
 import { CORRUPTION_FAULTS, SNAPSHOT_CORRUPTION } from "./faults/corruption-faults.ts";
 import { parseMix } from "./faults/mixes.ts";
-import { type FaultKind, Nemesis } from "./faults/nemesis.ts";
+import { comesLast, type FaultKind, Nemesis } from "./faults/nemesis.ts";
 import { attendClosedLogs } from "./faults/closed-logs.ts";
 import { CLOCK_FAULTS } from "./faults/process-faults.ts";
 import { outlastFault } from "./lasting.ts";
 import type { Recovery, Refusal, RunRecord } from "./observations/history.ts";
 import type { SimHost } from "./cluster/host.ts";
 import { NamedLogs } from "./named-logs.ts";
-import type { ProgressRecord } from "./observations/progress-record.ts";
 import { ELECTION_TIMEOUT_MS_MAX, type Planted, type RunOptions } from "./options.ts";
+import { outlastTrigger } from "./overload.ts";
 import { RareStates } from "./rare-states/rare-states.ts";
 import {
   appendUntilAcknowledged,
@@ -113,7 +113,7 @@ export async function runSimulation(
   const nemesis = new Nemesis(simulation, { seed, kinds, skip: new Set(options.skip) });
   attendClosedLogs(nemesis);
   rareStates.watchFaults(nemesis.faults);
-  const progress = await endureFaults(nemesis, workload, options);
+  const endured = await endureFaults(nemesis, workload, options);
   const { recovered, refusals, mustRecover } = await recoverOrRefuse(nemesis, workload);
   const isEqual = recovered.equalMs !== undefined;
   const namedLogs =
@@ -155,7 +155,7 @@ export async function runSimulation(
     names:
       hasCursors(simulation) && isEqual ? namesOf(simulation, simulation.defaultLog) : undefined,
     repeatedNonces: simulation.encryption?.repeated ?? [],
-    progress,
+    ...endured,
     delays,
     unpurged,
     retention: maintenance ? retention.record(operations.trims, sizes) : undefined,
@@ -170,16 +170,18 @@ export async function runSimulation(
   return resultOf(options, record, nemesis, rareStates);
 }
 
-/** Runs until all faults have ended. Returns the progress under a permanent fault, if any. */
+/** Runs until all faults have ended. Returns what a permanent fault or a trigger did to clients. */
 async function endureFaults(
   nemesis: Nemesis,
   workload: Workload,
   { faults, faultsMs }: RunOptions,
-): Promise<ProgressRecord | undefined> {
-  const hasPermanent = parseMix(faults).kinds.some(({ permanent }) => permanent === true);
-  await nemesis.simulation.runFor(hasPermanent ? faultsMs * PRELUDE_SHARE : faultsMs);
+): Promise<Pick<RunRecord, "overload" | "progress">> {
+  const last = parseMix(faults).kinds.find(comesLast);
+  await nemesis.simulation.runFor(last === undefined ? faultsMs : faultsMs * PRELUDE_SHARE);
   nemesis.stop();
-  return hasPermanent ? outlastFault(nemesis, workload) : undefined;
+  if (last === undefined) return {};
+  if (last.trigger === true) return { overload: await outlastTrigger(nemesis, workload) };
+  return { progress: await outlastFault(nemesis, workload) };
 }
 
 function resultOf(

@@ -1,9 +1,10 @@
 import type { Cancel, Clock, Scheduler } from "../common/ports.ts";
+import type { Phase } from "./cluster/processor.ts";
 
-/** A process as the scheduler sees it; `run` defers the call while the process is paused. */
+/** A process as the scheduler sees it; `run` defers the call while the process is busy. */
 interface Process {
   readonly alive: boolean;
-  run(call: () => void): void;
+  run(call: () => void, phase?: Phase): void;
 }
 
 interface PlannedCall {
@@ -36,22 +37,30 @@ export class VirtualTime {
 
   /** Returns the timers of a process. They stop when it ends. */
   schedulerOf(process: Process): Scheduler {
-    const after = (delayMs: number, run: () => void): Cancel => {
+    const start = (delayMs: number, run: () => void, phase: Phase): Cancel => {
       let cancelled = false;
       const due = () => {
         if (!cancelled && process.alive) run();
       };
-      this.plan(delayMs, due, process);
+      // A cancelled timer must not cost the process any time.
+      this.plan(delayMs, () => cancelled || process.run(due, phase));
       return () => {
         cancelled = true;
       };
     };
-    return { after, defer: (run) => void after(0, run) };
+    return {
+      after: (delayMs, run) => start(delayMs, run, "timer"),
+      defer: (run) => void start(0, run, "deferred"),
+    };
   }
 
   plan(delayMs: number, run: () => void, process?: Process): void {
     // `Math.max` would let NaN through, and one NaN would put the heap out of order.
-    const atMs = this.#nowMs + (delayMs > 0 ? delayMs : 0);
+    this.planAt(this.#nowMs + (delayMs > 0 ? delayMs : 0), run, process);
+  }
+
+  /** @param atMs a time that is not in the past */
+  planAt(atMs: number, run: () => void, process?: Process): void {
     this.#heap.push({ atMs, order: this.#order++, run, process });
     this.#siftUp(this.#heap.length - 1);
   }

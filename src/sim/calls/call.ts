@@ -124,7 +124,8 @@ class NodeSide implements ServerDuplex<object, object> {
   }
 
   begin(request: object | undefined): void {
-    const { service } = this.#connection.listener;
+    const { process, service } = this.#connection.listener;
+    process.spend("call");
     const handler: unknown = service.handlers[this.#headers.name];
     if (request === undefined) return (handler as (call: NodeSide) => void)(this);
     (handler as SingleRequestHandler)(this.#admit(request), this)?.then(

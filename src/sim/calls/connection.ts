@@ -55,6 +55,7 @@ export class Pipe {
   }
 
   send(bytes: number, deliver: () => void): void {
+    this.#sender.spend("send");
     this.#freeMs = Math.max(this.#freeMs, this.#sender.nowMs) + bytes / this.#route.bytesPerMs();
     this.#segments.push({ arrivalMs: this.#freeMs + this.#route.delayMs(), deliver });
     if (this.#segments.length === 1) this.#planNext();
@@ -63,15 +64,15 @@ export class Pipe {
   #planNext(): void {
     const [next] = this.#segments;
     if (next === undefined) return;
-    this.#time.plan(next.arrivalMs - this.#time.nowMs, this.#arrive, this.#receiver);
+    this.#time.plan(next.arrivalMs - this.#time.nowMs, this.#arrive);
   }
 
   readonly #arrive = (): void => {
     if (!this.#receiver.alive) return;
-    if (this.#route.isCut()) return this.#time.plan(RETRANSMIT_MS, this.#arrive, this.#receiver);
+    if (this.#route.isCut()) return this.#time.plan(RETRANSMIT_MS, this.#arrive);
     const segment = this.#segments.shift();
     this.#planNext();
-    segment?.deliver();
+    this.#receiver.run(() => this.#receiver.alive && segment?.deliver());
   };
 }
 

@@ -18,6 +18,7 @@ import { history } from "./histories.ts";
 import { idleWorkers } from "./idle-workers.ts";
 import { jobTimes } from "./job-times.ts";
 import { oneLeader } from "./leaders.ts";
+import { overload } from "./overload.ts";
 import { progress } from "./progress.ts";
 import { newestOfKey, realTime } from "./real-time.ts";
 import { members } from "./members.ts";
@@ -114,6 +115,7 @@ export const ALL_CHECKS: readonly Check[] = [
   durability,
   liveness,
   progress,
+  overload,
   notEmpty,
   bounds,
   stability,

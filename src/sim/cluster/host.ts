@@ -6,6 +6,7 @@ import type { LogNode } from "../../runtime/node.ts";
 import type { NodeService } from "../../service/handlers.ts";
 import type { SimDisk } from "../disk/index.ts";
 import type { VirtualTime } from "../virtual-time.ts";
+import { COSTS_MS, type Phase, WaitingCalls, type Work } from "./processor.ts";
 
 /** A machine for one node: its disk stays while processes start and end on it. */
 export interface SimHost {
@@ -33,6 +34,8 @@ export interface SimHost {
   joins: boolean;
   /** The difference between the host's wall clock and the simulation's. */
   wallSkewMs: number;
+  /** The share of a core that its processes get. If undefined, their work takes no time. */
+  processorShare: number | undefined;
 }
 
 /**
@@ -44,13 +47,17 @@ export function isLeader(host: SimHost): boolean {
 }
 
 /**
- * One process of a node or a client. Everything that calls into it goes through `run`. While the
- * process is paused (SIGSTOP, a long garbage collection), calls wait; later they run in order.
+ * One process of a node or a client. Everything that calls into it goes through `run`. It does one
+ * thing at a time: while it works or is paused (SIGSTOP, a long garbage collection), calls wait.
  */
 export class SimProcess {
   alive: boolean;
   /** True if the process ended in a power loss, which closes no connections. */
   lostPower = false;
+  /** The share of a core that the process gets. If undefined, `spend` takes no time. */
+  processorShare: number | undefined;
+  /** The processor time that the process has spent. */
+  usedMs = 0;
   readonly startedMs: number;
   /** The timers of the process. They stop when it ends. */
   readonly scheduler: Scheduler;
@@ -60,7 +67,8 @@ export class SimProcess {
    */
   readonly onEnd = new Set<() => void>();
   readonly #time: VirtualTime;
-  #waiting: (() => void)[] = [];
+  readonly #waiting = new WaitingCalls();
+  #isNextPlanned = false;
   #pauses = 0;
   #busyUntilMs = 0;
 
@@ -68,10 +76,11 @@ export class SimProcess {
     this.#time = time;
     this.startedMs = time.nowMs;
     this.alive = alive;
-    const timers = time.schedulerOf(this);
-    const after: Scheduler["after"] = (delayMs, run) =>
-      timers.after(delayMs + (this.nowMs - time.nowMs), run);
-    this.scheduler = { after, defer: (run) => void after(0, run) };
+    const { after, defer } = time.schedulerOf(this);
+    this.scheduler = {
+      after: (delayMs, run) => after(delayMs + (this.nowMs - time.nowMs), run),
+      defer,
+    };
   }
 
   /** The time as the process sees it: during `work` it is ahead of the simulation. */
@@ -85,8 +94,13 @@ export class SimProcess {
    */
   work(ms: number): void {
     this.#busyUntilMs = this.nowMs + ms;
-    this.pause();
-    this.#time.plan(this.#busyUntilMs - this.#time.nowMs, () => this.resume());
+  }
+
+  /** Works for as long as this kind of work takes on the process's share of a core. */
+  spend(work: Work): void {
+    if (this.processorShare === undefined || !this.alive) return;
+    this.usedMs += COSTS_MS[work];
+    this.work(COSTS_MS[work] / this.processorShare);
   }
 
   end(): void {
@@ -99,9 +113,14 @@ export class SimProcess {
     return this.#pauses > 0;
   }
 
-  run(call: () => void): void {
-    if (this.#pauses > 0) this.#waiting.push(call);
-    else call();
+  run(call: () => void, phase: Phase = "io"): void {
+    if (this.#isFree && this.#waiting.isEmpty) {
+      this.#waiting.phase = phase;
+      this.spend(phase);
+      return call();
+    }
+    this.#waiting.add(call, phase);
+    this.#planNext();
   }
 
   /**
@@ -109,17 +128,32 @@ export class SimProcess {
    * for each.
    */
   pause(): void {
+    // An idle process begins a new turn of its event loop afterwards.
+    if (this.#waiting.isEmpty) this.#waiting.phase = "deferred";
     this.#pauses++;
   }
 
-  /**
-   * Ends one pause. After the last one, the waiting calls run in order, each as a separate event.
-   */
+  /** Ends one pause. After the last one, the waiting calls run, each as a separate event. */
   resume(): void {
     if (this.#pauses > 0) this.#pauses--;
-    if (this.#pauses > 0) return;
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const call of waiting) this.#time.plan(0, () => this.run(call));
+    this.#planNext();
   }
+
+  get #isFree(): boolean {
+    return this.#pauses === 0 && this.#busyUntilMs <= this.#time.nowMs;
+  }
+
+  #planNext(): void {
+    if (this.#isNextPlanned || this.paused || this.#waiting.isEmpty) return;
+    this.#isNextPlanned = true;
+    this.#time.planAt(this.nowMs, this.#runNext);
+  }
+
+  readonly #runNext = (): void => {
+    this.#isNextPlanned = false;
+    const call = this.#isFree ? this.#waiting.take() : undefined;
+    if (call !== undefined) this.spend(this.#waiting.phase);
+    this.#planNext();
+    call?.();
+  };
 }

@@ -199,6 +199,7 @@ export class Simulation {
   /** Starts a process on the host's disk. If the node cannot start, `host.halted` has the error. */
   start(host: SimHost): void {
     const process = new SimProcess(this.time);
+    process.processorShare = host.processorShare;
     host.process = process;
     host.halted = undefined;
     host.retired = false;
@@ -255,6 +256,12 @@ export class Simulation {
   crash(host: SimHost, policy: CrashPolicy): void {
     this.#end(host, "power loss");
     host.disk.crash(this.wrapPolicy(policy));
+  }
+
+  /** Gives the host's processes a share of a core. With undefined, their work takes no time. */
+  throttle(host: SimHost, share: number | undefined): void {
+    host.processorShare = host.process.processorShare = share;
+    this.record("processor limited", host, { share });
   }
 
   /** Runs for `ms` of simulated time. */
@@ -319,6 +326,7 @@ export class Simulation {
       retired: false,
       joins: false,
       wallSkewMs: randomInteger(this.random, -500, 500),
+      processorShare: undefined,
     };
     return host;
   }
@@ -352,6 +360,7 @@ export class Simulation {
       const invariants = new InvariantChecker(unstarted);
       const watchers = log.watchers.filter((watcher) => "stepped" in watcher);
       return (event, effects, after) => {
+        host.process.spend("step");
         invariants.stepped(event, effects, after);
         log.follow(after);
         for (const watcher of watchers) watcher.stepped?.(host, effects, after);

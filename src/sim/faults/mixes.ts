@@ -14,6 +14,7 @@ import {
 import { MEMBER_CHANGES } from "./member-changes.ts";
 import type { FaultKind } from "./nemesis.ts";
 import { NETWORK_FAULTS } from "./network-faults.ts";
+import { OVERLOAD_TRIGGERS, THROTTLE } from "./overload-faults.ts";
 import { PERMANENT_FAULTS } from "./permanent-faults.ts";
 import { CLOCK_FAULTS, CRASH_POINT_FAULTS, PROCESS_FAULTS, TRANSFERS } from "./process-faults.ts";
 import { OLD_DENIAL } from "./stale-answer.ts";
@@ -154,6 +155,8 @@ export const FAULT_MIXES = {
     features: ["small limits"],
     drawn: ["compaction", "encryption", "remote storage", "logs", "queues", "key index", "kafka"],
   },
+  /** Many logs under a steady load have limited processors, and meet one passing trouble. */
+  overload: { kinds: OVERLOAD_TRIGGERS, features: ["logs"] },
   /** Each of these faults targets one rare case that random faults hardly ever reach. */
   aimed: { kinds: [LATE_SYNC, OLD_DENIAL, SNAPSHOT_AGAIN, POWER_LOSS_AFTER_INSTALLATION] },
 } as const satisfies Readonly<Record<string, Mix>>;
@@ -162,7 +165,9 @@ type FaultMix = keyof typeof FAULT_MIXES;
 
 export const FAULT_KINDS: readonly FaultKind[] = [
   ...EVERY_KIND,
+  THROTTLE,
   ...PERMANENT_FAULTS,
+  ...OVERLOAD_TRIGGERS,
   ...FAULT_MIXES.aimed.kinds,
 ];
 
@@ -183,7 +188,7 @@ export function parseMix(text: string): Mix {
   });
   const features: Feature[] = [];
   if (kinds.some(({ changesMembers }) => changesMembers === true)) features.push("members");
-  if (kinds.some(({ logs }) => logs === true)) features.push("logs");
+  if (kinds.some(({ logs, trigger }) => logs === true || trigger === true)) features.push("logs");
   if (kinds.some(({ backlog }) => backlog === true)) features.push("queues");
   if (kinds.some(({ keyIndex }) => keyIndex === true)) features.push("key index");
   if (kinds.some(({ permanent }) => permanent === true)) features.push("small limits");

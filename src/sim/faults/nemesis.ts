@@ -16,6 +16,8 @@ export interface FaultKind {
   readonly lasting?: true;
   /** If true, the fault begins after all others, and stays while clients must make progress. */
   readonly permanent?: true;
+  /** If true, the fault comes after all others, and meets a steady load on limited processors. */
+  readonly trigger?: true;
   /**
    * If true, this can only be the first fault, in runs whose faults begin with the first start of
    * the nodes.
@@ -76,7 +78,7 @@ export class Nemesis {
   stopped = false;
   readonly #options: NemesisOptions;
   readonly #kinds: readonly FaultKind[];
-  readonly #permanent: readonly FaultKind[];
+  readonly #last: readonly FaultKind[];
   readonly #schedule: Random;
   readonly #gapMsMax: number;
 
@@ -97,8 +99,8 @@ export class Nemesis {
         (kind.logs !== true || logs === true) &&
         (kind.changesMembers !== true || founders !== undefined),
     );
-    this.#kinds = this.#chooseKinds(possible.filter(({ permanent }) => permanent !== true));
-    this.#permanent = this.#choosePermanent(possible.filter(({ permanent }) => permanent === true));
+    this.#kinds = this.#chooseKinds(possible.filter((kind) => !comesLast(kind)));
+    this.#last = this.#chooseLast(possible.filter(comesLast));
     simulation.watchers.push({
       ending: (host, how) => {
         if (how !== "halt") return;
@@ -120,7 +122,7 @@ export class Nemesis {
 
   /** True if the permanent fault needs a queue with a backlog. */
   get needsBacklog(): boolean {
-    return this.#permanent[0]?.backlog === true;
+    return this.#last[0]?.backlog === true;
   }
 
   /** Ends all faults and starts every node, except those that halted permanently. */
@@ -136,9 +138,11 @@ export class Nemesis {
     this.#startMembers();
   }
 
-  /** Injects one of the permanent faults, after `stop`. Another call of `stop` ends it. */
-  injectPermanent(): void {
-    this.#inject(++this.injections, this.#permanent);
+  /** Injects a permanent fault or a trigger, after `stop`. Another call of `stop` ends it. */
+  injectLast(): void {
+    // A trigger ends by its own timers, which do not run once the faults have stopped.
+    if (this.#last[0]?.trigger === true) this.stopped = false;
+    this.#inject(++this.injections, this.#last);
   }
 
   /**
@@ -183,7 +187,7 @@ export class Nemesis {
   }
 
   /** Chooses either the kinds that need a backlog or the others, because their clients differ. */
-  #choosePermanent(kinds: readonly FaultKind[]): readonly FaultKind[] {
+  #chooseLast(kinds: readonly FaultKind[]): readonly FaultKind[] {
     const hasBacklog = seededRandom(this.#options.seed ^ 0x0bac_1085).next() < BACKLOG_SHARE;
     const chosen = kinds.filter(({ backlog = false }) => backlog === hasBacklog);
     return chosen.length > 0 ? chosen : kinds;
@@ -409,6 +413,11 @@ export class FaultInjection {
     host.disk.flip(path, byte, 1 << randomInteger(this.random, 0, 7));
     this.simulation.record("bit rot", host, { file: path, byte });
   }
+}
+
+/** Whether faults of this kind begin only when the random ones have ended. */
+export function comesLast({ permanent, trigger }: FaultKind): boolean {
+  return permanent === true || trigger === true;
 }
 
 export function pick<T>(random: Random, from: readonly T[]): T | undefined {

@@ -7,6 +7,7 @@ import { lowBytes } from "../options.ts";
 import { createsJournal, hang, leaveFree } from "./disk-faults.ts";
 import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 import { linksOf, narrowLinksTo } from "./network-faults.ts";
+import { starve } from "./overload-faults.ts";
 
 /**
  * Faults that begin when the random ones have ended, and stay while the progress of the clients is
@@ -17,6 +18,7 @@ export const PERMANENT_FAULTS: readonly FaultKind[] = [
   { name: "stays-paused", weight: 1, permanent: true, inject: ofNode(pause) },
   { name: "stays-cut-off", weight: 3, permanent: true, inject: ofNode(cutOff) },
   { name: "stays-slow", weight: 3, permanent: true, inject: ofNode(slowDown) },
+  { name: "stays-starved", weight: 3, permanent: true, inject: ofNode(starve) },
   { name: "stays-stuck", weight: 1, permanent: true, inject: ofNode(hangDisk) },
   { name: "stays-full", weight: 4, permanent: true, inject: ofNode(fillDisk) },
   { name: "unusable-log", weight: 4, permanent: true, logs: true, inject: ofNode(ruinLog) },

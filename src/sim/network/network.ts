@@ -361,6 +361,7 @@ export class SimNetwork {
     const { bytes, inOrder, arrived, troubled, gone } = shipment;
     const { nowMs } = this.time;
     const link = this.links.of(from.nodeId, to);
+    from.process.spend("send");
     let atMs = nowMs + (shipment.delayMs ?? this.#delayMs());
     if (inOrder) {
       atMs = Math.max(link.lastArrivalMs, atMs);

@@ -2,6 +2,7 @@ import type { NodeId } from "../../common/brand.ts";
 import type { LogId, NamedLog } from "../../common/log-id.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import type { Backlog, MisdirectedCall, ProgramsRecord } from "./programs-record.ts";
+import type { Excess, OverloadRecord } from "./overload-record.ts";
 import type { ProgressRecord, QueueTrouble, StreamPause } from "./progress-record.ts";
 import type { QueuesRecord } from "./queues-record.ts";
 import type { CursorKind } from "../../statemachine/cursors.ts";
@@ -212,6 +213,8 @@ export interface Fault {
   readonly unusableLog?: { readonly nodeId: NodeId; readonly logId: LogId } | undefined;
   /** The log to which producers append as fast as they can. */
   readonly flooded?: LogId | undefined;
+  /** The calls that clients add to a steady load. */
+  readonly excess?: Excess | undefined;
   /** What goes wrong for the programs of `TroubledQueue`. */
   readonly trouble?: QueueTrouble | undefined;
   /** The time that the nodes get to find a permanent fault, before progress is judged. */
@@ -363,6 +366,7 @@ export interface RunRecord {
   readonly recovery?: Recovery | undefined;
   /** Undefined if no fault stayed for good. */
   readonly progress?: ProgressRecord | undefined;
+  readonly overload?: OverloadRecord | undefined;
   readonly delays?: Delays | undefined;
   readonly bounds?:
     | {

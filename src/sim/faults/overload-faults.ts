@@ -1,0 +1,85 @@
+import { randomInteger } from "../../common/ports.ts";
+import type { SimHost } from "../cluster/host.ts";
+import type { Excess } from "../observations/overload-record.ts";
+import { durationMs, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
+
+/** The passing troubles that a loaded cluster with limited processors meets (`overload.ts`). */
+export const OVERLOAD_TRIGGERS: readonly FaultKind[] = [
+  { name: "overload-pause", weight: 3, trigger: true, inject: pause },
+  { name: "overload-restart", weight: 2, trigger: true, inject: restart },
+  { name: "overload-slowdown", weight: 2, trigger: true, inject: slowDown },
+  ofClients("burst"),
+  ofClients("retries"),
+];
+
+/** A node gets little processor time for a while. */
+export const THROTTLE: FaultKind = { name: "throttle", weight: 4, inject: throttleOne };
+
+/** With one log and a few clients, a node needs about the largest of these shares of a core. */
+const STARVING_SHARES = [0.002, 0.005, 0.02, 0.05] as const;
+
+/** Gives a node too little of a core, until the returned function is called. */
+export function starve(injection: FaultInjection, host: SimHost): () => void {
+  return throttle(injection, host, pick(injection.random, STARVING_SHARES) ?? 1);
+}
+
+/** Limits the host to `share` of a core, until the returned function is called. */
+export function throttle(injection: FaultInjection, host: SimHost, share: number): () => void {
+  const { simulation } = injection;
+  const before = host.processorShare;
+  simulation.throttle(host, share);
+  return injection.begin({ hinders: true }, () => simulation.throttle(host, before));
+}
+
+function throttleOne(injection: FaultInjection): void {
+  const host = injection.victim();
+  if (host === undefined || host.processorShare !== undefined) return injection.skip();
+  injection.after(durationMs(injection.random), starve(injection, host));
+}
+
+/** Nodes on one machine often meet their trouble together. */
+function victims(injection: FaultInjection): readonly SimHost[] {
+  const one = injection.victim();
+  return one === undefined || injection.random.next() < 0.6 ? injection.simulation.running : [one];
+}
+
+function pause(injection: FaultInjection): void {
+  const hosts = victims(injection);
+  for (const { process } of hosts) process.pause();
+  const end = injection.begin({ stopped: hosts.map(({ nodeId }) => nodeId) }, () => {
+    for (const { process } of hosts) process.resume();
+  });
+  injection.after(randomInteger(injection.random, 1100, 3000), end);
+}
+
+const OPENED_CHECK_MS = 100;
+
+/** The trigger lasts until the nodes have opened their logs, which is work and not a reaction. */
+function restart(injection: FaultInjection): void {
+  const { simulation } = injection;
+  const hosts = victims(injection);
+  const end = injection.begin({});
+  for (const host of hosts) {
+    injection.endProcess(host, "kill");
+    injection.restartSoon(host);
+  }
+  const isOpen = (host: SimHost): boolean =>
+    simulation.logs.every((log) => log.on(host)?.recoveredReplica !== undefined);
+  const check = (): void => (hosts.every(isOpen) ? end() : injection.after(OPENED_CHECK_MS, check));
+  check();
+}
+
+function slowDown(injection: FaultInjection): void {
+  const { random } = injection;
+  const factor = randomInteger(random, 3, 10);
+  const forMs = randomInteger(random, 3000, 8000);
+  for (const host of victims(injection))
+    injection.after(forMs, throttle(injection, host, (host.processorShare ?? 1) / factor));
+}
+
+/** Chooses the calls that `OpenLoad` adds for a while. */
+function ofClients(excess: Excess): FaultKind {
+  const inject = (injection: FaultInjection): void =>
+    injection.after(randomInteger(injection.random, 3000, 8000), injection.begin({ excess }));
+  return { name: `overload-${excess}`, weight: 2, trigger: true, inject };
+}

@@ -137,6 +137,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/sim/matrix/journal.test.ts",
   "test/sim/matrix/matrix.test.ts",
   "test/sim/matrix/power-loss.test.ts",
+  "test/sim/overload.test.ts",
   "test/sim/refusals.test.ts",
   "test/storage/backup/crash-table.test.ts",
   "test/storage/compaction/crash-table.test.ts",

@@ -337,9 +337,19 @@ groups:
             has no worker for {{ $value }} job(s)
           fix: Start a worker, or delete the queue if nobody needs its jobs
 
-      # BalsaUpkeepDelayed has the kind that is left out here.
+      - alert: BalsaProcessorShort
+        expr: count by (instance) (balsa_problem{kind="processorShort"})
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is short of processor time, so it answers late"
+          fix: Raise or remove its CPU limit, see what else uses its processor, or send less
+
+      # The kinds that are left out here have alerts of their own.
       - alert: BalsaProblem
-        expr: count by (instance, kind) (balsa_problem{severity="warning", kind!="upkeepDelayed"})
+        expr: >-
+          count by (instance, kind)
+          (balsa_problem{severity="warning", kind!~"upkeepDelayed|processorShort"})
         for: 2m
         labels: { severity: warning }
         annotations: &problem
@@ -411,7 +421,9 @@ groups:
           fix: The label reason of balsa_proposals_failed_total has the error code
 
       - alert: BalsaEventLoopBusy
-        expr: balsa_event_loop_utilization > 0.9
+        expr: >-
+          balsa_event_loop_utilization > 0.9
+          unless on(instance) balsa_problem{kind="processorShort"}
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -46,6 +46,7 @@ export const TRACE_EVENT_NAMES = [
   "disk.stalled",
   "link.slow",
   "disk.slow",
+  "processor.short",
   "queue.stalled",
   "log.opened",
   "log.truncated",

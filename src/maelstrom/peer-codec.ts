@@ -153,6 +153,7 @@ const handshake = schemaOf<
   standing: z.enum(["stranger", "unreached", "member", "removed"]).optional(),
   clientAddress: text.optional(),
   isMember: flag.optional(),
+  lostPercent: whole.optional(),
   linkProbe: z.object({ survey: flag, paddingBytes: whole }).optional(),
   linkReport: z.object({ fastPeers: z.array(text), wasSlow: flag }).optional(),
 });

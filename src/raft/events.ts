@@ -37,7 +37,7 @@ export type RaftEvent =
    * this is a good time to send heartbeats. Nothing else is done early.
    */
   | { readonly type: "timedOut"; readonly early?: boolean }
-  /** This node should be the first leader, so in term 0 it campaigns without waiting. */
+  /** This node should be the first leader after a start. Unless it has one, it campaigns now. */
   | { readonly type: "firstElectionDue" }
   | { readonly type: "received"; readonly from: NodeId; readonly message: ReceivedMessage }
   /** Answers `confirmTerm`: the peer at its configured address has `term` on its disk. */
@@ -92,7 +92,15 @@ export type RaftEvent =
   /** `peer` sends no more heartbeats, because its core has begun to rest. */
   | { readonly type: "leaderRests"; readonly peer: NodeId }
   /** The node of `peer` was last heard at `atMs`. Only this event does not end a rest. */
-  | { readonly type: "heardAtRest"; readonly peer: NodeId; readonly atMs: number }
+  | {
+      readonly type: "heardAtRest";
+      readonly peer: NodeId;
+      readonly atMs: number;
+      /** How much of the time since then is excused. */
+      readonly excusedMs?: number;
+    }
+  /** This node has run late, so `ms` of the time since the last step is nobody's silence. */
+  | { readonly type: "excused"; readonly ms: number }
   /** Ends a rest, like any other event, and has no other meaning. */
   | { readonly type: "woken" }
   /** The disk is completing other writes, so it is not stalled even if this log's writes wait. */

@@ -121,6 +121,12 @@ export class DiskWatch {
     this.#hardStateSinceMs = undefined;
   }
 
+  /** Leaves `ms` out of the time without progress. */
+  excuse(ms: number): void {
+    if (this.#logSinceMs !== undefined) this.#logSinceMs += ms;
+    if (this.#hardStateSinceMs !== undefined) this.#hardStateSinceMs += ms;
+  }
+
   /** Whether a write has made no progress for longer than `limitMs`. */
   stalled(nowMs: number, limitMs: number): boolean {
     const sinceMs = Math.min(this.#logSinceMs ?? nowMs, this.#hardStateSinceMs ?? nowMs);

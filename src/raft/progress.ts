@@ -43,7 +43,9 @@ interface Inflight {
  * Invariant: matchIndex < nextIndex.
  */
 export class Progress {
-  lastContactMs: number;
+  lastContactMs = Number.NEGATIVE_INFINITY;
+  /** The last contact, moved forward by the time that the leader has excused since. */
+  silentSinceMs = Number.NEGATIVE_INFINITY;
   /** The time of the last answer. Moving data also counts as contact, but not as an answer. */
   answeredMs = Number.NEGATIVE_INFINITY;
   /** The highest ReadIndex round that the follower has echoed. */
@@ -78,7 +80,7 @@ export class Progress {
   constructor(nextIndex: LogIndex, nowMs: number, firstIndex: LogIndex) {
     this.#nextIndex = nextIndex;
     this.#firstIndex = firstIndex;
-    this.lastContactMs = nowMs;
+    this.heard(nowMs);
   }
 
   get state(): PeerProgressStatus["state"] {
@@ -125,11 +127,17 @@ export class Progress {
     return this.#firstFaulty;
   }
 
+  /** Records a contact at `atMs`, after which `excusedMs` did not count as silence. */
+  heard(atMs: number, excusedMs = 0): void {
+    this.lastContactMs = Math.max(this.lastContactMs, atMs);
+    this.silentSinceMs = Math.max(this.silentSinceMs, atMs + excusedMs);
+  }
+
   /** Records what every answer contains, whether the logs match or not. */
   answered(nowMs: number, result: AppendEntriesResult): void {
     const { diskLow, handicap = FIT, readersWait, readRound } = result;
     this.handicap = withLowDisk(handicap, diskLow);
-    this.lastContactMs = nowMs;
+    this.heard(nowMs);
     this.answeredMs = nowMs;
     this.readRound = Math.max(this.readRound, readRound);
     this.readersWait = readersWait === true;
@@ -237,7 +245,7 @@ export class Progress {
     this.#firstFaulty = undefined;
     this.#diskFull = false;
     this.handicap = FIT;
-    this.lastContactMs = nowMs;
+    this.heard(nowMs);
     this.reset(nextIndex);
   }
 

@@ -24,6 +24,7 @@ import { larger, RaftLog, ZERO_INDEX } from "./log.ts";
 import { membersOf } from "../common/membership.ts";
 import type { ReceivedMessage } from "./messages.ts";
 import { DiskWatch, Outbox } from "./outbox.ts";
+import { excuse } from "./patience.ts";
 import { expireForwardedReads, recvReadIndex, recvReadIndexResult, requestRead } from "./reads.ts";
 import { finishChange, followConfiguration } from "./reconfiguration.ts";
 import { faultyChanged, recordMissing } from "./repair.ts";
@@ -117,8 +118,7 @@ function handle(state: RaftState, event: RaftEvent): void {
       state.armedMs = undefined;
       return timedOut(state, event.early === true);
     case "firstElectionDue":
-      if (state.hardState.currentTerm === 0 && mayLead(state) && !holdsBack(state)) campaign(state);
-      return;
+      return campaignFirst(state);
     case "received":
       return receive(state, event.from, event.message);
     case "termConfirmed":
@@ -151,7 +151,9 @@ function handle(state: RaftState, event: RaftEvent): void {
     case "leaderRests":
       return leaderRests(state, event.peer);
     case "heardAtRest":
-      return heardAtRest(state, event.peer, event.atMs);
+      return heardAtRest(state, event);
+    case "excused":
+      return excuse(state, event.ms);
     case "woken":
       return;
     case "diskBusy":
@@ -350,8 +352,7 @@ function streamClosed(state: RaftState, peer: NodeId): void {
 function streamBusy(state: RaftState, peer: NodeId): void {
   const { hardState, nowMs, role } = state;
   if (role.role === "leader") {
-    const follower = role.followers.get(peer);
-    if (follower !== undefined) follower.lastContactMs = nowMs;
+    role.followers.get(peer)?.heard(nowMs);
   } else if (role.role === "follower" && role.leader?.leaderId === peer && role.leader.streamOpen)
     followLeader(state, peer, hardState.currentTerm);
 }
@@ -437,6 +438,12 @@ function followerTimedOut(state: RaftState, follower: FollowerState): void {
   if (mayLead(state)) holdBack(state);
 }
 
+function campaignFirst(state: RaftState): void {
+  const { role } = state;
+  const hasNoLeader = role.role === "follower" && role.leader === undefined;
+  if (hasNoLeader && mayLead(state) && !holdsBack(state)) campaign(state);
+}
+
 function holdsBack(state: RaftState): boolean {
   return handicapOf(state) !== FIT && otherVoters(state).length > 0;
 }
@@ -491,7 +498,7 @@ function hearsFromQuorum(state: RaftState, leader: LeaderState): boolean {
     state,
     (voter) =>
       voter === state.config.nodeId ||
-      (leader.followers.get(voter)?.lastContactMs ?? Number.NEGATIVE_INFINITY) >= sinceMs,
+      (leader.followers.get(voter)?.silentSinceMs ?? Number.NEGATIVE_INFINITY) >= sinceMs,
   );
 }
 

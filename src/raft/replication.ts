@@ -40,7 +40,7 @@ export function replicateTo(
 /** Requests a snapshot transfer, unless one is in progress or the follower does not answer. */
 function sendSnapshot(state: RaftState, to: NodeId, follower: Progress): void {
   const { config, hardState, nowMs, outbox } = state;
-  const silentMs = nowMs - follower.lastContactMs;
+  const silentMs = nowMs - follower.silentSinceMs;
   if (!follower.wantsSnapshot || silentMs > config.electionTimeoutMsMax) return;
   follower.snapshotStarted();
   outbox.push({ type: "sendSnapshot", to, term: hardState.currentTerm });
@@ -179,7 +179,7 @@ function othersAreEnough(
   const sinceMs = state.nowMs - state.config.electionTimeoutMsMax;
   const hasRoom = (voter: NodeId) => {
     const follower = leader.followers.get(voter);
-    return follower !== undefined && !follower[lack] && follower.lastContactMs >= sinceMs;
+    return follower !== undefined && !follower[lack] && follower.silentSinceMs >= sinceMs;
   };
   return hasQuorum(state, (voter) => voter === state.config.nodeId || hasRoom(voter));
 }

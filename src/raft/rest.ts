@@ -19,7 +19,7 @@ export function restIfIdle(state: RaftState, leader: LeaderState): boolean {
   const peers: NodeId[] = [];
   const silent: NodeId[] = [];
   for (const [peer, follower] of leader.followers) {
-    if (nowMs - follower.lastContactMs > config.electionTimeoutMsMax) silent.push(peer);
+    if (nowMs - follower.silentSinceMs > config.electionTimeoutMsMax) silent.push(peer);
     else if (needsNothing(state, follower)) peers.push(peer);
     else return false;
   }
@@ -35,9 +35,9 @@ function isSettled({ appliedIndex, disk, hardState, installing, log, outbox }: R
 }
 
 function needsNothing({ config, log, nowMs }: RaftState, follower: Progress): boolean {
-  const { commitSent, diskLow, firstFaulty, lastContactMs, matchIndex, state } = follower;
+  const { commitSent, diskLow, firstFaulty, silentSinceMs, matchIndex, state } = follower;
   if (state !== "replicate" || diskLow || firstFaulty !== undefined) return false;
-  const answers = nowMs - lastContactMs < config.electionTimeoutMsMin;
+  const answers = nowMs - silentSinceMs < config.electionTimeoutMsMin;
   return answers && matchIndex === log.lastIndex && commitSent === log.lastIndex;
 }
 
@@ -58,14 +58,16 @@ function rest(state: RaftState, peers: readonly NodeId[], silent: readonly NodeI
 }
 
 /** Counts a sign of life of the peer's node as the last heartbeat, or as the last answer. */
-export function heardAtRest(state: RaftState, peer: NodeId, atMs: number): void {
+export function heardAtRest(
+  state: RaftState,
+  { atMs, excusedMs = 0, peer }: Extract<RaftEvent, { type: "heardAtRest" }>,
+): void {
   const { nowMs, resting, role } = state;
   if (!resting) return;
   if (role.role === "leader") {
-    const follower = role.followers.get(peer);
-    if (follower !== undefined) follower.lastContactMs = Math.max(follower.lastContactMs, atMs);
+    role.followers.get(peer)?.heard(atMs, excusedMs);
   } else if (role.role === "follower" && role.leader?.leaderId === peer) {
-    role.leader.contactMs = Math.max(role.leader.contactMs, atMs);
+    role.leader.contactMs = Math.max(role.leader.contactMs, atMs + excusedMs);
     role.electionDeadlineMs = randomElectionDeadlineMs(state) - (nowMs - role.leader.contactMs);
   }
 }
@@ -91,7 +93,7 @@ function firstHeartbeatMs(state: RaftState, leader: LeaderState, { type }: RaftE
   const { config, nowMs } = state;
   const sinceMs = nowMs - config.electionTimeoutMsMin;
   const isHeard = (voter: NodeId) =>
-    (leader.followers.get(voter)?.lastContactMs ?? nowMs) > sinceMs;
+    (leader.followers.get(voter)?.silentSinceMs ?? nowMs) > sinceMs;
   const sends = type === "proposed" || type === "readRequested";
   return sends && hasQuorum(state, isHeard) ? nowMs + config.heartbeatIntervalMs : nowMs;
 }

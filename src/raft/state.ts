@@ -49,13 +49,13 @@ export interface PreCandidateState {
   readonly votes: Set<NodeId>;
   /** The voters that have not answered yet. They are expected to give way if they are outranked. */
   readonly yielding: Set<NodeId>;
-  readonly electionDeadlineMs: number;
+  electionDeadlineMs: number;
 }
 
 export interface CandidateState {
   readonly role: "candidate";
   readonly votes: Set<NodeId>;
-  readonly electionDeadlineMs: number;
+  electionDeadlineMs: number;
 }
 
 /** A leader's lowest corrupt entry, and the voters that do not have it. */
@@ -331,7 +331,7 @@ export class ReadRounds {
 
 interface ForwardedRead {
   readonly requestId: number;
-  readonly expiresMs: number;
+  expiresMs: number;
 }
 
 const SALT_MAX = 2 ** 20 - 1;
@@ -366,6 +366,10 @@ export class ForwardedReads {
     const read = this.#reads.get(id);
     this.#reads.delete(id);
     return read?.requestId;
+  }
+
+  postpone(ms: number): void {
+    for (const read of this.#reads.values()) read.expiresMs += ms;
   }
 
   /** Removes the expired reads. @returns their requests. */

@@ -44,7 +44,7 @@ export function isReplaceable(state: RaftState, unheard: readonly NodeId[]): boo
   const { config, nowMs, role } = state;
   if (role.role !== "leader") return false;
   const sinceMs = nowMs - SATURATED_TIMEOUTS * config.electionTimeoutMsMax;
-  const heard = new Map([...role.followers].filter(([, one]) => one.lastContactMs >= sinceMs));
+  const heard = new Map([...role.followers].filter(([, one]) => one.silentSinceMs >= sinceMs));
   const isFitter = (voter: NodeId): boolean => {
     const follower = heard.get(voter);
     if (follower === undefined || follower.state === "snapshot") return false;
@@ -83,7 +83,7 @@ function obstacle(
   if (follower === undefined) return `${peer} is not another voter`;
   if (!membershipOf(state).voters.includes(peer) || !counts(state, peer))
     return `${peer} does not vote`;
-  const silentMs = state.nowMs - follower.lastContactMs;
+  const silentMs = state.nowMs - follower.silentSinceMs;
   if (silentMs > state.config.electionTimeoutMsMin) return `${peer} does not answer`;
   if (follower.state !== "replicate") return `${peer} is not up to date`;
   if (follower.firstFaulty !== undefined) return `${peer} repairs its log`;

@@ -12,6 +12,7 @@ import { DEFAULT_REMOTE_CACHE_BYTES } from "../storage/remote/block-cache.ts";
 import { BusyLogs } from "./busy-logs.ts";
 import { InflightWindows } from "./inflight-windows.ts";
 import { LowDisk } from "./low-disk.ts";
+import { PeerDelays } from "./peers/peer-delays.ts";
 import { ProcessorWatch } from "./processor-watch.ts";
 import { JobBudget } from "./replica/queues/job-budget.ts";
 import { type KeyBudgets, keyBudgets } from "./replica/reads/key-budgets.ts";
@@ -67,6 +68,7 @@ export class NodeBudgets {
   readonly inflight: InflightWindows;
   readonly lowDisk: LowDisk;
   readonly processor: ProcessorWatch;
+  readonly peerDelays: PeerDelays;
   readonly tick: SharedTick;
   /** Undefined if scrubbing is turned off. */
   readonly scrubber: Scrubber | undefined;
@@ -87,6 +89,7 @@ export class NodeBudgets {
     this.sharedDisk = sharedDisk(fileSystem, namedLogFiles, limits.syncs);
     this.remoteCache = new Budget(options.remoteCacheBytes ?? DEFAULT_REMOTE_CACHE_BYTES);
     this.processor = new ProcessorWatch(clock, scheduler, options.heartbeatIntervalMs);
+    this.peerDelays = new PeerDelays(clock);
     this.tick = new SharedTick(clock, scheduler, options.heartbeatIntervalMs);
     this.inflight = new InflightWindows(clock, options.maxInflightBytes);
     this.scrubber =

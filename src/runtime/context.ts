@@ -176,6 +176,8 @@ interface DefaultLog {
    * process.
    */
   readonly bootId: string | undefined;
+  /** Whether the node is another member, and answers at its address. */
+  isReachable(peer: NodeId): boolean;
   /**
    * Returns the ids of the keys that the default log has encrypted with, oldest first. Every member
    * has the last key.

@@ -293,6 +293,7 @@ export class LocalLog implements LogApi {
         this.context.tracer.trace("stream.opened", { peer });
       },
       streamBusy: (peer) => this.#replica?.core.post({ type: "streamBusy", peer }),
+      peerReached: (peer) => this.validation.handshakes.retryNow(peer),
       leaderRests: (peer) => this.#replica?.core.post({ type: "leaderRests", peer }),
       streamClosed: (peer) => {
         this.context.metrics.peers.streamClosed(peer);

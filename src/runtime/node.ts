@@ -135,6 +135,11 @@ export class LogNode implements NodeApi {
       "Times that appends found the journal full, and had to wait for the disk.",
       () => directory.journal.writer?.timesFull ?? 0,
     );
+    registry.counted(
+      "balsa_event_loop_delay_seconds_total",
+      "Time for which events were overdue, because the node was busy, throttled or paused.",
+      () => budgets.processor.lostMs / 1000,
+    );
     addReadinessGauges(registry, this, validation.handshakes);
     context.members.onChange(() => {
       this.#notAdded = undefined;
@@ -180,7 +185,7 @@ export class LogNode implements NodeApi {
       await directory.close();
       throw thrown;
     }
-    budgets.processor.start();
+    budgets.processor.start(() => node.#context.tracer.trace("processor.short"));
     const { incarnation } = directory.hardState.current;
     node.#context.tracer.trace("node.started", { incarnation });
     node.#joined = node.#join().catch(node.#context.fail);
@@ -282,7 +287,11 @@ export class LogNode implements NodeApi {
   #ownProblems(): readonly Problem[] {
     const unknown = this.#named.unknownPaths.join(", ");
     const slow = "its link was much slower than those between the other nodes when it last led";
+    const { isShort, lostShare } = this.#context.budgets.processor;
+    const percent = Math.round(100 * lostShare);
+    const late = `it is short of processor time, and runs late for ${percent} % of the time`;
     const own = problemsOf({
+      processorShort: isShort ? late : undefined,
       linkSlow: this.#default.validation.link.isSlow ? slow : undefined,
       remoteDelayed: this.#eraser.delay,
       unknownDirectory: unknown === "" ? undefined : `no list of its logs has ${unknown}`,

@@ -41,6 +41,12 @@ export const PROBLEM_KINDS = {
     severity: "warning",
     fix: "see what fills this node's network link: for now it leaves the leadership to the others",
   },
+  processorShort: {
+    severity: "warning",
+    fix:
+      "raise or remove its CPU limit, or see what else uses its processor; " +
+      "otherwise send less, in larger batches, or use fewer logs",
+  },
   queueSpace: {
     severity: "critical",
     fix: "free some disk space: the jobs then go on by themselves, and have lost no attempt",

@@ -16,6 +16,17 @@ const MAX_SAMPLE_MS = 1000;
 /** A shortage begins and ends at these shares. They differ, so that its report does not flicker. */
 const SHORT_SHARE = { begins: 0.3, ends: 0.15 };
 
+/** The probes of about the last half minute are kept. No timeout looks back further. */
+const KEPT_PROBES = 200;
+
+interface Probe {
+  readonly atMs: number;
+  /** All time that was excused until then. */
+  readonly excusedMs: number;
+  /** The factor by which timeouts are stretched until the next probe. */
+  readonly patience: number;
+}
+
 /** How well a node keeps up with its events. */
 export interface ProcessorLoad {
   /** The longest recent delay of the node's events. It fades within a few seconds. */
@@ -39,10 +50,9 @@ export class ProcessorWatch implements ProcessorLoad {
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
   readonly #everyMs: number;
-  /** The time of the last probe, and what was excused until then. */
-  #probedMs = 0;
-  #excusedMs = 0;
+  readonly #probes: Probe[] = [];
   #cancel: Cancel | undefined;
+  #onShort: () => void = () => undefined;
 
   constructor(clock: Clock, scheduler: Scheduler, everyMs: number) {
     this.#clock = clock;
@@ -50,13 +60,10 @@ export class ProcessorWatch implements ProcessorLoad {
     this.#everyMs = everyMs;
   }
 
-  start(): void {
-    this.#probedMs = this.#clock.nowMs();
-    // The probe is deferred, so that a delay lasts until the messages that waited have been read.
-    const cancel = this.#scheduler.after(this.#everyMs, () =>
-      this.#scheduler.defer(() => this.#cancel === cancel && this.#probe()),
-    );
-    this.#cancel = cancel;
+  /** @param onShort is called when a shortage begins */
+  start(onShort: () => void): void {
+    this.#onShort = onShort;
+    this.#continueFrom({ atMs: this.#clock.nowMs(), excusedMs: 0, patience: 1 });
   }
 
   stop(): void {
@@ -70,26 +77,65 @@ export class ProcessorWatch implements ProcessorLoad {
   }
 
   /**
-   * Returns the sum of the times that do not count as anybody's silence. These are the node's
-   * delays, including one that has not ended yet, and the time that its patience adds.
+   * Returns the sum of all times before `atMs` that do not count as anybody's silence. These are
+   * the node's delays, including one that has not ended yet, and the time that its patience adds.
    */
-  excusedMs(): number {
-    if (this.#cancel === undefined) return this.#excusedMs;
-    const sinceMs = this.#clock.nowMs() - this.#probedMs;
+  excusedUntil(atMs: number): number {
+    const probe = this.#probes.findLast((one) => one.atMs <= atMs);
+    if (probe === undefined) return this.#probes[0]?.excusedMs ?? 0;
+    const sinceMs = atMs - probe.atMs;
     const listenedMs = Math.min(sinceMs, this.#everyMs + USUAL_DELAY_MS);
-    return this.#excusedMs + (sinceMs - listenedMs / this.patience);
+    return probe.excusedMs + (sinceMs - listenedMs / probe.patience);
   }
 
-  #probe(): void {
-    const sinceMs = this.#clock.nowMs() - this.#probedMs;
+  /** Returns a clock that stands still while time is excused. */
+  listenedMs(): number {
+    const nowMs = this.#clock.nowMs();
+    return nowMs - this.excusedUntil(nowMs);
+  }
+
+  excusedSince(fromMs: number): number {
+    return this.excusedUntil(this.#clock.nowMs()) - this.excusedUntil(fromMs);
+  }
+
+  /** Returns what is left of a timeout that began at `fromMs`. Excused time does not count. */
+  leftOf(timeoutMs: number, fromMs: number): number {
+    return fromMs + timeoutMs + this.excusedSince(fromMs) - this.#clock.nowMs();
+  }
+
+  /** Works like {@link Scheduler.after}, but excused time does not count. */
+  after(timeoutMs: number, run: () => void): Cancel {
+    const fromMs = this.#clock.nowMs();
+    const look = (): void => {
+      const leftMs = this.leftOf(timeoutMs, fromMs);
+      if (leftMs < 1 || this.#cancel === undefined) run();
+      else cancel = this.#scheduler.after(leftMs * this.patience, look);
+    };
+    let cancel = this.#scheduler.after(timeoutMs, look);
+    return () => cancel();
+  }
+
+  #continueFrom(last: Probe): void {
+    if (this.#probes.push(last) > KEPT_PROBES) this.#probes.shift();
+    // The probe is deferred, so that a delay lasts until the messages that waited have been read.
+    const cancel = this.#scheduler.after(this.#everyMs, () =>
+      this.#scheduler.defer(() => this.#cancel === cancel && this.#probe(last)),
+    );
+    this.#cancel = cancel;
+  }
+
+  #probe(last: Probe): void {
+    const atMs = this.#clock.nowMs();
+    const sinceMs = atMs - last.atMs;
     const lateMs = Math.max(0, sinceMs - this.#everyMs - USUAL_DELAY_MS);
-    this.#excusedMs = this.excusedMs();
     this.lostMs += lateMs;
     const fadedMs = Math.floor(this.delayMs * 0.5 ** (sinceMs / DELAY_HALF_LIFE_MS));
     this.delayMs = Math.max(fadedMs, Math.min(lateMs, MAX_REMEMBERED_MS));
     const weight = Math.min(sinceMs, MAX_SAMPLE_MS) / AVERAGE_MS;
     this.lostShare += weight * (lateMs / sinceMs - this.lostShare);
-    this.isShort = this.lostShare > (this.isShort ? SHORT_SHARE.ends : SHORT_SHARE.begins);
-    this.start();
+    const wasShort = this.isShort;
+    this.isShort = this.lostShare > (wasShort ? SHORT_SHARE.ends : SHORT_SHARE.begins);
+    if (this.isShort && !wasShort) this.#onShort();
+    this.#continueFrom({ atMs, excusedMs: this.excusedUntil(atMs), patience: this.patience });
   }
 }

@@ -11,13 +11,14 @@ const YOUNG_GENERATION = /semi.space/;
 /** How far the heap may grow between full collections. Many logs double what is in use. */
 const GROWTH_PERCENT = { fewLogs: 100, manyLogs: 25 };
 const HEAP_GROWTH = /heap.growing/;
+const MARKING = /incremental.marking/;
 const V8_FLAGS: readonly (readonly [flag: string, unlessGiven: RegExp])[] = [
   // The young generation keeps the 1 or 2 MiB that it has at the start. V8 frees the buffers of
   // messages when it collects it, so a larger one holds many more of them.
   ["--semi-space-growth-factor=1", YOUNG_GENERATION],
   // V8 starts a full collection for every 64 MB of buffers. Marking the small heap at once costs
   // less than marking it in steps.
-  ["--no-incremental-marking", /incremental.marking/],
+  ["--no-incremental-marking", MARKING],
   // Without this flag the heap may grow to four times what is in use.
   [`--heap-growing-percent=${GROWTH_PERCENT.fewLogs}`, HEAP_GROWTH],
   // Without this flag, V8 allocates the objects of appends in the old generation once a few have
@@ -40,8 +41,12 @@ const CHECK_EVERY_MS = 1000;
 /** Keeps the sizes of the heap's generations fitted to what the node holds. */
 export function fitHeap(countLogs: () => number, hasWorkers: () => boolean): void {
   const [fitsYoung, fitsOld] = [!isGiven(YOUNG_GENERATION), !isGiven(HEAP_GROWTH)];
+  const fitsMarking = !isGiven(MARKING);
   const fit = (): void => {
     const hasManyLogs = countLogs() >= MANY_LOGS;
+    // Marking a large heap at once stops a node with a CPU limit for longer than an election
+    // timeout. The flag stays on, because V8 may be in the middle of such a marking.
+    if (fitsMarking && hasManyLogs) setFlagsFromString("--incremental-marking");
     const percent = hasManyLogs ? GROWTH_PERCENT.manyLogs : GROWTH_PERCENT.fewLogs;
     if (fitsOld) setFlagsFromString(`--heap-growing-percent=${percent}`);
     if (fitsYoung) fitYoungGeneration(hasManyLogs || hasWorkers());

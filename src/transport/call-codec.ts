@@ -119,6 +119,7 @@ export function toWireHandshake(handshake: Handshake): WireMeeting {
     wantedTopic: handshake.wantedTopic?.name,
     wantedPartitions: handshake.wantedTopic?.partitions,
     topicRefusal: handshake.topicRefusal,
+    lostPercent: handshake.lostPercent,
   };
 }
 
@@ -166,6 +167,7 @@ export function fromWireHandshake(wire: WireMeeting): Handshake {
       wantedTopic: { name: wire.wantedTopic, partitions: wire.wantedPartitions ?? 1 },
     }),
     topicRefusal: wire.topicRefusal,
+    lostPercent: wire.lostPercent,
     ...(wire.logsCreated > 0 && {
       catalogue: { created: wire.logsCreated, logs: wire.logIds.map((id) => ({ id })) },
     }),

@@ -76,6 +76,8 @@ export interface Handshake {
   readonly formed: boolean;
   /** The sender's wall clock, in milliseconds since 1970. Undefined if it is not known. */
   readonly wallMs?: number | undefined;
+  /** How much of the recent time the sender has lost to its own delays. */
+  readonly lostPercent?: number | undefined;
   /** The version with which the cluster was founded. Undefined means the first version. */
   readonly initialVersion?: number | undefined;
   /** The cluster's version, as far as the sender has applied the log. Undefined means the first. */
@@ -180,6 +182,8 @@ export interface LogPeerHandler {
   streamOpened(peer: NodeId): void;
   /** Called while data moves between this node and `peer`, and a stream between them is open. */
   streamBusy?(peer: NodeId): void;
+  /** Called on a named log when the stream that all named logs share has reached `peer`. */
+  peerReached?(peer: NodeId): void;
   /** Called when `peer` has begun to rest as the leader of this log. */
   leaderRests?(peer: NodeId): void;
   /** Called when a stream from or to `peer` has ended. Messages on that stream may be lost. */
@@ -241,9 +245,12 @@ export interface RestPlan {
   readonly peers: readonly NodeId[];
   /** The followers that do not answer. */
   readonly silent: readonly NodeId[];
+  /** Whether the node of a silent follower may have the log open, so that its pulse matters. */
+  mayAnswer(peer: NodeId): boolean;
   readonly pulseEveryMs: number;
-  readonly silenceMs: number;
-  /** Called when one of `peers` has been silent for `silenceMs`, or one of `silent` answers. */
+  /** Returns how much longer a peer may stay silent that was last heard at `heardMs`. */
+  leftMs(heardMs: number): number;
+  /** Called when one of `peers` has been silent for too long, or one of `silent` answers. */
   wake(): void;
 }
 

@@ -43,6 +43,7 @@ const EVENTS: Decisions = {
   keyAwaited: "key.awaited",
   keyIndex: "keys.rebuilding",
   linkSlow: "link.slow",
+  processorShort: "processor.short",
   remoteDelayed: "remote.delayed",
   sourceUnreadable: "queue.stalled",
   unexpectedError: "error.unexpected",
@@ -81,6 +82,8 @@ const FAULTS: Decisions = {
   diskStalled: "stuck-disk lasting-stuck-disk stays-stuck",
   fileCorrupt: "checkpoint-rot compacted-rot manifest-rot missing-snapshot",
   keyIndex: "key-index-rot unusable-keys",
+  processorShort: `throttle stays-starved
+    overload-pause overload-restart overload-slowdown overload-burst overload-retries`,
   remoteDelayed: "store-trouble",
 };
 

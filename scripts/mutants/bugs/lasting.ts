@@ -17,6 +17,20 @@ export const LASTING_BUGS: readonly Mutant[] = [
     simulation: { faults: "stays-full" },
   },
   {
+    name: "own-pause-is-silence",
+    title: "a node takes the time in which it stood still for the silence of its peers",
+    source: "Balsa 0.3.0",
+    breaks: "One pause on a busy processor deposes all leaders, and the elections never settle.",
+    edits: [
+      {
+        file: "runtime/processor-watch.ts",
+        find: "(sinceMs - listenedMs / probe.patience)",
+        replace: "0 * listenedMs",
+      },
+    ],
+    simulation: { faults: "overload-pause" },
+  },
+  {
     name: "stream-stays-paused",
     title: "a stream that is paused already does not wait for room on the node",
     source: "Balsa 0.2.0",

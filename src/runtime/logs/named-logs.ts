@@ -34,7 +34,6 @@ import { foundingOf } from "./log-founding.ts";
  */
 const OPENED_AT_ONCE = 4;
 
-const FIRST_ELECTION_MS_MIN = 10;
 const NO_ROOM_RETRY_MS = 1000;
 
 /** How long a node that cannot open a log waits to hear whether that log was deleted. */
@@ -410,6 +409,7 @@ export class NamedLogs {
         members,
         bootId,
         link: this.#defaultLog.validation.link,
+        isReachable: (peer) => this.#defaultLog.validation.handshakes.isReachable(peer),
         keyIds: () => this.#keyIds(),
         clusterVersion: () => this.#defaultLog.recoveredReplica?.state.clusterVersion,
       },
@@ -428,11 +428,11 @@ export class NamedLogs {
       founding !== undefined || (directory.hardState.trusted && directory.held.term === 0);
     if (isNew) log.context.tracer.trace("log.created", { founders });
     log.context.members.joined(cluster, preferred);
-    log.validation.handshakes.start();
     log.wait(`recovering the log ${name}`);
     const replica = await log.start();
     if (this.#isDiskLow) replica?.diskSpaceChanged(true);
-    if (preferred[0] === log.nodeId) leadFirst(log, FIRST_ELECTION_MS_MIN);
+    // The first handshake tells each peer that the log is open here.
+    if (replica !== undefined) log.validation.handshakes.start();
     log.changed();
   }
 
@@ -465,14 +465,4 @@ function byCreation(one: NamedLog, other: NamedLog): number {
  */
 function deletionsIn({ created, logs }: CatalogueIds): number {
   return created - logs.length;
-}
-
-/**
- * Campaigns repeatedly until the other founders have opened the new log, or one of them campaigns.
- */
-function leadFirst(log: LocalLog, againMs: number): void {
-  const { options, scheduler } = log.context;
-  if (log.recoveredReplica?.leader.term !== 0 || againMs > options.electionTimeoutMsMin) return;
-  log.recoveredReplica.core.post({ type: "firstElectionDue" });
-  scheduler.after(againMs, () => leadFirst(log, 2 * againMs));
 }

@@ -63,6 +63,7 @@ export class DiskMarks {
   readonly #compared = new Map<NodeId, string | undefined>();
   /** The answers of each peer that cannot be counted yet, in the order of their arrival. */
   readonly #waiting = new Map<NodeId, WaitingAnswer[]>();
+  readonly #settledListeners: ((peer: NodeId) => void)[] = [];
 
   /** @param answering the process that answered last at each member's address */
   constructor(
@@ -136,12 +137,20 @@ export class DiskMarks {
     // no entries until the disks are compared.
     const isKnown = this.#isVotersDisk(peer);
     if (!isKnown && theirs.isMember !== true) return;
+    const wasSettled = this.isSettled(peer.nodeId);
     await this.#disks.update((known) => afterComparison(known, theirs, isKnown));
     this.#comparedWith.add(peer.nodeId);
     if (!isKnown) return;
     if (theirs.compared === true) this.#compared.set(peer.nodeId, peer.bootId);
     this.reviewAdmission(peer.nodeId);
     this.#deliverWaiting(peer.nodeId);
+    if (wasSettled || !this.isSettled(peer.nodeId)) return;
+    for (const listener of this.#settledListeners) listener(peer.nodeId);
+  }
+
+  /** Calls `listener` when this node and a new process of a peer have compared their disks. */
+  onSettled(listener: (peer: NodeId) => void): void {
+    this.#settledListeners.push(listener);
   }
 
   /**

@@ -15,10 +15,10 @@ interface Validation {
 const HANDSHAKE_EVERY_MS = 10_000;
 /**
  * The retry delay while two nodes have not finished comparing their disks. It doubles from the
- * minimum to the maximum.
+ * minimum to the maximum. A named log needs it only for lost messages, because a peer calls when it
+ * has opened the log, and the default log notices when a node can be reached.
  */
-const RETRY_MS_MIN = 50;
-const RETRY_MS_MAX = 1000;
+const RETRY_MS = { defaultLog: { min: 50, max: 1000 }, namedLog: { min: 1000, max: 4000 } };
 /** The minimum interval between handshakes that hints cause, because anybody can send a hint. */
 const HINT_MS = 10;
 const ASK_TIMEOUT_MS = 1000;
@@ -66,6 +66,7 @@ export class Handshakes {
   #follow(): void {
     if (!this.#running) return;
     const { contacts, peers } = this.#context.members;
+    const { min, max } = RETRY_MS[this.#context.policy.managesCluster ? "defaultLog" : "namedLog"];
     for (const [peer, { cancel, isPeer }] of this.#peers) {
       if (contacts.includes(peer) && peers.includes(peer) === isPeer) continue;
       cancel?.();
@@ -79,7 +80,7 @@ export class Handshakes {
         isAsking: false,
         again: false,
         askedMs: Number.NEGATIVE_INFINITY,
-        retryDelay: new DoublingDelay(RETRY_MS_MIN, RETRY_MS_MAX),
+        retryDelay: new DoublingDelay(min, max),
         misses: 0,
       };
       this.#peers.set(peer, schedule);
@@ -105,6 +106,16 @@ export class Handshakes {
       const sinceMs = this.#context.clock.nowMs() - schedule.askedMs;
       this.#askAfter(peer, schedule, HINT_MS - sinceMs);
     }
+  }
+
+  /** Asks the peer soon if the last handshake failed, because it may succeed now. */
+  retryNow(peer: NodeId): void {
+    const { misses = 0 } = this.#peers.get(peer) ?? {};
+    if (misses > 0 && !this.#marks.isSettled(peer)) this.soon(peer);
+  }
+
+  isReachable(peer: NodeId): boolean {
+    return this.reachable().get(peer) === true;
   }
 
   /** Returns, for each other member, whether it answers at its address. */
@@ -138,13 +149,13 @@ export class Handshakes {
 
   #ask(peer: NodeId, schedule: PeerSchedule): void {
     if (!this.#running || schedule.isAsking || this.#peers.get(peer) !== schedule) return;
-    const { transport, clock, members, fail } = this.#context;
+    const { budgets, transport, clock, members, fail } = this.#context;
     schedule.isAsking = true;
     schedule.again = false;
     schedule.askedMs = clock.nowMs();
     const sent = this.#validation.handshake(peer);
     transport
-      .meet(peer, sent, ASK_TIMEOUT_MS)
+      .meet(peer, sent, ASK_TIMEOUT_MS * budgets.processor.patience)
       .catch(() => undefined)
       .then(async (answer) => {
         // Ignore the answer of a node that was removed meanwhile. It may return on another disk.
@@ -157,17 +168,16 @@ export class Handshakes {
         schedule.isAsking = false;
         // The peer is waiting to hear that this node has compared its disk, so tell it soon.
         const hasNews = this.#validation.handshake(peer).compared !== sent.compared;
-        const delayMs = this.#delayMs(peer, schedule, schedule.again || hasNews);
-        if (delayMs === HANDSHAKE_EVERY_MS) this.#askRoutinely(peer, schedule);
-        else this.#askAfter(peer, schedule, delayMs);
+        this.#askAgain(peer, schedule, schedule.again || hasNews);
       })
       .catch(fail);
   }
 
-  #delayMs(peer: NodeId, schedule: PeerSchedule, hasNews: boolean): number {
-    if (!this.#running) return HANDSHAKE_EVERY_MS;
-    if (hasNews) return HINT_MS;
-    if (this.#marks.isSettled(peer)) return HANDSHAKE_EVERY_MS;
-    return schedule.retryDelay.next();
+  #askAgain(peer: NodeId, schedule: PeerSchedule, hasNews: boolean): void {
+    const { patience } = this.#context.budgets.processor;
+    if (!this.#running) return;
+    if (hasNews) this.#askAfter(peer, schedule, HINT_MS);
+    else if (this.#marks.isSettled(peer)) this.#askRoutinely(peer, schedule);
+    else this.#askAfter(peer, schedule, patience * schedule.retryDelay.next());
   }
 }

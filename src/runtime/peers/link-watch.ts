@@ -1,6 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import { DoublingDelay } from "../../common/doubling-delay.ts";
-import type { Clock, Scheduler } from "../../common/ports.ts";
+import type { Clock } from "../../common/ports.ts";
 import type {
   Handshake,
   LinkProbe,
@@ -8,6 +8,7 @@ import type {
   LogTransport,
 } from "../../transport/peer-transport.ts";
 import type { ClusterMembers } from "../cluster-members.ts";
+import type { ProcessorWatch } from "../processor-watch.ts";
 import type { Tracer } from "../tracer.ts";
 
 /** A link is fast if it carries this many bytes, and their answer, within `FAST_MS`. */
@@ -35,7 +36,7 @@ const PADDED: LinkProbe = { survey: false, paddingBytes: PADDING_BYTES };
 interface Context {
   readonly nodeId: NodeId;
   readonly clock: Clock;
-  readonly scheduler: Scheduler;
+  readonly budgets: { readonly processor: ProcessorWatch };
   readonly members: ClusterMembers;
   readonly transport: LogTransport;
   readonly tracer: Tracer;
@@ -135,18 +136,19 @@ export class LinkWatch {
   }
 
   async #examine(): Promise<void> {
-    const { clock, stopped } = this.#context;
+    const { budgets, clock, stopped } = this.#context;
     const peers = this.#others;
     const needed = this.#majority - 1;
     const startMs = clock.nowMs();
+    const hasPassed = (ms: number): boolean => budgets.processor.leftOf(ms, startMs) <= 0;
     const reports = [...(await this.#ask(peers, SURVEY, needed, REPORT_TIMEOUT_MS)).values()];
     const couldLead = (report: LinkReport | undefined): boolean =>
       peers.filter((peer) => report?.fastPeers.includes(peer)).length >= needed;
-    if (clock.nowMs() - startMs < SLOW_MS || !reports.some(couldLead)) return;
+    if (!hasPassed(SLOW_MS) || !reports.some(couldLead)) return;
     do {
       const inTime = await this.#ask(peers, PING, needed, SLOW_MS);
       if (inTime.size >= needed || stopped.aborted) return;
-    } while (clock.nowMs() - startMs < LASTING_MS);
+    } while (!hasPassed(LASTING_MS));
     const isFast = (peer: NodeId): boolean => reports.some((one) => one?.fastPeers.includes(peer));
     this.#fast = { peers: peers.filter(isFast), sinceMs: startMs };
     if (reports.some((report) => report?.wasSlow))
@@ -173,7 +175,7 @@ export class LinkWatch {
     needed: number,
     timeoutMs: number,
   ): Promise<ReadonlyMap<NodeId, LinkReport | undefined>> {
-    const { clock, scheduler, stopped, transport } = this.#context;
+    const { budgets, clock, stopped, transport } = this.#context;
     const reports = new Map<NodeId, LinkReport | undefined>();
     if (stopped.aborted) return Promise.resolve(reports);
     return new Promise((resolve) => {
@@ -184,7 +186,7 @@ export class LinkWatch {
       };
       stopped.addEventListener("abort", end);
       // The timeout of the transport is not enough, because it waits for as long as bytes move.
-      const cancel = scheduler.after(timeoutMs, end);
+      const cancel = budgets.processor.after(timeoutMs, end);
       for (const peer of peers) {
         const ours = { ...this.#handshake(peer), linkProbe };
         const answered = ({ identity, linkReport }: Handshake): void => {
@@ -193,7 +195,9 @@ export class LinkWatch {
           reports.set(peer, linkReport);
           if (reports.size >= needed) end();
         };
-        transport.meet(peer, ours, timeoutMs).then(answered, () => undefined);
+        transport
+          .meet(peer, ours, timeoutMs * budgets.processor.patience)
+          .then(answered, () => undefined);
       }
     });
   }

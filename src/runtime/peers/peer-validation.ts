@@ -95,7 +95,7 @@ export class PeerValidation {
   /** Builds the handshake that this node sends to `peer`, as a request or as an answer. */
   handshake(peer: NodeId): Handshake {
     const { cluster } = this.#identity.current;
-    const { members, nodeId: self } = this.#context;
+    const { budgets, members, nodeId: self } = this.#context;
     return {
       identity: this.ours(),
       voters: cluster?.voters ?? [],
@@ -109,6 +109,7 @@ export class PeerValidation {
       members: members.toIntroduce(),
       clientAddress: members.clientAddress(self),
       isMember: this.marks.ownDiskIsVoter,
+      lostPercent: Math.round(100 * budgets.processor.lostShare),
     };
   }
 
@@ -163,12 +164,15 @@ export class PeerValidation {
     const { nodeId } = peer;
     const last = this.#answering.get(nodeId);
     if (last?.diskId === peer.diskId && last.bootId === peer.bootId) return;
-    if (!answered) return this.handshakes.soon(nodeId);
-    this.#answering.set(nodeId, peer);
-    this.marks.processChanged(nodeId);
+    if (answered) {
+      this.#answering.set(nodeId, peer);
+      this.marks.processChanged(nodeId);
+    }
+    // A new process calls for each named log when it has opened that log.
+    if (!this.#context.policy.managesCluster) return;
     // A new process may have another client address, and it waits to hear that it was reached.
-    const hasAnswered = this.#answers.get(nodeId)?.identity.bootId === peer.bootId;
-    if (!hasAnswered || !this.marks.isSettled(nodeId)) this.handshakes.soon(nodeId);
+    if (!answered || !this.#hasAnswered(peer) || !this.marks.isSettled(nodeId))
+      this.handshakes.soon(nodeId);
   }
 
   /**
@@ -177,7 +181,8 @@ export class PeerValidation {
    */
   called({ identity, compared, mark }: Handshake): void {
     const { nodeId } = identity;
-    const isNew = this.#answering.get(nodeId)?.bootId !== identity.bootId;
+    const isNew =
+      this.#answering.get(nodeId)?.bootId !== identity.bootId || !this.#hasAnswered(identity);
     const mayCount = compared === true && !this.marks.isSettled(nodeId);
     if (isNew || mayCount || mark?.forgot !== undefined) this.handshakes.soon(nodeId);
   }
@@ -193,11 +198,17 @@ export class PeerValidation {
       this.#answers.set(peer.nodeId, { ...theirs, at: members.peerAddress(peer.nodeId) });
     if (this.refusal(peer) !== undefined) return Promise.resolve();
     this.heard(peer, true);
+    this.#context.budgets.peerDelays.heard(peer.nodeId, theirs.lostPercent);
     members.introduced(peer.nodeId, theirs.members ?? []);
     if (theirs.standing === "removed") this.#events.removed(peer.nodeId, term);
     if (theirs.catalogue !== undefined) this.#events.catalogueHeard(theirs.catalogue);
     this.#noteReach(peer.nodeId, theirs.standing);
     return this.marks.compare(theirs);
+  }
+
+  /** Whether this process of the peer has answered a handshake of this log. */
+  #hasAnswered({ bootId, nodeId }: PeerIdentity): boolean {
+    return this.#answers.get(nodeId)?.identity.bootId === bootId;
   }
 
   #noteReach(peer: NodeId, standing: Standing | undefined): void {

@@ -12,6 +12,9 @@ type RunEffect = (effect: Effect, payload: EventPayload) => void;
  */
 const STALLED_MS = 10_000;
 
+/** Less excused time than this is kept for later, because it is not worth a step. */
+const MIN_EXCUSED_MS = 10;
+
 const NO_PAYLOAD: EventPayload = {};
 
 /** Feeds events to the core one at a time, and carries out the effects of each before the next. */
@@ -25,6 +28,8 @@ export class CoreLoop implements Core {
   #stepping = false;
   #stopped = false;
   #held = false;
+  /** The excused time of the node that the core knows of. Undefined before the first step. */
+  #excusedMs: number | undefined;
 
   constructor(context: NodeContext, raft: Raft, rest: Rest) {
     this.#observer = context.observe?.(raft.status());
@@ -43,7 +48,10 @@ export class CoreLoop implements Core {
 
   /** A description of the stall if the disk hangs, or undefined if it works. */
   get diskStall(): string | undefined {
-    if (!this.#raft.isDiskStalled(this.#context.clock.nowMs(), STALLED_MS)) return undefined;
+    const { budgets, clock } = this.#context;
+    const nowMs = clock.nowMs();
+    const unknownMs = budgets.processor.excusedUntil(nowMs) - (this.#excusedMs ?? 0);
+    if (!this.#raft.isDiskStalled(nowMs, STALLED_MS + unknownMs)) return undefined;
     return `its disk has finished no write for more than ${STALLED_MS / 1000} seconds`;
   }
 
@@ -81,10 +89,20 @@ export class CoreLoop implements Core {
     this.#queue = [];
   }
 
-  #step(event: RaftEvent, payload: EventPayload): void {
-    const effects = this.#raft.step(this.#context.clock.nowMs(), event);
+  #step(nowMs: number, event: RaftEvent, payload: EventPayload = NO_PAYLOAD): void {
+    const effects = this.#raft.step(nowMs, event);
     this.#observer?.(event, effects, this.#raft.status());
     for (const effect of effects) this.#run(effect, payload);
+  }
+
+  /** Tells the core what has happened without an event: contacts at rest, and excused time. */
+  #catchUp(nowMs: number): void {
+    const excusedMs = this.#context.budgets.processor.excusedUntil(nowMs);
+    const ms = excusedMs - (this.#excusedMs ??= excusedMs);
+    if (!this.#rest.isResting && ms < MIN_EXCUSED_MS) return;
+    this.#excusedMs = excusedMs;
+    if (this.#rest.isResting) for (const event of this.#rest.end()) this.#step(nowMs, event);
+    else this.#step(nowMs, { type: "excused", ms });
   }
 
   #drain(): void {
@@ -93,9 +111,9 @@ export class CoreLoop implements Core {
       for (let at = 0; at < this.#queue.length && !this.#stopped; at++) {
         const next = this.#queue[at];
         if (next === undefined) break;
-        if (this.#rest.isResting)
-          for (const event of this.#rest.end()) this.#step(event, NO_PAYLOAD);
-        this.#step(next.event, next.payload);
+        const nowMs = this.#context.clock.nowMs();
+        this.#catchUp(nowMs);
+        this.#step(nowMs, next.event, next.payload);
       }
     } catch (thrown) {
       this.stop();

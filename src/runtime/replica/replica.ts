@@ -186,7 +186,7 @@ export class Replica implements ReplicaApi {
     const mayVote = validation.marks.mayVoteAtStart(restored.configurations);
     const config = { ...options, mayVote, membership: founding };
     const time = new LogTime(node, validation);
-    const rest = new Rest(node, time);
+    const rest = new Rest(node, time, validation.marks);
     const core = new CoreLoop(node, new Raft(config, random), rest);
     const context: ReplicaContext = {
       ...node,

@@ -2,7 +2,14 @@ import type { NodeId } from "../../common/brand.ts";
 import type { Effect, RaftEvent, RaftStatus } from "../../raft/index.ts";
 import type { RestWatch } from "../../transport/peer-transport.ts";
 import type { NodeContext } from "../context.ts";
+import type { DiskMarks } from "../peers/disk-marks.ts";
 import type { LogTime } from "./log-time.ts";
+
+/**
+ * A leader calls a follower that has not opened the log again after this many election timeouts. So
+ * a node that has closed the log still learns who leads it.
+ */
+const RETRY_TIMEOUTS = 6;
 
 /**
  * Connects a resting core with the pulses of its node (docs/internals/raft.md). A resting log
@@ -11,10 +18,12 @@ import type { LogTime } from "./log-time.ts";
 export class Rest {
   readonly #context: NodeContext;
   readonly #time: LogTime;
+  readonly #marks: DiskMarks;
   #current: { readonly peers: readonly NodeId[]; readonly watch: RestWatch } | undefined;
   #hasLed = false;
 
-  constructor(context: NodeContext, time: LogTime) {
+  constructor(context: NodeContext, time: LogTime, marks: DiskMarks) {
+    this.#marks = marks;
     this.#context = context;
     this.#time = time;
   }
@@ -29,12 +38,18 @@ export class Rest {
     leads: boolean,
     wake: () => void,
   ): void {
-    const { options, transport } = this.#context;
+    const { budgets, clock, options, transport } = this.#context;
     const { electionTimeoutMsMin: silenceMs, heartbeatIntervalMs: beatMs } = options;
     // Pulses are most of what an idle node does, so they are rarer than heartbeats if the timeout
     // leaves room for that.
     const pulseEveryMs = Math.max(beatMs, Math.min(2 * beatMs, silenceMs / 2));
-    const watch = transport.rest?.({ leads, peers, silent, pulseEveryMs, silenceMs, wake });
+    const leftMs = (heardMs: number): number => budgets.processor.leftOf(silenceMs, heardMs);
+    const beganMs = clock.nowMs();
+    // A restarted node may open its logs much later than it answers pulses.
+    const mayAnswer = (peer: NodeId): boolean =>
+      this.#marks.isSettled(peer) ||
+      budgets.processor.leftOf(RETRY_TIMEOUTS * silenceMs, beganMs) <= 0;
+    const watch = transport.rest?.({ leads, peers, silent, mayAnswer, pulseEveryMs, leftMs, wake });
     this.#current = watch && { peers, watch };
     this.#hasLed ||= leads;
   }
@@ -46,7 +61,11 @@ export class Rest {
     this.reportContacts();
     this.#current = undefined;
     watch.end();
-    return peers.map((peer) => ({ type: "heardAtRest", peer, atMs: watch.heard(peer).atMs }));
+    const { processor } = this.#context.budgets;
+    return peers.map((peer) => {
+      const { atMs } = watch.heard(peer);
+      return { type: "heardAtRest", peer, atMs, excusedMs: processor.excusedSince(atMs) };
+    });
   }
 
   /** Called when the core takes no more steps for now. The node's pulses must not speak for it. */

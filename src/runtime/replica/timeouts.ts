@@ -1,8 +1,7 @@
-import type { Cancel, Clock, Scheduler } from "../../common/ports.ts";
+import type { Cancel, Scheduler } from "../../common/ports.ts";
 import type { RaftEvent, RaftStatus } from "../../raft/index.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
-import type { NodeBudgets } from "../budgets.ts";
-import type { Leadership } from "./leadership.ts";
+import { CampaignGate, type GateContext } from "./campaign-gate.ts";
 
 /** How long a pre-vote holds its turn before other logs may campaign. It writes nothing to disk. */
 const PRE_VOTE_MS = 50;
@@ -10,14 +9,10 @@ const PRE_VOTE_MS = 50;
 const MAX_EXTRA_TIMEOUTS = 8;
 
 /** The parts of a replica that its timeouts use. */
-export interface TimeoutsContext {
-  readonly budgets: NodeBudgets;
-  readonly clock: Clock;
+export interface TimeoutsContext extends GateContext {
   readonly scheduler: Scheduler;
   readonly core: { post(event: RaftEvent): void; status(): RaftStatus };
   readonly directory: Pick<LogDirectory, "journal">;
-  readonly leader: Leadership;
-  readonly options: Readonly<Record<"electionTimeoutMsMin" | "electionTimeoutMsMax", number>>;
 }
 
 /** Tells the core that its deadline has come. */
@@ -41,13 +36,17 @@ export function immediateTimeouts({ core }: TimeoutsContext): Timeouts {
 export class TimeoutsInTurns implements Timeouts {
   readonly #context: TimeoutsContext;
   readonly #isReady: () => boolean;
+  readonly #gate: CampaignGate;
   readonly #stopping = new AbortController();
   /** Cancels the timer that ends this log's turn. Undefined while the log does not have a turn. */
   #turn: Cancel | undefined;
-  #isWaiting = false;
+  #isInLine = false;
+  /** True while this node, as the preferred leader, need not wait for its election timeout. */
+  #goesFirst = false;
   /** The latest term that had a leader, or in which this node started. */
   #ledTerm: number | undefined;
-  #cancelPatience: Cancel | undefined;
+  /** Cancels the timer of a campaign that is due, but was put off. */
+  #putOff: Cancel | undefined;
   /** The number of syncs that the shared disk had finished at the last timeout. */
   #syncsDone = 0;
 
@@ -55,46 +54,71 @@ export class TimeoutsInTurns implements Timeouts {
   constructor(context: TimeoutsContext, isReady: () => boolean) {
     this.#context = context;
     this.#isReady = isReady;
+    this.#gate = new CampaignGate(context);
     context.leader.onChange(() => this.#leaderChanged());
+    context.validation.marks.onSettled(() => this.#peerSettled());
   }
 
   reached(early: boolean): void {
-    const { budgets, clock, core, leader, scheduler } = this.#context;
-    this.#cancelPatience?.();
+    const { core, leader, scheduler } = this.#context;
+    this.#putOff?.();
+    this.#putOff = undefined;
     this.#reportBusyDisk();
-    const isDue = () => clock.nowMs() >= (core.status().electionDeadlineMs ?? Infinity);
-    if (leader.role === "leader" || !isDue())
+    // Any event brings the core up to date, so that the node's own delay moves the deadline first.
+    if (leader.role !== "leader" && this.#isDue) core.post({ type: "woken" });
+    if (leader.role === "leader" || !this.#isDue)
       return core.post({ type: "timedOut", ...(early && { early }) });
-    const patienceMs = this.#patienceMs();
-    if (patienceMs > 0) {
-      this.#cancelPatience = scheduler.after(patienceMs, () => this.reached(false));
-      return;
-    }
+    const waitMs = Math.max(this.#backoffMs(), this.#gate.waitMs());
+    if (waitMs < 1) return this.#getInLine();
+    // A leader may appear meanwhile, and its silence must be noticed in time.
+    const { electionTimeoutMsMax } = this.#context.options;
+    this.#putOff = scheduler.after(Math.min(waitMs, electionTimeoutMsMax), () =>
+      this.reached(false),
+    );
+  }
+
+  stop(): void {
+    this.#stopping.abort();
+    this.#putOff?.();
     this.#endTurn();
-    if (this.#isWaiting) return;
+  }
+
+  get #isDue(): boolean {
+    const { clock, core } = this.#context;
+    return clock.nowMs() >= (core.status().electionDeadlineMs ?? Infinity);
+  }
+
+  #peerSettled(): void {
+    if (this.#stopping.signal.aborted) return;
+    if (this.#gate.peerSettled()) {
+      this.#goesFirst = true;
+      this.#getInLine();
+    } else if (this.#putOff !== undefined) this.reached(false);
+  }
+
+  /** Campaigns when it is this log's turn. A log that has lost a round goes to the back. */
+  #getInLine(): void {
+    const { budgets, core } = this.#context;
+    this.#endTurn();
+    if (this.#isInLine) return;
     if (budgets.elections.tryAcquire()) return this.#campaign();
-    this.#isWaiting = true;
+    this.#isInLine = true;
     void budgets.elections.acquireUnless(this.#stopping.signal).then((hasTurn) => {
-      this.#isWaiting = false;
+      this.#isInLine = false;
       if (!hasTurn) return;
-      if (isDue() && !this.#stopping.signal.aborted) return this.#campaign();
+      const isWanted = this.#goesFirst || this.#isDue;
+      if (isWanted && !this.#stopping.signal.aborted) return this.#campaign();
       // This log has heard from a leader or a candidate meanwhile.
       budgets.elections.release();
       core.post({ type: "timedOut" });
     });
   }
 
-  stop(): void {
-    this.#stopping.abort();
-    this.#cancelPatience?.();
-    this.#endTurn();
-  }
-
   /**
    * Returns how much longer to wait before the next election. On a busy disk, the votes may take
    * longer than one timeout.
    */
-  #patienceMs(): number {
+  #backoffMs(): number {
     const { clock, core, leader, options } = this.#context;
     const lost = leader.term - (this.#ledTerm ?? leader.term) - 1;
     const extraMs = Math.min(lost, MAX_EXTRA_TIMEOUTS) * options.electionTimeoutMsMin;
@@ -117,13 +141,18 @@ export class TimeoutsInTurns implements Timeouts {
   #campaign(): void {
     this.#endTurn();
     this.#holdFor(PRE_VOTE_MS);
-    this.#context.core.post({ type: "timedOut" });
+    this.#gate.campaigned();
+    const { core } = this.#context;
+    if (this.#goesFirst) core.post({ type: "firstElectionDue" });
+    this.#goesFirst = false;
+    core.post({ type: "timedOut" });
   }
 
   /** Updates the turn. An election keeps its turn until the winner's first entry is committed. */
   #leaderChanged(): void {
     const { budgets, leader, options } = this.#context;
     if (this.#ledTerm === undefined || leader.leaderId !== undefined) this.#ledTerm = leader.term;
+    if (leader.leaderId !== undefined) this.#goesFirst = false;
     if (leader.role === "follower" || this.#isReady()) return this.#endTurn();
     if (leader.role === "preCandidate" || this.#stopping.signal.aborted) return;
     // The log has no turn if its pre-vote was slow or a leader transferred the leadership to it.
@@ -133,7 +162,7 @@ export class TimeoutsInTurns implements Timeouts {
 
   #holdFor(delayMs: number): void {
     this.#turn?.();
-    this.#turn = this.#context.scheduler.after(delayMs, () => this.#endTurn());
+    this.#turn = this.#context.budgets.processor.after(delayMs, () => this.#endTurn());
   }
 
   #endTurn(): void {

@@ -126,6 +126,7 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
     if (this.#state !== "opening") return;
     this.#state = "open";
     for (const logId of this.#led.keys()) this.#report(logId, "streamOpened");
+    for (const handler of this.#context.handlers.values()) handler.peerReached?.(this.#peer);
     this.#queue.start();
   }
 
@@ -157,7 +158,7 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
       case "unknown":
         return this.#isUnknown(logId);
       case "pulse":
-        return this.#link.pulseAnswered(received.wallMs - this.#context.clock.nowMs());
+        return this.#link.pulseAnswered(this.#peer, received.wallMs - this.#context.clock.nowMs());
       case "rest":
       case "invalid":
         return this.stopLeading(logId);

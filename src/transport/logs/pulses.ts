@@ -14,9 +14,9 @@ export class Link {
   /** The logs that rest without their follower at the peer, until the peer answers. */
   readonly awaiting = new Set<RestPlan>();
 
-  pulseAnswered(originMs: number): void {
+  pulseAnswered(peer: NodeId, originMs: number): void {
     this.originMs = originMs;
-    for (const plan of [...this.awaiting]) plan.wake();
+    for (const plan of [...this.awaiting]) if (plan.mayAnswer(peer)) plan.wake();
   }
 }
 
@@ -106,9 +106,10 @@ export class Pulses {
     let nextMs = this.#pulseDueMs;
     const woken: RestPlan[] = [];
     for (const { heardMs, resting } of [...this.#links.to.values(), ...this.#links.from.values()]) {
-      const silentFromMs = heardMs + any.silenceMs;
-      if (nowMs >= silentFromMs) woken.push(...resting);
-      else if (resting.size > 0) nextMs = Math.min(nextMs, silentFromMs);
+      if (resting.size === 0) continue;
+      const leftMs = any.leftMs(heardMs);
+      if (leftMs <= 0) woken.push(...resting);
+      else nextMs = Math.min(nextMs, nowMs + leftMs);
     }
     this.#lookAfter(Math.ceil(nextMs - nowMs));
     for (const plan of new Set(woken)) plan.wake();

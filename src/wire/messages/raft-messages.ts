@@ -103,6 +103,8 @@ export interface WireMeeting {
   readonly wantedPartitions?: number | undefined;
   /** In the answer to such a request: why the topic cannot be created. */
   readonly topicRefusal?: string | undefined;
+  /** How much of the recent time the sender has lost because it handled its events late. */
+  readonly lostPercent?: number | undefined;
 }
 
 export type WireStanding = "STANDING_UNSPECIFIED" | "STRANGER" | "UNREACHED" | "MEMBER" | "REMOVED";

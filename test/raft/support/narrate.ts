@@ -117,6 +117,8 @@ export function describeEvent(event: RaftEvent): string {
       return `learns that ${event.peer} rests`;
     case "heardAtRest":
       return `has heard the node of ${event.peer}`;
+    case "excused":
+      return `has run ${event.ms} ms late`;
     case "woken":
       return "is woken";
     case "diskBusy":

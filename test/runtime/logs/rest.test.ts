@@ -123,7 +123,7 @@ describe("an idle named log", () => {
   });
 
   it("needs no heartbeats besides its entries and their notices while it is written", async () => {
-    const { cluster, simulation, id, counts } = await resting();
+    const { cluster, simulation, id, counts } = await resting({ heartbeatIntervalMs: 150 });
     const [{ answers }, fromMs] = [counts, simulation.time.nowMs];
     for (let at = 1; at <= 50; at++) {
       await cluster.appendTo(id, "more");

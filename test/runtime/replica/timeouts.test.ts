@@ -9,6 +9,7 @@ function eventsAtTimeout(isFull: boolean, syncsDone: number): readonly string[] 
     budgets: { sharedDisk: { syncs: { areWaiting: () => false, done: () => syncsDone } } },
     core: { post: ({ type }: RaftEvent) => events.push(type) },
     directory: { journal: { writer: { isFull } } },
+    validation: { marks: { onSettled: () => undefined } },
     leader: { role: "leader", onChange: () => undefined },
   };
   new TimeoutsInTurns(context as unknown as TimeoutsContext, () => true).reached(false);

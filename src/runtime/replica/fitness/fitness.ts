@@ -1,6 +1,6 @@
 import type { LogIndex, NodeId } from "../../../common/brand.ts";
 import type { LogId } from "../../../common/log-id.ts";
-import type { Cancel } from "../../../common/ports.ts";
+import { type Cancel, randomInteger } from "../../../common/ports.ts";
 import { FIT, type HandicapCause, HANDICAPS, handicapText } from "../../../raft/handicap.ts";
 import type { RaftStatus } from "../../../raft/status.ts";
 import { type Problem, problemsOf } from "../../problems.ts";
@@ -51,8 +51,8 @@ export class Fitness implements FitnessApi {
   #found = new Map<HandicapCause, number>();
   #handicap = FIT;
   #slowUntilMs = Number.NEGATIVE_INFINITY;
-  /** The follower that was fitter than this leader at the previous check. */
-  #fitter: NodeId | undefined;
+  /** Whether a follower was fitter than this leader at the previous check. */
+  #hadSuccessor = false;
   /** The status at the previous check, if this node led then. */
   #led: RaftStatus | undefined;
   #attempts = 0;
@@ -96,15 +96,16 @@ export class Fitness implements FitnessApi {
 
   /** Called when a majority has the entries up to `index` on disk. */
   applied(index: LogIndex): void {
-    const { clock, leader } = this.#context;
+    const { budgets, leader } = this.#context;
     // A follower may be late because of its link, so it can only confirm what it found as leader.
-    if (leader.role === "leader" || this.#isDiskSlow) this.#disk.applied(index, clock.nowMs());
+    if (leader.role === "leader" || this.#isDiskSlow)
+      this.#disk.applied(index, budgets.processor.listenedMs());
   }
 
   /** Called when this node has the entries up to `index` on disk. */
   persisted(index: LogIndex): void {
-    const { clock, tracer } = this.#context;
-    if (!this.#disk.persisted(index, clock.nowMs())) return;
+    const { budgets, clock, tracer } = this.#context;
+    if (!this.#disk.persisted(index, budgets.processor.listenedMs())) return;
     if (!this.#isDiskSlow) tracer.trace("disk.slow");
     this.#slowUntilMs = clock.nowMs() + SLOW_DISK_MS;
   }
@@ -173,34 +174,48 @@ export class Fitness implements FitnessApi {
 
   /** A transfer needs timely answers, so a leader behind a saturated link steps down instead. */
   #watchLink(): void {
-    const { clock, core, leader, validation } = this.#context;
+    const { budgets, clock, core, leader, validation } = this.#context;
     const before = this.#led;
     this.#led = leader.role === "leader" ? core.status() : undefined;
     if (this.#led === undefined) return;
-    if (hasStalled(before, this.#led)) validation.link.stalled();
+    // A survey is work, and would not help a node that waits for its own processor.
+    if (hasStalled(before, this.#led) && !budgets.processor.isShort) validation.link.stalled();
     if (clock.nowMs() - validation.link.foundMs < STEP_DOWN_WITHIN_MS)
       core.post({ type: "linkSaturated", unheard: validation.link.unheard });
   }
 
   #considerHandOver(): void {
-    const { clock, core, policy } = this.#context;
-    const { fitter, handicap } = core.status();
-    if (handicap === FIT) this.#attempts = 0;
+    const { budgets, clock, policy, validation } = this.#context;
+    const { isShort } = budgets.processor;
+    // The handshakes of the default log tell all logs whether the other nodes run late too.
+    if (isShort && policy.managesCluster) validation.handshakes.askAll();
+    const status = this.#context.core.status();
+    if (status.handicap === FIT && !isShort) this.#attempts = 0;
     // A cause that all nodes share does not begin or end at the same moment on each of them.
-    const isConfirmed = fitter !== undefined && this.#fitter !== undefined;
-    this.#fitter = fitter;
-    if (!isConfirmed || clock.nowMs() < this.#nextAttemptMs) return;
+    const hadSuccessor = this.#hadSuccessor;
+    this.#hadSuccessor = this.#successor(status) !== undefined;
+    if (!hadSuccessor || !this.#hadSuccessor || clock.nowMs() < this.#nextAttemptMs) return;
     this.#nextAttemptMs = Number.POSITIVE_INFINITY;
     policy.handOverUnfit(() => this.#handOver());
+  }
+
+  /** Returns the follower that should lead instead of this node, and why. */
+  #successor({ fitter, handicap, role }: RaftStatus): { to: NodeId; reason: string } | undefined {
+    if (fitter !== undefined) return { to: fitter, reason: handicapText(handicap) };
+    const { budgets, members, random } = this.#context;
+    if (role !== "leader" || !budgets.processor.isShort) return undefined;
+    const relievers = budgets.peerDelays.relievers(members.voters);
+    const to = relievers[randomInteger(random, 0, relievers.length - 1)];
+    return to === undefined ? undefined : { to, reason: "is short of processor time" };
   }
 
   async #handOver(): Promise<void> {
     const { clock, core, tracer } = this.#context;
     // The log may have waited for its turn.
-    const { fitter, handicap } = core.status();
-    if (fitter !== undefined && !this.#isStopped) {
-      tracer.trace("leader.unfit", { reason: handicapText(handicap), to: fitter });
-      await this.#parts.transfer.request(fitter).catch(() => undefined);
+    const successor = this.#successor(core.status());
+    if (successor !== undefined && !this.#isStopped) {
+      tracer.trace("leader.unfit", { reason: successor.reason, to: successor.to });
+      await this.#parts.transfer.request(successor.to).catch(() => undefined);
     }
     const pauseMs = Math.min(MAX_PAUSE_MS, CHECK_EVERY_MS * 2 ** this.#attempts++);
     this.#nextAttemptMs = clock.nowMs() + pauseMs;

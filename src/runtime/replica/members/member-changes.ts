@@ -16,6 +16,7 @@ import { mayTakeOver } from "../../../raft/handicap.ts";
 import type { PeerProgressStatus } from "../../../raft/progress.ts";
 import type { RaftStatus } from "../../../raft/status.ts";
 import type { SegmentStatus, Voter } from "../../../storage/types.ts";
+import { runsLate } from "../../peers/peer-delays.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
 import { requireFeature } from "../features.ts";
@@ -351,13 +352,16 @@ export class MemberChanges implements MembersApi {
   }
 
   #preferLeader(preferred: readonly NodeId[], { commitIndex, handicap, peers }: RaftStatus): void {
-    const { clock, nodeId, options } = this.#context;
+    const { budgets, clock, nodeId, options } = this.#context;
+    // A handover costs an election, and it can wait.
+    if (runsLate(budgets.processor.lostShare)) return;
     const nowMs = clock.nowMs();
     const own = preferred.indexOf(nodeId);
     const better = preferred.slice(0, own < 0 ? preferred.length : own);
     const able = peers.filter(
       (peer) =>
         isConnected(peer, nowMs, options.electionTimeoutMsMin) &&
+        !budgets.peerDelays.isLate(peer.peer) &&
         mayTakeOver(peer.handicap, handicap),
     );
     const next = this.#preference.choose(nowMs, better, able, commitIndex);

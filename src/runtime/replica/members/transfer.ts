@@ -35,7 +35,7 @@ export class LeadershipTransfer {
    * @throws LogError (rejects) NOT_LEADER | NO_QUORUM | INVALID_ARGUMENT | UNAVAILABLE | ABORTED
    */
   request(to: NodeId | undefined): Promise<NewLeader> {
-    const { core, leader, nodeId, options, members, scheduler } = this.#context;
+    const { budgets, core, leader, nodeId, options, members } = this.#context;
     if (to !== undefined && !members.voters.includes(to))
       return Promise.reject(
         new LogError("INVALID_ARGUMENT", `there is no voter ${to}`, {
@@ -49,7 +49,7 @@ export class LeadershipTransfer {
     if (this.#running !== undefined) return Promise.reject(leader.refusal("transferring"));
     const done = deferred<NewLeader>();
     // The core gives up before this timer fires, unless it has already voted for the next leader.
-    const cancelTimer = scheduler.after(2 * options.electionTimeoutMsMax, () =>
+    const cancelTimer = budgets.processor.after(2 * options.electionTimeoutMsMax, () =>
       this.#end()?.reject(leader.refusal()),
     );
     this.#running = { done, cancelTimer, term: leader.term };

@@ -1,0 +1,86 @@
+import type { NodeId } from "../../common/brand.ts";
+import { hasMajority } from "../../common/membership.ts";
+import type { Clock } from "../../common/ports.ts";
+import type { NodeBudgets } from "../budgets.ts";
+import type { ClusterMembers } from "../cluster-members.ts";
+import type { Leadership } from "./leadership.ts";
+
+/** What a node knows of the others is only a hint, so it campaigns after this time anyway. */
+const UNSETTLED_MS = 5000;
+/** After a start, the other voters give the preferred leader this many election timeouts. */
+const HEAD_START_TIMEOUTS = 2;
+
+/** The parts of a replica that its gate uses. */
+export interface GateContext {
+  readonly budgets: NodeBudgets;
+  readonly clock: Clock;
+  readonly defaultLog?: { isReachable(peer: NodeId): boolean } | undefined;
+  readonly leader: Leadership;
+  readonly members: ClusterMembers;
+  readonly nodeId: NodeId;
+  readonly options: Readonly<Record<"electionTimeoutMsMin" | "electionTimeoutMsMax", number>>;
+  readonly validation: {
+    readonly marks: { isSettled(peer: NodeId): boolean; onSettled(listener: () => void): void };
+  };
+}
+
+/**
+ * Keeps a named log from campaigning in vain while the nodes are opening it. A vote counts only
+ * when both nodes have compared their disks, and an election that the preferred leader does not win
+ * is followed by a handover.
+ */
+export class CampaignGate {
+  readonly #context: GateContext;
+  /** Since when a campaign has waited for a majority. */
+  #closedMs: number | undefined;
+  /** When a majority had first compared its disks with this node. */
+  #openedMs: number | undefined;
+  #hasHadLeader = false;
+
+  constructor(context: GateContext) {
+    this.#context = context;
+    context.leader.onChange(() => {
+      if (context.leader.leaderId === undefined) return;
+      this.#hasHadLeader = true;
+      this.#closedMs = undefined;
+    });
+  }
+
+  /** Called when a peer has compared disks. Returns true if this node should campaign at once. */
+  peerSettled(): boolean {
+    if (this.#openedMs !== undefined || !this.#hasSettledMajority) return false;
+    const { clock, members, nodeId } = this.#context;
+    this.#openedMs = clock.nowMs();
+    return !this.#hasHadLeader && members.membership.preferred?.[0] === nodeId;
+  }
+
+  /** Returns how much longer a campaign that is due should wait. */
+  waitMs(): number {
+    const { budgets, clock, leader, options } = this.#context;
+    // The campaign also makes the core forget a silent leader.
+    if (leader.leaderId !== undefined) return 0;
+    if (!this.#hasSettledMajority)
+      return budgets.processor.leftOf(UNSETTLED_MS, (this.#closedMs ??= clock.nowMs()));
+    if (this.#hasHadLeader || this.#openedMs === undefined || !this.#awaitsPreferred) return 0;
+    const headStartMs = HEAD_START_TIMEOUTS * options.electionTimeoutMsMax;
+    return budgets.processor.leftOf(headStartMs, this.#openedMs);
+  }
+
+  campaigned(): void {
+    this.#closedMs = undefined;
+  }
+
+  get #hasSettledMajority(): boolean {
+    const { members, nodeId, validation } = this.#context;
+    const counts = (voter: NodeId): boolean =>
+      voter === nodeId || validation.marks.isSettled(voter);
+    return hasMajority(members.membership, counts);
+  }
+
+  /** Whether another node is the preferred leader, and runs. */
+  get #awaitsPreferred(): boolean {
+    const { defaultLog, members } = this.#context;
+    const [preferred] = members.membership.preferred ?? [];
+    return preferred !== undefined && defaultLog?.isReachable(preferred) === true;
+  }
+}

@@ -30,6 +30,7 @@ import {
   checkDown,
   checkDuration,
   checkNode,
+  checkShare,
   checkSize,
   checkUp,
   DEFAULT_TIMEOUT_MS,
@@ -260,7 +261,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     return program;
   }
 
-  /** Starts injecting random faults of the given kinds, by default of all kinds. */
+  /** Starts injecting random faults of the given kinds, by default of all but `throttle`. */
   startFaults(faults?: readonly TestFault[]): void {
     const kinds = faultKinds(faults, this.#programs);
     checkCalm(this.#stopFaults !== undefined);
@@ -403,6 +404,16 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     await this.#started(host);
     // A client is bound to the first cluster that it reached, so a new cluster needs a new client.
     if (isNewCluster) await this.#openClient();
+  }
+
+  /**
+   * Gives the node only this share of a core, above 0 and at most 1. As the limit of a container
+   * does, it lasts through restarts. A share of 1 ends it.
+   */
+  throttle(node: string, share: number): void {
+    const host = this.#host(node);
+    checkShare(share);
+    this.#simulation.throttle(host, share < 1 ? share : undefined);
   }
 
   /**

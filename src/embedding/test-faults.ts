@@ -7,13 +7,14 @@ import {
   pick,
 } from "../sim/faults/nemesis.ts";
 import { NETWORK_FAULTS } from "../sim/faults/network-faults.ts";
+import { THROTTLE } from "../sim/faults/overload-faults.ts";
 import { PROCESS_FAULTS } from "../sim/faults/process-faults.ts";
 import { SimProcess } from "../sim/cluster/host.ts";
 import type { Simulation } from "../sim/cluster/simulation.ts";
 import { checkFaults } from "./test-arguments.ts";
 import type { Program } from "./test-program.ts";
 
-const FAULT_NAMES = [
+const DEFAULT_FAULTS = [
   "kill",
   "power-loss",
   "pause",
@@ -22,17 +23,19 @@ const FAULT_NAMES = [
   "program-pause",
   "program-cut",
 ] as const;
+/** A throttle comes only by name, so that the seeds of existing tests keep their faults. */
+const FAULT_NAMES = [...DEFAULT_FAULTS, "throttle"] as const;
 
 /** A kind of random fault. A cluster survives all of them, and a program must too. */
 export type TestFault = (typeof FAULT_NAMES)[number];
 
 /**
- * Returns the simulator's faults for these names, or all faults if `names` is omitted.
+ * Returns the simulator's faults for these names, or the default ones if `names` is omitted.
  * @param programs the list of programs, which is read at each fault and so may grow
  * @throws LogError INVALID_ARGUMENT
  */
 export function faultKinds(
-  names: readonly TestFault[] = FAULT_NAMES,
+  names: readonly TestFault[] = DEFAULT_FAULTS,
   programs: readonly Program[],
 ): readonly FaultKind[] {
   checkFaults(names, FAULT_NAMES);
@@ -42,6 +45,7 @@ export function faultKinds(
     pause: ofNodes("pause", "stall"),
     // Leave out lasting faults, each of which would be the only fault of its run.
     network: NETWORK_FAULTS.filter(({ lasting }) => lasting !== true),
+    throttle: [THROTTLE],
     "program-crash": [ofProgram("program-crash", 15, programs, crash)],
     "program-pause": [ofProgram("program-pause", 5, programs, pause)],
     "program-cut": [ofProgram("program-cut", 5, programs, cut)],

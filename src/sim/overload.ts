@@ -1,6 +1,6 @@
 import { type Random, randomInteger } from "../common/ports.ts";
 import { JUDGED_MS, RECOVERY_MS, SERVED_WITHIN_MS } from "./checkers/overload.ts";
-import { noteChange } from "./clients/log-keeper.ts";
+import { KEEPING_SETTINGS, noteChange } from "./clients/log-keeper.ts";
 import { OpenLoad } from "./clients/open-load.ts";
 import type { Operations } from "./clients/operations.ts";
 import { SteadyWork } from "./clients/steady-work.ts";
@@ -16,9 +16,12 @@ const CALLS_PER_SECOND = [2, 3, 6] as const;
 /** The load takes this many percent of the processor of the busiest node. */
 const UTILIZATION = { min: 40, max: 55 } as const;
 
+/** Segments that end after a second would be most of the load, and most of the cost of a run. */
+const SETTINGS = { ...KEEPING_SETTINGS, segmentMs: null } as const;
+
 /** No step of the preparation, no trigger and no call takes longer. */
 const LIMIT_MS = 120_000;
-const MEASURE_MS = 6000;
+const MEASURE_MS = 5000;
 const STEADY_MS = 6000;
 
 /**
@@ -39,8 +42,7 @@ export async function outlastTrigger(
   const timeoutMs = random.next() < 0.5 ? SERVED_WITHIN_MS : undefined;
   const load = new OpenLoad({ logs, callsPerSecond, timeoutMs });
   work.start(workload, "load", load.steady);
-  // The first call to each log also finds its leader, which is not part of the steady load.
-  await simulation.runUntil(() => load.calls.length > logs.length + callsPerSecond, LIMIT_MS);
+  await simulation.runUntil(() => load.calls.length > 2 * callsPerSecond, LIMIT_MS);
   const share = await shareForLoad(simulation, random);
   const limit = new FaultInjection(nemesis, "limited-processor", random);
   for (const host of simulation.members) throttle(limit, host, share);
@@ -53,8 +55,10 @@ export async function outlastTrigger(
   const isOver = (): boolean =>
     nemesis.faults.slice(first).every(({ untilMs }) => untilMs !== undefined);
   const { excess, stopped = [] } = nemesis.faults[first] ?? {};
-  if (excess !== undefined) work.start(workload, excess, load.excess(excess, isOver));
+  const calm = new AbortController();
+  if (excess !== undefined) work.start(workload, excess, load.excess(excess, calm.signal));
   const calmMs = (await simulation.runUntil(isOver, LIMIT_MS)) ? time.nowMs : undefined;
+  calm.abort();
   await simulation.runFor(RECOVERY_MS + JUDGED_MS + SERVED_WITHIN_MS);
   const won = Object.values(electionsSince(simulation, triggerMs)).reduce((sum, n) => sum + n, 0);
   const electionsAfterPause = stopped.length === simulation.members.length ? won : undefined;
@@ -75,7 +79,7 @@ async function createLogs(
   const names = Array.from({ length: count }, (_, at) => `load${at + 1}`);
   work.start(workload, "creator", async ({ client }) => {
     for (const name of names)
-      await noteChange(simulation, { name }, () => client.logs.create(name));
+      await noteChange(simulation, { name }, () => client.logs.create(name, SETTINGS));
   });
   await simulation.runUntil(() => work.done, LIMIT_MS);
   const all = [...workload.named.values()].map(({ operations }) => operations);

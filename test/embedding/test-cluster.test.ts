@@ -32,6 +32,37 @@ describe("A test cluster", () => {
     }
   });
 
+  it("answers late while a node is throttled, also after a restart of that node", async () => {
+    const cluster = await createTestCluster(1, { seed: 1 });
+    const appendMs = async () => {
+      await cluster.append({ value: "finds the leader" });
+      const fromMs = cluster.nowMs;
+      await cluster.append({ value: "timed" });
+      return cluster.nowMs - fromMs;
+    };
+    cluster.kill("n1");
+    cluster.throttle("n1", 0.01);
+    await cluster.restart("n1");
+    expect(await appendMs()).toBeGreaterThan(50);
+    cluster.throttle("n1", 1);
+    expect(await appendMs()).toBeLessThan(10);
+    expect(() => cluster.throttle("n1", 50)).toThrow(/share/);
+  });
+
+  it("keeps every record under random throttles, which come only by name", async () => {
+    const cluster = await createTestCluster(3, { seed: 1 });
+    cluster.startFaults(["throttle"]);
+    const values = Array.from({ length: 20 }, (_, at) => `v${at}`);
+    const fromMs = cluster.nowMs;
+    for (const value of values) {
+      await cluster.append({ value });
+      await cluster.sleep(300);
+    }
+    expect(cluster.nowMs - fromMs).toBeGreaterThan(20 * 350);
+    await cluster.stopFaults();
+    expect(await valuesOf(cluster)).toEqual(values);
+  });
+
   it("repeats a run exactly with the same seed, and differs with another seed", async () => {
     const first = await lifeOf(7);
     expect(await lifeOf(7)).toEqual(first);

@@ -15,6 +15,15 @@ const PAUSE_MS_MAX = 8000;
 /** The fraction of deletions after which the name is reused at once. */
 const RECREATE_SHARE = 0.6;
 
+/** Such a log keeps every record, whatever the other logs of the run do. */
+export const KEEPING_SETTINGS = {
+  cleanupPolicy: "delete",
+  retentionBytes: null,
+  retentionMs: null,
+  maxCompactionLagMs: null,
+  segmentBytes: 64 << 10,
+} as const;
+
 /** Creates and deletes named logs, and checks that no node reports an existing log as missing. */
 export class LogKeeper extends Program {
   readonly #calls = new SingleCalls(this.operations.simulation, DEFAULT_LOG.id);

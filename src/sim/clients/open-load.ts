@@ -11,8 +11,8 @@ import { append, type SteadyProgram, type SteadyRun } from "./steady-programs.ts
 const READ_SHARE = 0.2;
 /** The steady load takes half of the processors, so this is about three times what they can do. */
 const EXCESS_FACTOR = 6;
-/** Impatient callers give up after this time, and try again at once. */
-const IMPATIENT = { timeoutMs: 300, attempts: 4 } as const;
+/** Impatient callers make these attempts, each right after the one before has timed out. */
+const IMPATIENT_LIMITS_MS = [300, 300, 300, 300] as const;
 
 export interface LoadPlan {
   /** The histories of the logs that get the calls. */
@@ -42,65 +42,70 @@ export class OpenLoad {
     this.#plan = plan;
   }
 
-  readonly steady: SteadyProgram = (run) =>
-    this.#issue(
-      run,
-      this.#plan.callsPerSecond,
-      () => false,
-      async (target) => {
-        const call: LoadCall = { dueMs: run.operations.nowMs };
-        this.calls.push(call);
-        if (await this.#call(run, target, this.#plan.timeoutMs))
-          call.servedMs = run.operations.nowMs;
-      },
-    );
-
-  /** Returns a program that makes too many calls until `isOver`. */
-  excess(kind: Excess, isOver: () => boolean): SteadyProgram {
+  readonly steady: SteadyProgram = async (run) => {
     const { callsPerSecond, timeoutMs } = this.#plan;
+    const targets = this.#targetsOf(run);
+    // The first append to a log also finds its leader, which is not part of the steady load.
+    for (const target of targets) await this.#append(run, target, undefined);
+    await issue(run, targets, callsPerSecond, async (target) => {
+      const call: LoadCall = { dueMs: run.operations.nowMs };
+      this.calls.push(call);
+      if (await this.#call(run, target, timeoutMs)) call.servedMs = run.operations.nowMs;
+    });
+  };
+
+  /** Returns a program that makes too many calls until `signal` aborts. */
+  excess(kind: Excess, signal: AbortSignal): SteadyProgram {
+    const { callsPerSecond, timeoutMs } = this.#plan;
+    const limitsMs = kind === "burst" ? [timeoutMs] : IMPATIENT_LIMITS_MS;
     return (run) =>
-      this.#issue(run, EXCESS_FACTOR * callsPerSecond, isOver, async (target) => {
-        if (kind === "burst") return void (await this.#call(run, target, timeoutMs));
-        for (let attempt = 0; attempt < IMPATIENT.attempts; attempt++)
-          if (await this.#call(run, target, IMPATIENT.timeoutMs)) return;
-      });
+      issue(
+        { ...run, signal },
+        this.#targetsOf(run),
+        EXCESS_FACTOR * callsPerSecond,
+        async (target) => {
+          for (const limitMs of limitsMs) if (await this.#call(run, target, limitMs)) return;
+        },
+      );
   }
 
-  async #issue(
-    { client, host, random, signal }: SteadyRun,
-    perSecond: number,
-    isOver: () => boolean,
-    call: (target: Target) => Promise<void>,
-  ): Promise<void> {
-    const targets = this.#plan.logs.map((operations) => {
+  #targetsOf({ client }: SteadyRun): readonly Target[] {
+    return this.#plan.logs.map((operations) => {
       const log = client.log(operations.log.name);
       return { operations, log, producer: log.producer() };
     });
-    const calls: Promise<void>[] = [];
-    for (let turn = 0; !signal.aborted && !isOver(); turn++) {
-      calls.push(call(targets[turn % targets.length] as Target));
-      await host.sleep(randomInteger(random, 500, 1500) / perSecond);
-    }
-    await Promise.all(calls);
+  }
+
+  #append(run: SteadyRun, target: Target, timeoutMs: number | undefined): Promise<void> {
+    const { operations, producer } = target;
+    const drawn = drawBatch(run.name, ++this.#batches, run.random, operations.keys);
+    return append({ ...run, operations }, producer, drawn, { timeoutMs });
   }
 
   /** Makes one call, and returns whether it has succeeded. */
-  async #call(
-    run: SteadyRun,
-    { log, operations, producer }: Target,
-    timeoutMs: number | undefined,
-  ): Promise<boolean> {
-    const { name, random } = run;
+  async #call(run: SteadyRun, target: Target, timeoutMs: number | undefined): Promise<boolean> {
     try {
-      if (random.next() < READ_SHARE) await log.offsets({ timeoutMs });
-      else {
-        const drawn = drawBatch(name, ++this.#batches, random, operations.keys);
-        await append({ ...run, operations }, producer, drawn, { timeoutMs });
-      }
+      if (run.random.next() < READ_SHARE) await target.log.offsets({ timeoutMs });
+      else await this.#append(run, target, timeoutMs);
       return true;
     } catch (thrown) {
       if (thrown instanceof LogError) return false;
       throw thrown;
     }
   }
+}
+
+/** Calls the targets in turn until the run's signal aborts, and then waits for the open calls. */
+async function issue(
+  { host, random, signal }: SteadyRun,
+  targets: readonly Target[],
+  perSecond: number,
+  call: (target: Target) => Promise<void>,
+): Promise<void> {
+  const calls: Promise<void>[] = [];
+  for (let turn = 0; !signal.aborted; turn++) {
+    calls.push(call(targets[turn % targets.length] as Target));
+    await host.sleep(randomInteger(random, 500, 1500) / perSecond);
+  }
+  await Promise.all(calls);
 }

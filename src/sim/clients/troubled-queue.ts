@@ -6,21 +6,13 @@ import type { Fault } from "../observations/history.ts";
 import type { QueueTrouble, TroubledWork, WorkerLife } from "../observations/progress-record.ts";
 import type { DrawnBatch } from "./batch.ts";
 import { handOver, liftLimits } from "./calm-work.ts";
-import { noteChange } from "./log-keeper.ts";
+import { KEEPING_SETTINGS, noteChange } from "./log-keeper.ts";
 import { QUEUE_NAME, type QueueWork, TROUBLED_LOG } from "./queue-work.ts";
 import { append, repeat, type SteadyRun } from "./steady-programs.ts";
 import type { SteadyWork } from "./steady-work.ts";
 import { WorkerCalls } from "./worker-calls.ts";
 import type { Workload } from "./workload.ts";
 
-/** The log keeps every job, whatever the other logs of the run do. */
-const SETTINGS = {
-  cleanupPolicy: "delete",
-  retentionBytes: null,
-  retentionMs: null,
-  maxCompactionLagMs: null,
-  segmentBytes: 64 << 10,
-} as const;
 const PREPARE_MS = 35_000;
 
 const WORKERS = 4;
@@ -62,7 +54,7 @@ export class TroubledQueue {
     const { simulation } = parent.operations;
     const name = TROUBLED_LOG;
     work.start(parent, "creator", ({ client }) =>
-      noteChange(simulation, { name }, () => client.logs.create(name, SETTINGS)),
+      noteChange(simulation, { name }, () => client.logs.create(name, KEEPING_SETTINGS)),
     );
     await simulation.runUntil(() => work.done, PREPARE_MS);
     const workload = [...parent.named.values()].find((one) => one.operations.log.name === name);

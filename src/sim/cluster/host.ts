@@ -97,10 +97,11 @@ export class SimProcess {
   }
 
   /** Works for as long as this kind of work takes on the process's share of a core. */
-  spend(work: Work): void {
+  spend(work: Work, times = 1): void {
     if (this.processorShare === undefined || !this.alive) return;
-    this.usedMs += COSTS_MS[work];
-    this.work(COSTS_MS[work] / this.processorShare);
+    const costMs = times * COSTS_MS[work];
+    this.usedMs += costMs;
+    this.work(costMs / this.processorShare);
   }
 
   end(): void {

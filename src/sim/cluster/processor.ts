@@ -13,8 +13,10 @@ export const COSTS_MS = {
   /** A message or the answer to a file call arrives. */
   io: 0.15,
   deferred: 0.02,
-  /** A core handles an event, and its effects are carried out. */
-  step: 0.06,
+  /** A core handles an event. */
+  step: 0.01,
+  /** An effect of a core is carried out, such as a message or a line of the trace. */
+  effect: 0.04,
   /** A message is sent to a node or a client. */
   send: 0.15,
   /** A call of a client begins and ends. */

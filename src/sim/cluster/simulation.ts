@@ -361,6 +361,7 @@ export class Simulation {
       const watchers = log.watchers.filter((watcher) => "stepped" in watcher);
       return (event, effects, after) => {
         host.process.spend("step");
+        host.process.spend("effect", effects.length);
         invariants.stepped(event, effects, after);
         log.follow(after);
         for (const watcher of watchers) watcher.stepped?.(host, effects, after);

@@ -28,7 +28,10 @@ export function throttle(injection: FaultInjection, host: SimHost, share: number
   const { simulation } = injection;
   const before = host.processorShare;
   simulation.throttle(host, share);
-  return injection.begin({ hinders: true }, () => simulation.throttle(host, before));
+  return injection.begin({ hinders: true }, () => {
+    // A test may have set a share of its own meanwhile.
+    if (host.processorShare === share) simulation.throttle(host, before);
+  });
 }
 
 function throttleOne(injection: FaultInjection): void {

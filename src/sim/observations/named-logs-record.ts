@@ -37,10 +37,11 @@ const NODE_EVENTS: Partial<Record<TraceEventName, TraceEventName>> = {
  */
 export function traceOfLog(events: readonly TraceEvent[], id: LogId): readonly TraceEvent[] {
   const terms = new Map<NodeId, TraceEvent["term"]>();
-  return events.flatMap((traced) => {
+  const concerning = events.filter(({ logId = id }) => logId === id);
+  return concerning.flatMap((traced) => {
     const { event, logId, node, term } = traced;
     if (logId === id || event === "node.started") terms.set(node, term);
-    if (logId !== undefined) return logId === id ? [traced] : [];
+    if (logId !== undefined) return [traced];
     const meant = NODE_EVENTS[event];
     return meant === undefined ? [] : [{ ...traced, event: meant, term: terms.get(node) ?? term }];
   });

@@ -38,6 +38,19 @@ const NAMES = [
 ] as const;
 const FORMED = "0@0";
 
+/** One call is due in each second. The trigger ends after 10 s, and the calls for 15 s are late. */
+export const OVERLOAD = {
+  logs: 20,
+  limitedMs: 0,
+  triggerMs: 8000,
+  calmMs: 10_000,
+  electionsAfterPause: 2,
+  calls: Array.from({ length: 42 }, (_, at) => ({
+    dueMs: 1000 * at,
+    servedMs: 1000 * at + (at >= 8 && at < 25 ? 5000 : 2000),
+  })),
+};
+
 export const PROGRESS = {
   fromMs: 1000,
   untilMs: 3000,
@@ -90,6 +103,7 @@ export function goodRun(): BreakableRun {
     refusals: [],
     programs: PROGRAMS,
     progress: PROGRESS,
+    overload: OVERLOAD,
     misdirected: [],
     names: NODES.map((nodeId) => ({ nodeId, appliedIndex: 6, names: NAMES })),
     keyReads: [

@@ -1,12 +1,44 @@
-import { goodRun, PROGRESS } from "./good-run.ts";
+import { goodRun, OVERLOAD, PROGRESS } from "./good-run.ts";
 
 const withClient = (changes: object) => () => ({
   ...goodRun(),
   progress: { ...PROGRESS, clients: [{ ...PROGRESS.clients[0], ...changes }] },
 });
 
+const withOverload = (changes: object) => () => ({
+  ...goodRun(),
+  overload: { ...OVERLOAD, ...changes },
+});
+
+const failing = (...seconds: number[]) =>
+  OVERLOAD.calls.map((call, at) => (seconds.includes(at) ? { dueMs: call.dueMs } : call));
+
 /** One run for each way in which a fault that stays can stop the healthy rest. */
 export const PLANTED_PROGRESS = [
+  {
+    check: "overload",
+    title: "the load is not served before the trigger",
+    plant: withOverload({ calls: failing(3) }),
+    message: "before the trigger, 5 of 6 calls on 20 logs are served in time",
+  },
+  {
+    check: "overload",
+    title: "the load is not served again after the trigger",
+    plant: withOverload({ calls: failing(30, 39) }),
+    message: "20000 ms after the trigger, 8 of 10 calls on 20 logs are served in time",
+  },
+  {
+    check: "overload",
+    title: "restarted nodes never open their logs",
+    plant: withOverload({ calmMs: undefined }),
+    message: "the nodes never open their logs",
+  },
+  {
+    check: "overload",
+    title: "a pause of all nodes deposes leaders",
+    plant: withOverload({ electionsAfterPause: 3 }),
+    message: "a pause of all nodes causes 3 new leaders in 20 logs",
+  },
   {
     check: "progress",
     title: "a client waits too long between two steps",

@@ -5,7 +5,7 @@ const MAX_RETRIES = 100;
 /** The budget gains one retry in this time. Nodes with a tenth of a core can afford that rate. */
 const REFILL_MS = 50;
 /** A retry that succeeds shows that others may too, so it adds this many. */
-const RETRIES_PER_SUCCESS = 6;
+const RETRIES_PER_SUCCESS = 10;
 /** Lasting failures leave this many retries for new ones, such as a failover in another log. */
 const RESERVE = 50;
 

@@ -8,6 +8,14 @@ const WAITING_SHARE = 0.5;
 
 /** An answer that takes this share of its time limit has waited in a queue. */
 const SLOW_SHARE = 0.25;
+/** A queue must grow by this factor, unless a call has timed out. */
+const GROWTH = 1.25;
+
+/**
+ * After this long without an answer, callers should learn the real cause. Until then the refusals
+ * go on, so that a new leader does not begin with a queue that is too long.
+ */
+const OUTAGE_MS = 5000;
 
 /** The time limits of a call. */
 export interface TimeLimit {
@@ -29,7 +37,7 @@ export class Backlog {
   #answered = 0;
   #answeredMs = Number.NEGATIVE_INFINITY;
   /** The work that was answered since the first of an unbroken series of slow answers. */
-  #slow: { readonly sinceMs: number; work: number } | undefined;
+  #slow: { readonly sinceMs: number; readonly queued: number; work: number } | undefined;
   /** The time limit for which the queue was too long. Undefined while the queue is short. */
   #patienceMs: number | undefined;
   /** How long the last signal took to time out. It stands for the time limit of all signals. */
@@ -55,10 +63,12 @@ export class Backlog {
     const slowMs = timeoutMs * SLOW_SHARE;
     if (nowMs - sinceMs <= slowMs) return void (this.#slow = undefined);
     // Only a queue shows how fast the cluster can be. A pause before the queue does not count.
-    const slow = (this.#slow ??= { sinceMs: nowMs, work: 0 });
+    const slow = (this.#slow ??= { sinceMs: nowMs, queued, work: 0 });
     slow.work += work;
     const measuredMs = nowMs - slow.sinceMs;
-    if (measuredMs > slowMs && queued > (slow.work / measuredMs) * timeoutMs)
+    // The queue of callers that wait for their answers does not grow.
+    const hasGrown = measuredMs > slowMs && queued > slow.queued * GROWTH;
+    if (hasGrown && queued > (slow.work / measuredMs) * timeoutMs)
       this.#isTooLong(nowMs, timeoutMs);
   }
 
@@ -79,7 +89,7 @@ export class Backlog {
     if (patienceMs === undefined) return undefined;
     const nowMs = this.#clock.nowMs();
     const room = this.#rate(nowMs) * WAITING_SHARE;
-    const isOver = nowMs - Math.min(this.#excessMs, this.#answeredMs) > patienceMs;
+    const isOver = nowMs - this.#excessMs > patienceMs || nowMs - this.#answeredMs > OUTAGE_MS;
     // If not even one call fits, a shorter queue has not helped.
     if (isOver || (queued === 0 && room * patienceMs < work)) {
       this.#patienceMs = undefined;

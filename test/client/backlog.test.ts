@@ -60,6 +60,13 @@ describe("Backlog", () => {
     expect(model.run(20_000, (queued) => 180 - queued)).toMatchObject({ refused: 0, timedOut: 0 });
   });
 
+  it("refuses no caller that waits for its answers when the cluster pauses", () => {
+    const model = new Model();
+    model.run(600, (queued) => 110 - queued);
+    model.run(800, (queued) => 110 - queued, true);
+    expect(model.run(5000, (queued) => 110 - queued)).toMatchObject({ refused: 0, timedOut: 0 });
+  });
+
   it.each([600, 1200, 1900])("refuses nothing after a pause of %i ms", (pauseMs) => {
     const model = new Model();
     model.run(5000, () => 0.8);
@@ -67,10 +74,10 @@ describe("Backlog", () => {
     expect(model.run(10_000, () => 0.8)).toMatchObject({ refused: 0, timedOut: 0 });
   });
 
-  it("refuses nothing while no answers come, so that callers learn the real cause", () => {
+  it("stops refusing when no answers come, so that callers learn the real cause", () => {
     const model = new Model();
     model.run(10_000, () => 3);
-    model.run(LIMIT_MS, () => 3, true);
+    model.run(5000, () => 3, true);
     expect(model.run(5000, () => 3, true).refused).toBe(0);
   });
 });

@@ -23,6 +23,7 @@ import { WARM_UP_SECONDS } from "./bench/load.ts";
 import { describeMachine } from "./bench/machine.ts";
 import { measureLogsGrowth } from "./bench/many-logs/measure-growth.ts";
 import { measureLogsInTurn } from "./bench/many-logs/measure-in-turn.ts";
+import { measureLogsStart } from "./bench/many-logs/measure-start.ts";
 import { measureManyLogs } from "./bench/many-logs/measure-many-logs.ts";
 import { type BenchOptions, parseBenchOptions, USAGE } from "./bench/options.ts";
 import { summarizeProfiles } from "./bench/profile-summary.ts";
@@ -100,6 +101,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   const contests = await measureContests(others, profiled);
   const manyLogs = await measureManyLogs(others, profiled);
   const logsGrowth = await measureLogsGrowth(profiled);
+  const logsStart = await measureLogsStart(others, profiled);
   const logsInTurn = await measureLogsInTurn(others, profiled);
   const jobs = await measureJobs(profiled);
   const cases = await measureCases(options);
@@ -136,6 +138,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
     figures: allFigures({ cases, kills, scale, peers }, [
       ...contests,
       ...manyLogs,
+      ...logsStart,
       ...logsInTurn,
       ...logsGrowth,
       ...recovery,

@@ -138,6 +138,11 @@ export const BENCHMARKS = [
     id: "P46",
     sentence: "Time until nodes with a CPU limit serve their load again after a pause.",
   },
+  {
+    name: "logs-start",
+    id: "P47",
+    sentence: "Time to create 100 logs, and time and CPU time to restart all nodes with them.",
+  },
 ] as const;
 
 export type BenchmarkName = (typeof BENCHMARKS)[number]["name"];

@@ -1,6 +1,7 @@
 /** Does one step, and prints its figures. usage: logs-load TARGET_JSON STEP_JSON */
 import { LoadMeter, type LoadResult } from "../load.ts";
 import type { PeerTarget } from "../peers/systems.ts";
+import { whenReady } from "../peers/when-ready.ts";
 import { appendInTurn } from "./in-turn-load.ts";
 import {
   appenders,
@@ -13,6 +14,8 @@ import {
 
 export type Step =
   | { readonly kind: "create"; readonly logs: number }
+  /** Creates all logs at once, appends to each, and prints the milliseconds that this took. */
+  | { readonly kind: "create-at-once"; readonly logs: number }
   /** Prints the appends per second for each spread. */
   | { readonly kind: "rates"; readonly spreads: readonly Spread[]; readonly seconds: number }
   | InTurn
@@ -80,8 +83,21 @@ async function failover(logs: number, pids: readonly number[]): Promise<Failover
   return { killed, ms: performance.now() - killedMs };
 }
 
+async function createAtOnce(logs: number): Promise<number> {
+  const createAndAppend = async (log: number): Promise<unknown> => {
+    await whenReady(() => client.create(log));
+    return (await client.appender(log))();
+  };
+  // The first log shows that the cluster is ready.
+  await createAndAppend(0);
+  const startMs = performance.now();
+  await Promise.all(Array.from({ length: logs - 1 }, (_, at) => createAndAppend(at + 1)));
+  return performance.now() - startMs;
+}
+
 const figures: (number | Failover | LoadResult)[] = [];
 if (step.kind === "create") await createLogs(client, step.logs);
+else if (step.kind === "create-at-once") figures.push(await createAtOnce(step.logs));
 else if (step.kind === "touch") await appenders(client, { first: 0, logs: step.logs });
 else if (step.kind === "failover") figures.push(await failover(step.logs, step.pids));
 else

@@ -1,4 +1,4 @@
-import { spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import {
   closeSync,
   existsSync,
@@ -29,6 +29,8 @@ export interface Running {
   readonly append: (load: Load) => Promise<Run>;
   /** Restarts a killed node, and waits until it has caught up. Only Balsa supports this. */
   readonly restart?: (nodeId: string) => Promise<void>;
+  /** Kills all nodes and starts them again. Resolves with the time of that start. */
+  readonly restartAll: () => Promise<number>;
   readonly remove: () => Promise<void>;
 }
 
@@ -45,6 +47,12 @@ async function startBalsa(directory: string, nodeFlags: NodeFlags = () => []): P
       cluster.start(nodeId);
       await balsaAt(cluster, "wait", "--for", "healthy");
     },
+    restartAll: async () => {
+      await Promise.all(cluster.nodeIds.map((nodeId) => cluster.kill(nodeId)));
+      const startMs = performance.now();
+      for (const nodeId of cluster.nodeIds) cluster.start(nodeId);
+      return startMs;
+    },
     remove: async () => {
       // A node that is killed writes no CPU profile.
       await cluster.stop();
@@ -58,6 +66,7 @@ async function startCeiling(directory: string): Promise<Running> {
   return {
     pids: cluster.pids,
     append: (load) => runLoad("ceiling-load", cluster, load),
+    restartAll: () => Promise.reject(new Error("the bare pipeline cannot recover its files")),
     remove: async () => {
       await cluster.stop();
       rmSync(directory, { recursive: true, force: true });
@@ -78,7 +87,7 @@ async function nodesIn(directory: string): Promise<readonly PeerNode[]> {
 /** Starts the nodes without waiting for them. The load waits until they accept appends. */
 async function startPeer(system: FoundSystem, directory: string): Promise<Running> {
   const nodes = await nodesIn(directory);
-  const children = nodes.map((node) => {
+  const start = (node: PeerNode): { readonly child: ChildProcess; ended: Promise<unknown> } => {
     mkdirSync(node.directory, { recursive: true, mode: 0o700 });
     const config = `${node.directory}.conf`;
     writeFileSync(config, `${system.config(node, nodes).join("\n")}\n`);
@@ -86,19 +95,25 @@ async function startPeer(system: FoundSystem, directory: string): Promise<Runnin
     const log = openSync(`${node.directory}.out`, "w");
     const child = spawn(program, argv, { stdio: ["ignore", log, log] });
     closeSync(log);
-    return child;
-  });
-  const ended = children.map((child) => new Promise((resolve) => child.once("exit", resolve)));
-  const killAll = (): void => children.forEach((child) => void child.kill("SIGKILL"));
+    return { child, ended: new Promise((resolve) => child.once("exit", resolve)) };
+  };
+  let running = nodes.map(start);
+  const killAll = (): void => running.forEach(({ child }) => void child.kill("SIGKILL"));
+  const endAll = (): Promise<unknown> => {
+    killAll();
+    return Promise.all(running.map(({ ended }) => ended));
+  };
   process.once("exit", killAll);
   const addresses = nodes.map(({ client }) => client);
   const target: PeerTarget = { client: system.program.client, addresses };
-  const pids = children.flatMap(({ pid }) => pid ?? []);
+  const pids = (): readonly number[] => running.flatMap(({ child }) => child.pid ?? []);
   return {
     target,
-    pids,
+    get pids() {
+      return pids();
+    },
     append: (load) =>
-      runLoad("peers/peer-load", { endpoints: JSON.stringify(target), pids }, load).catch(
+      runLoad("peers/peer-load", { endpoints: JSON.stringify(target), pids: pids() }, load).catch(
         (cause: unknown) => {
           const said = readFileSync(join(directory, "n1.out"), "utf8").trimEnd().split("\n");
           const lines = [
@@ -108,9 +123,14 @@ async function startPeer(system: FoundSystem, directory: string): Promise<Runnin
           throw new Error(lines.join("\n"), { cause });
         },
       ),
+    restartAll: async () => {
+      await endAll();
+      const startMs = performance.now();
+      running = nodes.map(start);
+      return startMs;
+    },
     remove: async () => {
-      killAll();
-      await Promise.all(ended);
+      await endAll();
       process.off("exit", killAll);
       rmSync(directory, { recursive: true, force: true });
     },

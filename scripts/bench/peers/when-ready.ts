@@ -9,6 +9,6 @@ export async function whenReady<T>(open: () => Promise<T>): Promise<T> {
       return await open();
     } catch (error) {
       if (performance.now() > PATIENCE_MS) throw error;
-      await sleep(1000);
+      await sleep(100);
     }
 }

@@ -209,6 +209,7 @@ export function* writeHistory(record: RunRecord, of?: LogId): Iterable<string> {
     backlog,
     misdirected,
     progress: record.progress,
+    overload: record.overload,
     unpurged: record.unpurged,
   };
   const { logs: named = [] } = record.namedLogs ?? {};

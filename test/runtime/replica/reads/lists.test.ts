@@ -136,7 +136,7 @@ describe("lists by prefix and gets", () => {
 
   it("take turns when many arrive at once", async () => {
     const { cluster, view, change } = await keyedCluster({ nodes: 1 });
-    const keys = Array.from({ length: 200 }, (_, at) => `${at}`);
+    const keys = Array.from({ length: 600 }, (_, at) => `${at}`);
     await cluster.result(change(keys.map((key) => [key, key])));
     await cluster.result(view.ready());
     const { reader } = (await cluster.leader()).defaultLog.replica();
@@ -156,6 +156,6 @@ describe("lists by prefix and gets", () => {
     const impatient = view.get("0", { timeoutMs: 10 });
     await expect(cluster.result(impatient)).rejects.toMatchObject({ code: "TIMEOUT" });
     expect(await cluster.result(Promise.all(gets))).toEqual(keys);
-    expect(mostAtOnce).toEqual({ offsets: 64, read: 8 });
+    expect(mostAtOnce).toEqual({ offsets: 512, read: 8 });
   });
 });

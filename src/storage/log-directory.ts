@@ -4,7 +4,6 @@ import type { DiskProgress } from "../common/disk-mark.ts";
 import { DEFAULT_LOG } from "../common/log-id.ts";
 import type { StorageBudgets } from "./budgets.ts";
 import type { FileSystem } from "./disk/file-system.ts";
-import { removeIfPresent } from "./disk/files.ts";
 import { HardStateStore, type StoredHardState } from "./disk/hard-state.ts";
 import { initialChain } from "./disk/identity.ts";
 import { KNOWN_DISKS_FORMAT, openKnownDisks } from "./disk/known-disks.ts";
@@ -81,6 +80,8 @@ interface Found extends Pick<Records, "identity" | "notes" | "space" | "storedJo
   /** If omitted, the directory gets a journal, and closes it after its log. */
   readonly journal?: NodeJournal;
   readonly hardStatePair: RecordPair<StoredHardState>;
+  /** The names in the directory, if the caller has listed it. */
+  readonly names?: readonly string[];
   /**
    * True if the node cannot have voted or appended yet. A missing hard state is then a fresh one.
    */
@@ -106,7 +107,7 @@ export async function openLogDirectory(
 ): Promise<LogDirectory> {
   const { identity, hardStatePair, unused, space, notes, storedJournal } = found;
   const held = progressOf(hardStatePair);
-  const disksPair = await readRecordPair(fileSystem, path, KNOWN_DISKS_FORMAT);
+  const disksPair = await readRecordPair(fileSystem, path, KNOWN_DISKS_FORMAT, found.names);
   const disks = await openKnownDisks(fileSystem, disksPair, identity.current, held, notes);
   const hardState = await HardStateStore.open(fileSystem, hardStatePair, unused, notes);
   const checkpoints = await CheckpointStore.open(fileSystem, join(path, SNAPSHOT_DIRECTORY), notes);
@@ -190,8 +191,10 @@ async function recordRecovered(
   const isNamed = logId !== DEFAULT_LOG.id;
   if (oldJournal || (isNamed && journalId !== undefined))
     await hardState.update({ oldJournal: false, journalId: undefined });
-  if (oldJournal || isNamed) await removeIfPresent(fileSystem, join(path, JOURNAL_FILE));
-  if (isNamed) await removeSavedGroups(fileSystem, path);
+  if (!oldJournal && !isNamed) return;
+  const names = (await fileSystem.list(path)) ?? [];
+  if (names.includes(JOURNAL_FILE)) await fileSystem.unlink(join(path, JOURNAL_FILE));
+  if (isNamed) await removeSavedGroups(fileSystem, path, names);
 }
 
 function progressOf(pair: RecordPair<StoredHardState>): DiskProgress {

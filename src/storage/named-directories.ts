@@ -14,7 +14,13 @@ import {
   LOG_LIST_FORMAT,
   type LogList,
 } from "./disk/log-list.ts";
-import { PairedRecord, readRecordPair, repairNotes, winnerOf } from "./disk/paired-record.ts";
+import {
+  isWhole,
+  PairedRecord,
+  readRecordPair,
+  repairNotes,
+  winnerOf,
+} from "./disk/paired-record.ts";
 import type { JournalOptions } from "./journal/node-journal.ts";
 import { readSavedGroups, writeSavedGroups } from "./journal/saved-groups.ts";
 import { StoredJournal } from "./journal/stored-journal.ts";
@@ -91,10 +97,10 @@ export class NamedDirectories {
     const logs = join(this.#path, LOGS_DIRECTORY);
     const names = (await this.#fileSystem.list(logs)) ?? [];
     await this.#openList(names);
-    const lost: LogId[] = [];
+    const ready = this.idsOf("ready");
     // A directory that cannot be listed is not lost. The attempt to open it reports the error.
-    for (const id of this.idsOf("ready"))
-      if (!(await this.#wasUsed(id).catch(() => true))) lost.push(id);
+    const used = await Promise.all(ready.map((id) => this.#wasUsed(id).catch(() => true)));
+    const lost = ready.filter((_, at) => used[at] === false);
     if (lost.length > 0 && this.#options.maySpareVote()) {
       await this.#options.diskForgot(missingText(lost));
       await this.#mark(lost, "creating");
@@ -142,15 +148,15 @@ export class NamedDirectories {
     const fileSystem = this.#fileSystem;
     const path = namedLogPath(this.#path, id);
     const notes: string[] = [];
-    if (founding === undefined && !(await this.#wasUsed(id)))
-      throw absent(path, "the list of logs names it");
-    await fileSystem.makeDirectory(path);
+    const listed = await fileSystem.list(path);
+    const names = listed ?? [];
+    if (founding === undefined && !isUsed(names)) throw absent(path, "the list of logs names it");
+    if (listed === undefined) await fileSystem.makeDirectory(path);
     // A process that was killed may have made the directory without syncing its name.
-    if (founding !== undefined) await fileSystem.syncDirectory(directoryOf(path));
-    const { identity, log } = await this.#openIdentity(id, founding, notes);
-    const hardStatePair = await readRecordPair(fileSystem, path, HARD_STATE_FORMAT);
-    const entries = (await fileSystem.list(join(path, LOG_DIRECTORY))) ?? [];
-    const unused = founding !== undefined && entries.length === 0;
+    else if (founding !== undefined) await fileSystem.syncDirectory(directoryOf(path));
+    const { identity, log } = await this.#openIdentity(id, names, founding, notes);
+    const hardStatePair = await readRecordPair(fileSystem, path, HARD_STATE_FORMAT, names);
+    const unused = founding !== undefined && !(await this.#hasEntries(path, names));
     const { space, journal, storedJournal } = this.#root;
     const stored = winnerOf(hardStatePair)?.value.record;
     if (!unused && stored === undefined)
@@ -168,7 +174,7 @@ export class NamedDirectories {
     const opened = await openLogDirectory(
       fileSystem,
       path,
-      { ...records, space, journal, storedJournal, notes },
+      { ...records, names, space, journal, storedJournal, notes },
       this.#options,
     );
     await this.#mark([id], "ready");
@@ -296,6 +302,11 @@ export class NamedDirectories {
     return isUsed((await this.#fileSystem.list(namedLogPath(this.#path, id))) ?? []);
   }
 
+  async #hasEntries(path: string, names: readonly string[]): Promise<boolean> {
+    if (!names.includes(LOG_DIRECTORY)) return false;
+    return ((await this.#fileSystem.list(join(path, LOG_DIRECTORY))) ?? []).length > 0;
+  }
+
   async #isOurs(id: LogId): Promise<boolean> {
     const path = namedLogPath(this.#path, id);
     const found = winnerOf(await readRecordPair(this.#fileSystem, path, IDENTITY_FORMAT));
@@ -307,17 +318,21 @@ export class NamedDirectories {
 
   async #openIdentity(
     id: LogId,
+    names: readonly string[],
     founding: LogFounding | undefined,
     notes: string[],
   ): Promise<{ readonly identity: DiskIdentity; readonly log: NamedIdentity }> {
     const path = namedLogPath(this.#path, id);
     const { nodeId, diskId } = this.#root.identity.current;
-    const pair = await readRecordPair(this.#fileSystem, path, IDENTITY_FORMAT);
+    const pair = await readRecordPair(this.#fileSystem, path, IDENTITY_FORMAT, names);
     const found = winnerOf(pair)?.value;
     const problem = found && misplacedLog(id, found, this.#root.identity.current);
     if (problem !== undefined)
       throw new FatalError("config", `${path} ${problem}: move it out of ${this.#path}`);
-    const isNew = founding !== undefined && !(await this.#wasUsed(id));
+    // The identity never changes, and it was durable before the list named the log as ready.
+    if (founding === undefined && found?.log !== undefined && isWhole(pair))
+      return { identity: found, log: found.log };
+    const isNew = founding !== undefined && !isUsed(names);
     const fresh = isNew ? { nodeId, diskId, ...founding } : undefined;
     const record = await openIdentity(this.#fileSystem, pair, fresh, notes);
     await record.close();

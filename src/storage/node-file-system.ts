@@ -29,6 +29,9 @@ const descriptors = {
   close: promisify(callbacks.close),
 };
 
+/** Unlike `readdir` of `fs/promises`, this builds no second stack trace for an absent directory. */
+const readDirectory = promisify(callbacks.readdir);
+
 /**
  * Writes chunks to a descriptor. Every group commit calls this, so it avoids `promisify`, which
  * would allocate an object for each result.
@@ -74,7 +77,7 @@ const bareFileSystem: FileSystem = {
 
   async list(directory) {
     try {
-      return (await fs.readdir(directory)).sort();
+      return (await readDirectory(directory)).sort();
     } catch (error) {
       if (codeOf(error) === "ENOENT") return undefined;
       return failing("list", directory, Promise.reject(error));

@@ -103,10 +103,10 @@ function logStart(value: unknown, last: EntryId | undefined): LogStart | undefin
   return { last, nextOffset: Offset(nextOffset), chain, timestamp };
 }
 
-const FRESH: HardStateRecord = {
+const FIRST_START: HardStateRecord = {
   currentTerm: Term(0),
   votedFor: undefined,
-  incarnation: 0,
+  incarnation: 1,
   firstSegment: undefined,
   activeSegment: undefined,
   snapshot: undefined,
@@ -126,10 +126,6 @@ export const SKIPPED_TERMS = 1000;
 /** Stores the term, the vote and the manifest in `hard-state.0` and `hard-state.1`. */
 export class HardStateStore {
   readonly #record: PairedRecord<StoredHardState>;
-  /** Patches that wait for the next write. */
-  #patch: Partial<HardStateRecord> = {};
-  /** The write that will store `#patch`. Undefined if no patch is waiting. */
-  #next: Promise<void> | undefined;
 
   private constructor(record: PairedRecord<StoredHardState>) {
     this.#record = record;
@@ -153,9 +149,10 @@ export class HardStateStore {
         `neither ${pair.paths[0]} nor ${pair.paths[1]} holds a valid record: this node may have ` +
           `voted and cannot know, so it does not vote`,
       );
-    const fresh = { record: FRESH, trusted: unused };
+    const fresh = { record: FIRST_START, trusted: unused };
     const store = new HardStateStore(await PairedRecord.open(fileSystem, pair, fresh));
-    await store.update({ incarnation: store.current.incarnation + 1 });
+    if (winnerOf(pair) !== undefined)
+      await store.update({ incarnation: store.current.incarnation + 1 });
     return store;
   }
 
@@ -175,21 +172,13 @@ export class HardStateStore {
    *   stop.
    */
   update(patch: Partial<HardStateRecord>): Promise<void> {
-    this.#patch = { ...this.#patch, ...patch };
-    if (this.#next !== undefined) return this.#next;
-    let begun = false;
-    const written = this.#record.update(({ record, trusted }) => {
-      const next = { record: { ...record, ...this.#patch }, trusted };
-      this.#patch = {};
-      this.#next = undefined;
-      begun = true;
-      return next;
-    });
+    const written = this.#record.update(({ record, trusted }) => ({
+      record: { ...record, ...patch },
+      trusted,
+    }));
     // The extra step lets the next write begin before the caller continues, so the caller's further
     // updates go into a later write.
-    const reported = written.then(() => undefined);
-    if (!begun) this.#next = reported;
-    return reported;
+    return written.then(() => undefined);
   }
 
   /**

@@ -19,14 +19,16 @@ type Valid<T> = Extract<RecordFile<T>, { kind: "valid" }>;
 
 /**
  * Reads both files of a record.
+ * @param listed the names in the directory, if the caller has them
  * @throws FatalError("config") if a newer program wrote the record.
  */
 export async function readRecordPair<T>(
   fileSystem: FileSystem,
   directory: string,
   format: RecordFormat<T>,
+  listed?: readonly string[],
 ): Promise<RecordPair<T>> {
-  const names = (await fileSystem.list(directory)) ?? [];
+  const names = listed ?? (await fileSystem.list(directory)) ?? [];
   const pair = await lookAtPair(fileSystem, directory, format, names);
   for (const [i, file] of pair.files.entries())
     if (file.kind === "newer")
@@ -74,6 +76,13 @@ export function winnerOf<T>({ files }: RecordPair<T>): Valid<T> | undefined {
   return second.kind === "valid" && second.generation > first.generation ? second : first;
 }
 
+/** Whether both files are valid and hold the same update. */
+export function isWhole<T>({ files: [first, second] }: RecordPair<T>): boolean {
+  return (
+    first.kind === "valid" && second.kind === "valid" && first.generation === second.generation
+  );
+}
+
 /** Returns one sentence for each corrupt or missing file that {@link PairedRecord.open} repairs. */
 export function repairNotes<T>({ paths, files }: RecordPair<T>): readonly string[] {
   return files.flatMap((file, which) => {
@@ -95,6 +104,8 @@ export class PairedRecord<T> {
   #current: T;
   /** The newest update. Undefined once it has been written. */
   #last: Promise<void> | undefined;
+  /** The changes that wait for the write in `#last`, which has not begun. */
+  #waiting: ((current: T) => T)[] = [];
   #closed = false;
 
   private constructor(format: RecordFormat<T>, files: readonly [File, File], found: Valid<T>) {
@@ -132,13 +143,14 @@ export class PairedRecord<T> {
 
   /**
    * Replaces the record with the result of `change`, after all earlier updates. Resolves when both
-   * files hold the new value.
+   * files hold the new value. Updates that arrive during a write share the next write.
    * @throws FatalError("io") if a write or sync fails. All later updates then fail too.
    */
   update(change: (current: T) => T): Promise<void> {
     if (this.#closed) return new Promise(() => undefined);
+    if (this.#waiting.push(change) > 1 && this.#last !== undefined) return this.#last;
     const write = async (): Promise<void> => {
-      const next = change(this.#current);
+      const next = this.#waiting.splice(0).reduce((value, one) => one(value), this.#current);
       if (next !== this.#current) await this.#write(next);
     };
     const written = this.#last === undefined ? write() : this.#last.then(write);
@@ -196,7 +208,9 @@ async function openBoth<T>(
   const open = async (which: 0 | 1) => {
     const mode = files[which].kind === "absent" ? "create" : "write";
     const file = await fileSystem.open(paths[which], mode, "synced");
-    if ((await file.size()) > fileBytes) await file.truncate(fileBytes);
+    // A valid file has the right size, and an absent one has just been created.
+    const isTooLong = files[which].kind === "corrupt" && (await file.size()) > fileBytes;
+    if (isTooLong) await file.truncate(fileBytes);
     return file;
   };
   const opened = [await open(0), await open(1)] as const;

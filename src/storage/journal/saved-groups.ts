@@ -83,8 +83,11 @@ export async function writeSavedGroups(
 }
 
 /** Removes the files durably, because they would hide the log's groups in a later journal. */
-export async function removeSavedGroups(fileSystem: FileSystem, directory: string): Promise<void> {
-  const names = (await fileSystem.list(directory)) ?? [];
+export async function removeSavedGroups(
+  fileSystem: FileSystem,
+  directory: string,
+  names: readonly string[],
+): Promise<void> {
   const present = [...COPIES, UNFINISHED].filter((name) => names.includes(name));
   for (const name of present) await fileSystem.unlink(join(directory, name));
   if (present.length > 0) await fileSystem.syncDirectory(directory);

@@ -63,6 +63,7 @@ export class IncomingSnapshot {
   ): Promise<IncomingSnapshot> {
     const incoming = new IncomingSnapshot(fileSystem, directory, recordEveryBytes);
     const names = (await fileSystem.list(directory)) ?? [];
+    if (!names.some(isOfIncoming)) return incoming;
     const record = names.includes(META) ? await incoming.#readRecord() : undefined;
     if (record !== undefined && names.includes(CONTENT)) await incoming.#resume(record);
     const kept: readonly string[] = incoming.#staging === undefined ? [] : [CONTENT, META];

@@ -7,6 +7,8 @@ import type { Tracer } from "./tracer.ts";
 const READ_BYTES = 1 << 20;
 /** The shortest pause after all logs have been read. */
 const REST_MS = 1000;
+/** Many logs make that pause longer, because even a look at a log without old data has a cost. */
+const REST_MS_PER_LOG = 100;
 /** A log that has been read completely waits for larger logs, but at most for this many reads. */
 const MAX_RESTED_READS = 4096;
 
@@ -76,7 +78,8 @@ export class Scrubber {
     }
     this.#isReading = false;
     if (this.#rounds.size === 0) return;
-    const restMs = this.#due.size === 0 ? REST_MS : 0;
+    const restMs =
+      this.#due.size === 0 ? Math.max(REST_MS, REST_MS_PER_LOG * this.#rounds.size) : 0;
     this.#readAfter(Math.max(1000 * (bytes / this.#bytesPerSecond), restMs));
   }
 }

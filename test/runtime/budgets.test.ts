@@ -63,7 +63,8 @@ describe("the scrubber", () => {
     add("large", 3);
     for (let at = 0; at < 50; at++) add("empty", 0);
     add("small", 1);
-    const round = ["large", 500, "small", 500, "large", 500, "large", 1000];
+    // The pause after a round is 100 ms for each log.
+    const round = ["large", 500, "small", 500, "large", 500, "large", 5200];
     expect(await fire(8)).toEqual([1000, ...round, ...round]);
   });
 

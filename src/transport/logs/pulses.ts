@@ -99,7 +99,7 @@ export class Pulses {
     if (any === undefined) return;
     const nowMs = this.#clock.nowMs();
     if (nowMs >= this.#pulseDueMs) {
-      this.#pulseDueMs = nowMs + any.pulseEveryMs;
+      this.#pulseDueMs = nowMs + msUntilPulse(this.#clock.wallMs(), any.pulseEveryMs);
       for (const [peer, { awaiting, resting }] of this.#links.to)
         if (awaiting.size + resting.size > 0) this.#sendPulse(peer);
     }
@@ -114,4 +114,14 @@ export class Pulses {
     this.#lookAfter(Math.ceil(nextMs - nowMs));
     for (const plan of new Set(woken)) plan.wake();
   }
+}
+
+/**
+ * Nodes whose clocks agree send their pulses at the same moments. A node then handles all pulses and
+ * answers in one go, and waking a process costs more than that work.
+ */
+function msUntilPulse(wallMs: number, everyMs: number): number {
+  const leftMs = everyMs - (Math.max(0, wallMs) % everyMs);
+  // A timer may fire a little early.
+  return leftMs < everyMs / 10 ? everyMs : leftMs;
 }

@@ -99,9 +99,15 @@ export function keepAlive(
     session ??= findSession();
     if (session === undefined || session.destroyed) keepalive.tickWithoutSession();
     else keepalive.tick(handle, session);
-    backgroundScheduler.after(TICK_MS, tick);
+    backgroundScheduler.after(msUntilSharedTick(), tick);
   };
   backgroundScheduler.after(TICK_MS, tick);
+}
+
+/** All connections tick at the same moments, because waking the process costs more than a tick. */
+function msUntilSharedTick(): number {
+  const nowMs = systemClock.nowMs();
+  return Math.round(nowMs / TICK_MS + 1) * TICK_MS - nowMs;
 }
 
 class Keepalive {

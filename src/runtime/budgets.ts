@@ -11,8 +11,10 @@ import { type SharedDisk, sharedDisk } from "../storage/disk/shared-disk.ts";
 import { DEFAULT_REMOTE_CACHE_BYTES } from "../storage/remote/block-cache.ts";
 import { BusyLogs } from "./busy-logs.ts";
 import { InflightWindows } from "./inflight-windows.ts";
+import { StartingLogs } from "./starting-logs.ts";
 import { LowDisk } from "./low-disk.ts";
 import { PeerDelays } from "./peers/peer-delays.ts";
+import { PeriodicChecks } from "./periodic-checks.ts";
 import { ProcessorWatch } from "./processor-watch.ts";
 import { JobBudget } from "./replica/queues/job-budget.ts";
 import { type KeyBudgets, keyBudgets } from "./replica/reads/key-budgets.ts";
@@ -62,6 +64,7 @@ export class NodeBudgets {
   readonly elections: Semaphore;
   /** Allows one transfer of a named log to its preferred leader at a time. */
   readonly handOvers = new Semaphore(1);
+  readonly starting = new StartingLogs();
   readonly keys: KeyBudgets;
   readonly jobs: JobBudget;
   readonly remoteCache: Budget;
@@ -69,6 +72,7 @@ export class NodeBudgets {
   readonly lowDisk: LowDisk;
   readonly processor: ProcessorWatch;
   readonly peerDelays: PeerDelays;
+  readonly checks: PeriodicChecks;
   readonly tick: SharedTick;
   /** Undefined if scrubbing is turned off. */
   readonly scrubber: Scrubber | undefined;
@@ -90,6 +94,7 @@ export class NodeBudgets {
     this.remoteCache = new Budget(options.remoteCacheBytes ?? DEFAULT_REMOTE_CACHE_BYTES);
     this.processor = new ProcessorWatch(clock, scheduler, options.heartbeatIntervalMs);
     this.peerDelays = new PeerDelays(clock);
+    this.checks = new PeriodicChecks(scheduler);
     this.tick = new SharedTick(clock, scheduler, options.heartbeatIntervalMs);
     this.inflight = new InflightWindows(clock, options.maxInflightBytes);
     this.scrubber =

@@ -229,6 +229,13 @@ export class LogNode implements NodeApi {
     return this.#context.budgets.limits;
   }
 
+  /** Calls `listener` when many logs begin, and cease, to wait for their first leader. */
+  onManyStarting(listener: (areMany: boolean) => void): void {
+    const { starting } = this.#context.budgets;
+    starting.onChange(listener);
+    if (starting.areMany) listener(true);
+  }
+
   get processor(): ProcessorLoad {
     return this.#context.budgets.processor;
   }
@@ -324,8 +331,12 @@ export class LogNode implements NodeApi {
   /** Keeps the named logs and their members in line with what the default log says. */
   #followCluster(replica: Replica): void {
     const { state } = replica;
-    let { catalogue, configuration } = state;
+    let { catalogue, clusterVersion, configuration, encryptionKeys } = state;
     replica.onApplied(() => {
+      const isSame =
+        clusterVersion === state.clusterVersion && encryptionKeys === state.encryptionKeys;
+      if (!isSame || configuration !== state.configuration) this.#context.budgets.checks.alert();
+      ({ clusterVersion, encryptionKeys } = state);
       if (catalogue === state.catalogue && configuration === state.configuration) return;
       ({ catalogue, configuration } = state);
       this.#named.catalogueChanged();

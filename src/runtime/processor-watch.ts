@@ -111,7 +111,7 @@ export class ProcessorWatch implements ProcessorLoad {
       if (leftMs < 1 || this.#cancel === undefined) run();
       else cancel = this.#scheduler.after(leftMs * this.patience, look);
     };
-    let cancel = this.#scheduler.after(timeoutMs, look);
+    let cancel = this.#scheduler.after(Math.max(0, timeoutMs), look);
     return () => cancel();
   }
 

@@ -66,6 +66,24 @@ function fitYoungGeneration(isLarge: boolean): void {
   setFlagsFromString(`--semi-space-growth-factor=${factor}`);
 }
 
+const OPTIMIZER = /\bopt\b|turbofan|jitless/;
+/** Logs may lack their first leader for long, and the other logs must not stay slow meanwhile. */
+const MAX_UNOPTIMIZED_MS = 10_000;
+let optimizeAgain: NodeJS.Timeout | undefined;
+
+/**
+ * Keeps V8 from optimizing more code while many logs start. That code runs just often enough to be
+ * optimized, which takes a tenth of the processor time, and then most of it is not needed again.
+ */
+export function pauseOptimizer(isPaused: boolean): void {
+  if (isGiven(OPTIMIZER)) return;
+  clearTimeout(optimizeAgain);
+  setFlagsFromString(isPaused ? "--no-turbofan" : "--turbofan");
+  if (!isPaused) return;
+  if (!isGiven(YOUNG_GENERATION)) fitYoungGeneration(true);
+  optimizeAgain = setTimeout(() => pauseOptimizer(false), MAX_UNOPTIMIZED_MS).unref();
+}
+
 function youngBytes(): number {
   const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === "new_space");
   return young === undefined ? Infinity : young.space_used_size + young.space_available_size;

@@ -7,9 +7,10 @@ const FLAGS = new URL("../../dist/server/v8-flags.js", import.meta.url);
 /** Keeps objects alive for a while, which makes V8 grow its young generation. */
 const script = (logs: number) => `
   import { getHeapSpaceStatistics } from "node:v8";
-  import { fitHeap, setV8Flags } from ${JSON.stringify(FLAGS)};
+  import { fitHeap, pauseOptimizer, setV8Flags } from ${JSON.stringify(FLAGS)};
   setV8Flags();
   fitHeap(() => ${logs}, () => false);
+  if (${logs} > 1) for (const isPaused of [true, false]) pauseOptimizer(isPaused);
   const kept = [];
   for (let at = 0; at < 1e6; at++) kept[at % 50_000] = { at, list: [at] };
   const young = getHeapSpaceStatistics().find((space) => space.space_name === "new_space");

@@ -1,7 +1,7 @@
 import { defineCommand } from "../command.ts";
 import { openFileLimit } from "../../server/process-metrics.ts";
 import { loadConfig } from "../../server/node-config.ts";
-import { fitHeap, setV8Flags } from "../../server/v8-flags.ts";
+import { fitHeap, pauseOptimizer, setV8Flags } from "../../server/v8-flags.ts";
 import { configFlags, configFlagsIn } from "../arguments/config-flags.ts";
 import { exitBecause, exitOnUnexpected, stopRequests } from "../node-exit.ts";
 
@@ -40,6 +40,7 @@ export const start = defineCommand({
       () => node.logs().length,
       () => node.logs().some((log) => log.recoveredReplica?.queues.hasWorkers),
     );
+    node.onManyStarting(pauseOptimizer);
     process.exitCode = await stopRequests();
     await running.close();
     // Sockets that peers keep half open would delay the exit by seconds.

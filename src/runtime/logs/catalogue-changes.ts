@@ -1,5 +1,6 @@
 import { crc32 } from "node:zlib";
 import { assert } from "../../common/assert.ts";
+import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { LogError } from "../../common/errors.ts";
 import { MAX_EARLY_LOGS, MAX_LOGS } from "../../common/limits.ts";
 import {
@@ -12,7 +13,7 @@ import {
   newLogId,
 } from "../../common/log-id.ts";
 import { partitionName, partitionsOf } from "../../common/partition-name.ts";
-import { Sequencer } from "../../common/promises.ts";
+import { type Deferred, deferred, Sequencer } from "../../common/promises.ts";
 import { type Catalogue, findLog } from "../../statemachine/catalogue.ts";
 import { badCombination, type LogSettings, settingsProblem } from "../../statemachine/settings.ts";
 import type { LocalLog } from "../local-log.ts";
@@ -24,24 +25,39 @@ import { logAsLastWord } from "../../common/log-hints.ts";
 import { leaderInTurn } from "./log-founding.ts";
 import { askForTopic } from "./wanted-topics.ts";
 
+/** A call of `create` that waits for its turn. */
+interface WaitingCreation extends Creation {
+  readonly name: string;
+  readonly changes: Partial<LogSettings>;
+  readonly done: Deferred<NamedLog>;
+}
+
+/** A log or partition that is about to be created. */
+interface NewLog {
+  readonly name: string;
+  readonly settings: LogSettings;
+  readonly token: string | undefined;
+  /** The call that is answered with this log. */
+  readonly done?: Deferred<NamedLog> | undefined;
+}
+
 /** Reads and changes the catalogue, through the default log. */
 export class CatalogueChanges implements CatalogueApi {
   readonly #defaultLog: LocalLog;
   /** Runs one change at a time, so that each change sees the result of all earlier ones. */
   readonly #turns = new Sequencer();
+  /** Each of these has a turn in line, but an earlier turn may take it along. */
+  readonly #creations: WaitingCreation[] = [];
 
   constructor(defaultLog: LocalLog) {
     this.#defaultLog = defaultLog;
   }
 
   create(name: string, changes: Partial<LogSettings>, options: Creation = {}): Promise<NamedLog> {
-    const { partitions = 1, token } = options;
-    return this.#change(async (replica) => {
-      const existing = replica.state.catalogue.logs.find((log) => log.name === name);
-      if (existing !== undefined && hasToken(existing, token)) return namedOf(existing);
-      const settings = this.#settingsOfNew(name, changes, partitions, replica);
-      return this.#add(partitionNames(name, partitions), settings, token, replica);
-    });
+    const done = deferred<NamedLog>();
+    this.#creations.push({ ...options, name, changes, done });
+    void this.#turns.run(() => this.#createWaiting());
+    return done.promise;
   }
 
   defaultSettings(): LogSettings {
@@ -72,8 +88,10 @@ export class CatalogueChanges implements CatalogueApi {
         );
       requireFeature(replica, "partitions");
       checkRoom(replica, partitions - logs.length);
+      checkToken(token);
       const names = partitionNames(name, partitions).slice(logs.length);
-      if (!onlyChecks) await this.#add(names, settings, token, replica);
+      const added = names.map((one) => ({ name: one, settings, token }));
+      if (!onlyChecks) await this.#add(added, replica);
     });
   }
 
@@ -97,32 +115,63 @@ export class CatalogueChanges implements CatalogueApi {
     return state.catalogue.logs.map(namedOf);
   }
 
-  /**
-   * Runs `decide` after confirming that this node still leads. A deposed leader must not even
-   * refuse a change, because its catalogue may be stale.
-   */
   #change<T>(decide: (replica: Replica) => Promise<T>): Promise<T> {
-    return this.#turns.run(async () => {
-      const replica = this.#defaultLog.replica();
-      const { leader, proposals, reader } = replica;
-      if (proposals.open) await reader.gate.pass();
-      if (!proposals.open) throw leader.refusal();
-      return decide(replica);
-    });
+    return this.#turns.run(async () => decide(await this.#confirmedLeader()));
   }
 
-  /** Creates logs with one entry, and returns the first. The voters lead them in turn. */
-  async #add(
-    names: readonly string[],
-    settings: LogSettings,
-    token: string | undefined,
-    { members, proposals, state }: Replica,
-  ): Promise<NamedLog> {
+  /** A deposed leader must not even refuse a change, because its catalogue may be stale. */
+  async #confirmedLeader(): Promise<Replica> {
+    const replica = this.#defaultLog.replica();
+    const { leader, proposals, reader } = replica;
+    if (proposals.open) await reader.gate.pass();
+    if (!proposals.open) throw leader.refusal();
+    return replica;
+  }
+
+  /** Creates the waiting logs with one entry, so that the nodes open them together. */
+  async #createWaiting(): Promise<void> {
+    let calls = this.#creations.splice(0);
+    if (calls.length === 0) return;
+    try {
+      const replica = await this.#confirmedLeader();
+      const planned: NewLog[] = [];
+      const later: WaitingCreation[] = [];
+      for (const call of calls)
+        if (later.length > 0 || !fitsBeside(planned, call, replica)) later.push(call);
+        else planned.push(...this.#plan(call, replica));
+      calls = calls.filter((call) => !later.includes(call));
+      this.#creations.unshift(...later);
+      if (planned.length > 0) await this.#add(planned, replica);
+    } catch (thrown) {
+      for (const { done } of calls) done.reject(thrown);
+    }
+  }
+
+  /** Returns the logs that a call creates. If there are none, the call has got its answer. */
+  #plan(call: WaitingCreation, replica: Replica): readonly NewLog[] {
+    const { changes, done, name, partitions = 1, token } = call;
+    try {
+      const existing = replica.state.catalogue.logs.find((log) => log.name === name);
+      if (existing === undefined || !hasToken(existing, token)) {
+        const settings = this.#settingsOfNew(name, changes, partitions, replica);
+        checkToken(token);
+        return partitionNames(name, partitions).map((one) => {
+          return { name: one, settings, token, done: one === name ? done : undefined };
+        });
+      }
+      done.resolve(namedOf(existing));
+    } catch (thrown) {
+      done.reject(thrown);
+    }
+    return [];
+  }
+
+  /** Creates logs with one entry. The voters lead them in turn. */
+  async #add(added: readonly NewLog[], { members, proposals, state }: Replica): Promise<void> {
     const { catalogue, clusterVersion } = state;
     const voters = members.votersWithDisks();
-    const logs = names.map((name, at) => {
+    const logs = added.map(({ name, settings, token }, at) => {
       const id = newLogId(catalogue.created + at + 1, this.#defaultLog.context.random, token);
-      if (!isLogId(id)) throw new LogError("INVALID_ARGUMENT", "the token is not 16 hex digits");
       const preferred = leaderInTurn(catalogue.created + at, voters);
       // Each log starts its chain from a different value, so its entries fit no other log.
       const firstChain = crc32(`balsa log\n${this.#defaultLog.validation.ours().clusterId}\n${id}`);
@@ -133,7 +182,7 @@ export class CatalogueChanges implements CatalogueApi {
     await proposals.appendMaintenance([
       logs.length > 1 ? { control: "createLogs", logs } : { control: "createLog", log },
     ]);
-    return namedOf(log);
+    for (const [at, created] of logs.entries()) added[at]?.done?.resolve(namedOf(created));
   }
 
   /** @throws LogError if the log cannot be created */
@@ -174,6 +223,24 @@ export class CatalogueChanges implements CatalogueApi {
       "retention.ms=unlimited, key.index=false or remote.storage.enable=false overrides them";
     throw new LogError("INVALID_ARGUMENT", problem, badCombination(settings) && { hint });
   }
+}
+
+/** Whether a call can be judged without knowing if the entry with `planned` will be committed. */
+function fitsBeside(
+  planned: readonly NewLog[],
+  { name, partitions = 1 }: WaitingCreation,
+  { state }: Replica,
+): boolean {
+  if (planned.length === 0) return true;
+  // Earlier versions have no entry that creates several logs.
+  if (state.clusterVersion < SINCE_VERSION.partitions) return false;
+  const hasRoom = state.catalogue.logs.length + planned.length + partitions < MAX_LOGS;
+  return hasRoom && planned.every((log) => log.name !== name);
+}
+
+function checkToken(token: string | undefined): void {
+  if (token !== undefined && !isLogId(`1-${token}`))
+    throw new LogError("INVALID_ARGUMENT", "the token is not 16 hex digits");
 }
 
 function hasToken({ id }: NamedLog, token: string | undefined): boolean {

@@ -29,10 +29,16 @@ import { ClosedLog, maySpareVote } from "./closed-log.ts";
 import { foundingOf } from "./log-founding.ts";
 
 /**
- * Few logs are opened at a time, because opening a log takes several syncs, which would delay the
- * votes of the other logs.
+ * The logs that are opened at a time. They share the writes of the list and their messages, but
+ * each needs several open files meanwhile. So a node with a low limit on files opens fewer.
  */
-const OPENED_AT_ONCE = 4;
+const OPENED_AT_ONCE = { min: 4, max: 16, filesForEach: 16 };
+
+/**
+ * Logs that begin their handshakes together share their messages, and those of their elections too.
+ * So an open log waits for the others, unless none has been opened for a moment, or for too long.
+ */
+const ANNOUNCE_MS = { afterLast: 250, afterFirst: 5000 };
 
 const NO_ROOM_RETRY_MS = 1000;
 
@@ -66,6 +72,8 @@ export class NamedLogs {
   readonly #directories: NamedDirectories;
   readonly #open = new Map<LogId, OpenLog>();
   readonly #closed = new Map<LogId, CorruptLog>();
+  /** The result of `all`, until a log is opened, closed or deleted. */
+  #sorted: readonly LocalLog[] | undefined;
   /** The ids by name. They are collected again when a log is added, or the catalogue changes. */
   #byName: { readonly catalogue: Catalogue; readonly ids: ReadonlyMap<string, LogId> } | undefined;
   /** The closed logs that write no more, and whose entries the journal may still have. */
@@ -78,6 +86,10 @@ export class NamedLogs {
   readonly #unopened = new Set<LogId>();
   /** The running pass of the loop, or undefined while the loop is idle. */
   #working: Promise<void> | undefined;
+  /** The logs that are open, and whose handshakes have not begun. */
+  readonly #unannounced: LocalLog[] = [];
+  #firstOpenedMs = 0;
+  #cancelAnnouncement: Cancel | undefined;
   #cancelRetry: Cancel | undefined;
   readonly #cancelVerdicts: Cancel[] = [];
   #isDiskLow = false;
@@ -92,14 +104,13 @@ export class NamedLogs {
 
   /** Returns the open logs in the order of their creation. */
   all(): readonly LocalLog[] {
-    return [...this.#open.values()].map(({ log }) => log).sort(byCreation);
+    return (this.#sorted ??= [...this.#open.values()].map(({ log }) => log).sort(byCreation));
   }
 
   /** Returns the open and the closed logs in the order of their creation. */
   withClosed(): readonly (LocalLog | ClosedLog)[] {
-    return [...this.#open.values(), ...this.#closed.values()]
-      .map(({ log }) => log)
-      .sort(byCreation);
+    if (this.#closed.size === 0) return this.all();
+    return [...this.all(), ...[...this.#closed.values()].map(({ log }) => log)].sort(byCreation);
   }
 
   find(id: LogId): LocalLog | ClosedLog | undefined {
@@ -126,6 +137,7 @@ export class NamedLogs {
     const { nodeId } = this.#defaultLog;
     const why = this.#isDiskLow ? ", and its disk is nearly full" : "";
     throw new LogError("UNAVAILABLE", `${nodeId} has not opened this log yet${why}`, {
+      retryAfterMs: this.#isDiskLow ? undefined : this.#host.budgets.starting.retryAfterMs,
       hint: "try again, or ask another node",
     });
   }
@@ -160,6 +172,7 @@ export class NamedLogs {
 
   stop(error: LogError): void {
     this.#stopped = true;
+    this.#cancelAnnouncement?.();
     this.#cancelRetry?.();
     for (const cancel of this.#cancelVerdicts) cancel();
     for (const log of this.all()) log.stop(error);
@@ -260,9 +273,11 @@ export class NamedLogs {
     const missing = catalogue.logs.filter(
       ({ id }) => directories.list.logs.get(id) === "creating" && !this.#closed.has(id),
     );
-    await this.#inTurns(missing, async (log) => {
+    const byId = new Map(missing.map((log) => [log.id, log]));
+    await this.#inTurns([...byId.keys()], async (id) => {
       // A slow disk may fill up during this pass. The rest is then created when it has room again.
-      if (!this.#isDiskLow) await this.#openLog(log.id, this.#foundingOf(log));
+      if (!this.#isDiskLow)
+        await this.#openLog(id, this.#foundingOf(byId.get(id) as LogDescriptor));
     });
   }
 
@@ -326,6 +341,7 @@ export class NamedLogs {
       open?.log.context.tracer ?? new Tracer(this.#defaultLog.nodeId, clock, trace, false, logRef);
     const log = new ClosedLog(this.#namedOf(id, name), this.#defaultLog, tracer, reason);
     this.#open.delete(id);
+    this.#sorted = undefined;
     this.#unopened.add(id);
     open?.log.delete(log.unavailable());
     open?.channel.close();
@@ -350,6 +366,7 @@ export class NamedLogs {
     const closed = ids.flatMap((id) => this.#closed.get(id) ?? []);
     for (const id of ids) {
       this.#open.delete(id);
+      this.#sorted = undefined;
       this.#closed.delete(id);
       this.#inJournal.delete(id);
     }
@@ -364,12 +381,37 @@ export class NamedLogs {
     for (const { log } of closed) log.tracer.trace("log.deleted");
   }
 
-  async #inTurns<T>(all: readonly T[], open: (one: T) => Promise<void>): Promise<void> {
-    const waiting = all.values();
+  async #inTurns(ids: readonly LogId[], open: (id: LogId) => Promise<void>): Promise<void> {
+    const { starting } = this.#host.budgets;
+    for (const id of ids) starting.set(id, true);
+    const waiting = ids.values();
     const takeTurns = async (): Promise<void> => {
-      for (const one of waiting) if (!this.#stopped) await open(one);
+      for (const id of waiting) {
+        if (!this.#stopped) await open(id);
+        if (this.#open.get(id)?.log.recoveredReplica === undefined) starting.set(id, false);
+      }
     };
-    await Promise.all(Array.from({ length: OPENED_AT_ONCE }, takeTurns));
+    const { filesForEach, max, min } = OPENED_AT_ONCE;
+    const { namedLogFiles = Number.POSITIVE_INFINITY } = this.#defaultLog.context.options;
+    const length = Math.min(max, Math.max(min, Math.floor(namedLogFiles / filesForEach)));
+    await Promise.all(Array.from({ length }, takeTurns));
+    this.#announce();
+  }
+
+  #announceSoon(log: LocalLog): void {
+    const { budgets, clock } = this.#defaultLog.context;
+    if (this.#unannounced.push(log) === 1) this.#firstOpenedMs = clock.nowMs();
+    const leftMs = budgets.processor.leftOf(ANNOUNCE_MS.afterFirst, this.#firstOpenedMs);
+    const waitMs = Math.min(leftMs, ANNOUNCE_MS.afterLast);
+    this.#cancelAnnouncement?.();
+    this.#cancelAnnouncement = budgets.processor.after(waitMs, () => this.#announce());
+  }
+
+  /** Starts the handshakes of the logs that were opened, which tells the peers of these logs. */
+  #announce(): void {
+    this.#cancelAnnouncement?.();
+    for (const { context, validation } of this.#unannounced.splice(0))
+      if (!context.stopped.aborted) validation.handshakes.start();
   }
 
   #foundingOf(log: LogDescriptor): LogFounding {
@@ -421,6 +463,7 @@ export class NamedLogs {
     });
     assert(channel !== undefined, "a log connects when it is made");
     this.#open.set(id, { log, channel });
+    this.#sorted = undefined;
     this.#byName = undefined;
     const founders = cluster.voters.map(({ nodeId }) => nodeId).join(", ");
     // The process that created the directory may have ended before it traced the creation.
@@ -431,8 +474,7 @@ export class NamedLogs {
     log.wait(`recovering the log ${name}`);
     const replica = await log.start();
     if (this.#isDiskLow) replica?.diskSpaceChanged(true);
-    // The first handshake tells each peer that the log is open here.
-    if (replica !== undefined) log.validation.handshakes.start();
+    if (replica !== undefined) this.#announceSoon(log);
     log.changed();
   }
 

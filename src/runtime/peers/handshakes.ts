@@ -21,7 +21,8 @@ const HANDSHAKE_EVERY_MS = 10_000;
 const RETRY_MS = { defaultLog: { min: 50, max: 1000 }, namedLog: { min: 1000, max: 4000 } };
 /** The minimum interval between handshakes that hints cause, because anybody can send a hint. */
 const HINT_MS = 10;
-const ASK_TIMEOUT_MS = 1000;
+/** The time limit of a handshake doubles after each timeout, or a busy peer would never answer. */
+const ASK_TIMEOUT_MS = { min: 1000, max: 8000 };
 /** A peer is unreachable only after two misses, because a busy node may answer late once. */
 const MISSES_OF_UNREACHABLE = 2;
 
@@ -33,10 +34,13 @@ interface PeerSchedule {
   readonly isPeer: boolean;
   cancel: Cancel | undefined;
   isAsking: boolean;
+  /** True while no handshake is planned, because the log rests. */
+  isSuspended: boolean;
   /** True if a hint arrived during a handshake, so that another handshake must follow it. */
   again: boolean;
   askedMs: number;
   readonly retryDelay: DoublingDelay;
+  readonly timeout: DoublingDelay;
   /** The number of consecutive handshakes that this member has not answered. */
   misses: number;
 }
@@ -66,7 +70,8 @@ export class Handshakes {
   #follow(): void {
     if (!this.#running) return;
     const { contacts, peers } = this.#context.members;
-    const { min, max } = RETRY_MS[this.#context.policy.managesCluster ? "defaultLog" : "namedLog"];
+    const isDefault = this.#context.policy.managesCluster;
+    const { min, max } = RETRY_MS[isDefault ? "defaultLog" : "namedLog"];
     for (const [peer, { cancel, isPeer }] of this.#peers) {
       if (contacts.includes(peer) && peers.includes(peer) === isPeer) continue;
       cancel?.();
@@ -78,9 +83,14 @@ export class Handshakes {
         isPeer: peers.includes(peer),
         cancel: undefined,
         isAsking: false,
+        isSuspended: false,
         again: false,
         askedMs: Number.NEGATIVE_INFINITY,
         retryDelay: new DoublingDelay(min, max),
+        timeout: new DoublingDelay(
+          ASK_TIMEOUT_MS.min,
+          isDefault ? ASK_TIMEOUT_MS.min : ASK_TIMEOUT_MS.max,
+        ),
         misses: 0,
       };
       this.#peers.set(peer, schedule);
@@ -108,6 +118,15 @@ export class Handshakes {
     }
   }
 
+  /** Plans the routine handshakes again that a rest has suspended, if they are needed now. */
+  resume(): void {
+    for (const [peer, schedule] of this.#peers) {
+      if (!schedule.isSuspended || this.#isNeedless(peer)) continue;
+      schedule.isSuspended = false;
+      this.#askRoutinely(peer, schedule);
+    }
+  }
+
   /** Asks the peer soon if the last handshake failed, because it may succeed now. */
   retryNow(peer: NodeId): void {
     const { misses = 0 } = this.#peers.get(peer) ?? {};
@@ -131,20 +150,22 @@ export class Handshakes {
 
   #askAfter(peer: NodeId, schedule: PeerSchedule, delayMs: number): void {
     schedule.cancel?.();
+    schedule.isSuspended = false;
     if (delayMs <= 0) this.#ask(peer, schedule);
     else schedule.cancel = this.#context.scheduler.after(delayMs, () => this.#ask(peer, schedule));
   }
 
-  /** A resting log skips routine handshakes. A new process of the peer asks for one by calling. */
   #askRoutinely(peer: NodeId, schedule: PeerSchedule): void {
-    const { scheduler, transport } = this.#context;
     schedule.cancel?.();
-    schedule.cancel = scheduler.after(HANDSHAKE_EVERY_MS, () => {
-      const isCurrent = this.#running && this.#peers.get(peer) === schedule;
-      const isNeedless = transport.isResting?.() === true && this.#marks.isSettled(peer);
-      if (isCurrent && isNeedless) this.#askRoutinely(peer, schedule);
+    schedule.cancel = this.#context.scheduler.after(HANDSHAKE_EVERY_MS, () => {
+      if (this.#isNeedless(peer)) schedule.isSuspended = true;
       else this.#ask(peer, schedule);
     });
+  }
+
+  /** A resting log skips routine handshakes. A new process of the peer asks for one by calling. */
+  #isNeedless(peer: NodeId): boolean {
+    return this.#context.transport.isResting?.() === true && this.#marks.isSettled(peer);
   }
 
   #ask(peer: NodeId, schedule: PeerSchedule): void {
@@ -154,10 +175,13 @@ export class Handshakes {
     schedule.again = false;
     schedule.askedMs = clock.nowMs();
     const sent = this.#validation.handshake(peer);
+    const timeoutMs = schedule.timeout.next() * budgets.processor.patience;
     transport
-      .meet(peer, sent, ASK_TIMEOUT_MS * budgets.processor.patience)
+      .meet(peer, sent, timeoutMs)
       .catch(() => undefined)
       .then(async (answer) => {
+        if (answer !== undefined || clock.nowMs() - schedule.askedMs < timeoutMs / 2)
+          schedule.timeout.reset();
         // Ignore the answer of a node that was removed meanwhile. It may return on another disk.
         const isCurrent = this.#running && this.#peers.get(peer) === schedule;
         if (answer !== undefined && isCurrent) await this.#validation.handshakeAnswered(answer);

@@ -8,6 +8,7 @@ import type {
   LogTransport,
 } from "../../transport/peer-transport.ts";
 import type { ClusterMembers } from "../cluster-members.ts";
+import type { PeriodicChecks } from "../periodic-checks.ts";
 import type { ProcessorWatch } from "../processor-watch.ts";
 import type { Tracer } from "../tracer.ts";
 
@@ -36,7 +37,7 @@ const PADDED: LinkProbe = { survey: false, paddingBytes: PADDING_BYTES };
 interface Context {
   readonly nodeId: NodeId;
   readonly clock: Clock;
-  readonly budgets: { readonly processor: ProcessorWatch };
+  readonly budgets: { readonly checks: PeriodicChecks; readonly processor: ProcessorWatch };
   readonly members: ClusterMembers;
   readonly transport: LogTransport;
   readonly tracer: Tracer;
@@ -157,8 +158,9 @@ export class LinkWatch {
   }
 
   #found(): void {
-    const { clock, tracer } = this.#context;
+    const { budgets, clock, tracer } = this.#context;
     this.#foundMs = clock.nowMs();
+    budgets.checks.alert();
     if (this.isSlow) return;
     if (this.#foundMs - this.#slowUntilMs > KEPT_MS_MAX) this.#kept.reset();
     this.#slowUntilMs = this.#foundMs + this.#kept.next();

@@ -1,4 +1,5 @@
 import type { NodeId } from "../../common/brand.ts";
+import type { LogRef } from "../../common/log-id.ts";
 import { hasMajority } from "../../common/membership.ts";
 import type { Clock } from "../../common/ports.ts";
 import type { NodeBudgets } from "../budgets.ts";
@@ -16,6 +17,7 @@ export interface GateContext {
   readonly clock: Clock;
   readonly defaultLog?: { isReachable(peer: NodeId): boolean } | undefined;
   readonly leader: Leadership;
+  readonly logRef: LogRef;
   readonly members: ClusterMembers;
   readonly nodeId: NodeId;
   readonly options: Readonly<Record<"electionTimeoutMsMin" | "electionTimeoutMsMax", number>>;
@@ -39,11 +41,7 @@ export class CampaignGate {
 
   constructor(context: GateContext) {
     this.#context = context;
-    context.leader.onChange(() => {
-      if (context.leader.leaderId === undefined) return;
-      this.#hasHadLeader = true;
-      this.#closedMs = undefined;
-    });
+    context.leader.onChange(() => this.#leaderChanged());
   }
 
   /** Called when a peer has compared disks. Returns true if this node should campaign at once. */
@@ -63,11 +61,29 @@ export class CampaignGate {
       return budgets.processor.leftOf(UNSETTLED_MS, (this.#closedMs ??= clock.nowMs()));
     if (this.#hasHadLeader || this.#openedMs === undefined || !this.#awaitsPreferred) return 0;
     const headStartMs = HEAD_START_TIMEOUTS * options.electionTimeoutMsMax;
-    return budgets.processor.leftOf(headStartMs, this.#openedMs);
+    // The elections of many logs take turns, so the wait goes on while preferred leaders win.
+    const fromMs = Math.max(this.#openedMs, budgets.starting.preferredWonMs);
+    return budgets.processor.leftOf(headStartMs, fromMs);
   }
 
   campaigned(): void {
     this.#closedMs = undefined;
+  }
+
+  stop(): void {
+    const { budgets, logRef } = this.#context;
+    budgets.starting.set(logRef.id, false);
+  }
+
+  #leaderChanged(): void {
+    const { budgets, clock, leader, logRef, members } = this.#context;
+    if (leader.leaderId === undefined) return;
+    this.#closedMs = undefined;
+    if (this.#hasHadLeader) return;
+    this.#hasHadLeader = true;
+    budgets.starting.set(logRef.id, false);
+    if (leader.leaderId === members.membership.preferred?.[0])
+      budgets.starting.preferredWonMs = clock.nowMs();
   }
 
   get #hasSettledMajority(): boolean {

@@ -5,6 +5,7 @@ import { hasCause } from "../../raft/handicap.ts";
 import type { RaftStatus } from "../../raft/status.ts";
 import type { RejectReason, Role } from "../../raft/types.ts";
 import type { ClusterMembers } from "../cluster-members.ts";
+import type { StartingLogs } from "../starting-logs.ts";
 
 /**
  * A callback for every change of role, term, leader or readiness. `led` is true if this node was
@@ -17,6 +18,7 @@ type Members = Pick<ClusterMembers, "clientAddress" | "latestChange" | "voters">
 /** Tracks which node is the leader, and builds the errors that name the leader to clients. */
 export class Leadership {
   readonly #members: Members;
+  readonly #starting: Pick<StartingLogs, "retryAfterMs"> | undefined;
   readonly #listeners: LeaderListener[] = [];
   role: Role = "follower";
   term = Term(0);
@@ -24,7 +26,8 @@ export class Leadership {
   /** The error that explains which corrupt entry has stopped the log on this node, if any. */
   stoppedBy: LogError | undefined;
 
-  constructor(members: Members) {
+  constructor(members: Members, starting?: Pick<StartingLogs, "retryAfterMs">) {
+    this.#starting = starting;
     this.#members = members;
   }
 
@@ -93,6 +96,7 @@ export class Leadership {
       });
     if (reason === "leaderNotReady" || this.role === "leader")
       return new LogError("UNAVAILABLE", "the leader of this term is not ready yet", {
+        retryAfterMs: this.#starting?.retryAfterMs,
         term: this.term,
         hint: "its first entry waits for a majority; try again",
       });
@@ -128,6 +132,7 @@ export class Leadership {
     const { voters } = this.#members;
     const majority = Math.floor(voters.length / 2) + 1;
     return new LogError("NO_QUORUM", "no leader is known", {
+      retryAfterMs: this.#starting?.retryAfterMs,
       term: this.term,
       hint: this.#stopHint ?? `a leader needs ${majority} of ${voters.join(", ")}; try again`,
     });

@@ -89,7 +89,7 @@ export class LogTime {
 
   /**
    * Requests the time from the voters whose clocks are not known, because older versions send their
-   * time only in handshakes. A leader calls this every second.
+   * time only in handshakes. A leader calls this at each periodic check.
    */
   askOthers(): void {
     const { clock, members } = this.#context;
@@ -126,6 +126,11 @@ export class LogTime {
     const nowMs = this.#context.clock.nowMs();
     const sinceMs = this.#confirmedSinceMs ?? Number.POSITIVE_INFINITY;
     return nowMs - sinceMs >= STEADY_MS ? Math.round(nowMs + originMs) : undefined;
+  }
+
+  /** Whether a majority showed another time than the log's at the last comparison. */
+  get isDisputed(): boolean {
+    return this.#other !== undefined;
   }
 
   /** Whether a majority has disagreed with the log time for long enough to start a new period. */

@@ -194,7 +194,10 @@ export class Replica implements ReplicaApi {
       validation,
       time,
       rest,
-      leader: new Leadership(node.members),
+      leader: new Leadership(
+        node.members,
+        node.policy.managesCluster ? undefined : node.budgets.starting,
+      ),
       directory,
       log,
       compacted,
@@ -243,7 +246,7 @@ export class Replica implements ReplicaApi {
     this.compactedKeys.applied();
     this.keyIndex.applied();
     this.maintenance.start(this.#restored);
-    this.fitness.start();
+    this.#context.budgets.checks.add(this);
     for (const peer of members.peers) {
       const admitted = this.#context.validation.marks.isAdmitted(peer);
       core.post({ type: "peerAdmitted", peer, admitted });
@@ -253,6 +256,21 @@ export class Replica implements ReplicaApi {
     this.#context.budgets.scrubber?.add(this.#context);
     // If this node is the only voter, it has already begun the next term.
     tracer.trace("node.ready", { lastIndex: last.index, term: tracer.term });
+  }
+
+  get isResting(): boolean {
+    return this.rest.isResting;
+  }
+
+  /** Does all periodic work of the replica. Returns whether the next check is urgent. */
+  check(): boolean {
+    const urgent = [
+      this.maintenance.checkPeriodically(),
+      this.fitness.check(),
+      this.members.check(),
+    ];
+    this.#context.validation.handshakes.resume();
+    return urgent.includes(true);
   }
 
   /** Calls `listener` whenever `state` may have changed. The listener must be cheap. */
@@ -402,6 +420,7 @@ export class Replica implements ReplicaApi {
   /** Stops the core and all sending. All waiting calls reject with `error`. */
   stop(error: LogError): void {
     this.core.stop();
+    this.#context.budgets.checks.remove(this);
     this.#effects.stop();
     this.#applier.stop();
     this.#entryRepair.stop();
@@ -460,6 +479,8 @@ export class Replica implements ReplicaApi {
     if (state.settings !== this.#settings) {
       this.#settings = state.settings;
       tracer.trace("settings.applied", { ...state.settings });
+      // The further partitions of a topic copy these settings.
+      this.#context.budgets.checks.alert();
     }
     this.#followKeys();
     this.#followVersion(state.clusterVersion);

@@ -79,6 +79,7 @@ export class TimeoutsInTurns implements Timeouts {
 
   stop(): void {
     this.#stopping.abort();
+    this.#gate.stop();
     this.#putOff?.();
     this.#endTurn();
   }

@@ -119,7 +119,7 @@ describe("an idle named log", () => {
     for (const nodeId of [one, other]) cluster.host(nodeId).wallSkewMs += 3_600_000;
     const hasPeriod = () =>
       simulation.events.some((e) => "event" in e && e.event === "period.started" && e.logId === id);
-    await cluster.until("a time period begins", hasPeriod, 13_000);
+    await cluster.until("a time period begins", hasPeriod, 23_000);
   });
 
   it("needs no heartbeats besides its entries and their notices while it is written", async () => {

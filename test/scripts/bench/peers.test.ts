@@ -94,6 +94,7 @@ describe("other systems beside Balsa", () => {
         "logs-rate",
         "logs-idle-cpu",
         "logs-slow-syncs",
+        "logs-start",
         "kafka-append",
         "kafka-batches",
         "kafka-read",

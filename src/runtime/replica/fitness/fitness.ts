@@ -1,8 +1,9 @@
 import type { LogIndex, NodeId } from "../../../common/brand.ts";
 import type { LogId } from "../../../common/log-id.ts";
-import { type Cancel, randomInteger } from "../../../common/ports.ts";
+import { randomInteger } from "../../../common/ports.ts";
 import { FIT, type HandicapCause, HANDICAPS, handicapText } from "../../../raft/handicap.ts";
 import type { RaftStatus } from "../../../raft/status.ts";
+import { CHECK_EVERY_MS } from "../../periodic-checks.ts";
 import { type Problem, problemsOf } from "../../problems.ts";
 import type { KeyIndexes } from "../appends/committed-keys.ts";
 import { allLogIds } from "../holds/consumer-watch.ts";
@@ -15,7 +16,6 @@ import type { ReplicaContext } from "../replica-context.ts";
 import type { FileRepair } from "../snapshots/file-repair.ts";
 import { hasStalled, IndexWatch, SlowDiskWatch } from "./watches.ts";
 
-const CHECK_EVERY_MS = 1000;
 /** A cause counts once this many checks in a row have found it. Most repairs end sooner. */
 const LASTING_CHECKS = 3;
 /** A disk counts as slow for this long after it was last found to be. */
@@ -58,7 +58,6 @@ export class Fitness implements FitnessApi {
   #attempts = 0;
   #nextAttemptMs = 0;
   #isStopped = false;
-  #cancel: Cancel | undefined;
 
   constructor(context: ReplicaContext, parts: Parts, tier: RemoteTier) {
     this.#context = context;
@@ -67,20 +66,21 @@ export class Fitness implements FitnessApi {
     context.leader.onChange(() => this.#disk.reset());
   }
 
-  start(): void {
-    this.#cancel = this.#context.scheduler.after(CHECK_EVERY_MS, () => {
-      this.start();
-      this.#judge();
-      this.#watchLink();
-      this.#considerHandOver();
-      const { reader, standstill } = this.#parts;
-      if (standstill !== undefined) reader.leftBehind(standstill);
-    });
+  /** Judges this replica, and returns whether the next check is urgent. */
+  check(): boolean {
+    if (this.#isStopped) return false;
+    this.#judge();
+    this.#watchLink();
+    this.#considerHandOver();
+    const { reader, standstill } = this.#parts;
+    if (standstill !== undefined) reader.leftBehind(standstill);
+    // The source of a queue may fail without an event in this log.
+    const hasQueues = this.#context.state.queues.all().length > 0;
+    return this.#found.size > 0 || this.#hadSuccessor || hasQueues;
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#cancel?.();
   }
 
   /** Makes this replica unfit for good, and resolves when it has handed over or given that up. */

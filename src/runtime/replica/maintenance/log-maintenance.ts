@@ -2,8 +2,8 @@ import { LogIndex, Offset } from "../../../common/brand.ts";
 import { CLUSTER_VERSION, SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import { FRAME_HEADER_BYTES } from "../../../common/frame.ts";
-import type { Cancel } from "../../../common/ports.ts";
 import { type Deferred, deferred } from "../../../common/promises.ts";
+import { hasHolds } from "../../../statemachine/holds.ts";
 import { compacts, type LogSettings, settingsProblem } from "../../../statemachine/settings.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { bytesText } from "../../config/quantity.ts";
@@ -46,11 +46,11 @@ import {
 } from "./retention.ts";
 import { cleanupOf } from "./snapshot-cleanup.ts";
 
-/** How often the retention rules are checked. They are also checked when a segment is sealed. */
-const CHECK_EVERY_MS = 1000;
+/** A resting log gives the cleaner no new work, so a check starts a pass only this often. */
+const PASS_AT_REST_EVERY_MS = 9500;
 
-/** A resting log gives the cleaner no new work, so only one in this many checks starts a pass. */
-const CHECKS_PER_PASS_AT_REST = 10;
+/** A rule with a time limit of this length or more may be checked some seconds late. */
+const LONG_LIMIT_MS = 3_600_000;
 
 /**
  * A check looks at all segments, so a long log is checked less often. For every this many segments
@@ -106,8 +106,7 @@ export class LogMaintenance implements MaintenanceApi {
   /** True once this node has begun to measure the segments that it found at its start. */
   #measures = false;
   #sealsWithoutCheck = 0;
-  #checksAtRest = 0;
-  #cancel: Cancel | undefined;
+  #passAtRestMs = 0;
   #stopped = false;
 
   constructor(
@@ -130,23 +129,47 @@ export class LogMaintenance implements MaintenanceApi {
     this.stateReplaced();
   }
 
-  /** Rewrites the checkpoints that were corrupt at the start, and begins to check the rules. */
+  /** Rewrites the checkpoints that were corrupt at the start. */
   start({ captured, corrupt }: Pick<RestoredState, "captured" | "corrupt">): void {
     for (const { file, corruption = "it cannot be used" } of corrupt)
       this.#context.tracer.trace("snapshot.damaged", { file, reason: corruption });
     for (const { index, image } of captured) this.#cleaner.checkpointer.captured(index, image);
-    this.#checkLater();
     this.#cleaner.wake();
   }
 
   /** Stops all maintenance, and resolves when all writes have ended. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    this.#cancel?.();
     this.#cleaner.checkpointer.stop();
     this.#tier.stop();
     this.#abandon(new LogError("CLOSED", "the node is shutting down"));
     await this.#cleaner.stop();
+  }
+
+  /**
+   * Does the work that depends on time. The retention rules are also checked when a segment is
+   * sealed. Returns whether the next check is urgent.
+   */
+  checkPeriodically(): boolean {
+    const { clock, leader, rest, time } = this.#context;
+    // Work that failed earlier may succeed now.
+    if (!rest.isResting || clock.nowMs() >= this.#passAtRestMs) {
+      this.#passAtRestMs = clock.nowMs() + PASS_AT_REST_EVERY_MS;
+      this.#cleaner.wake();
+    }
+    this.#tier.wake();
+    if (leader.role === "leader") {
+      rest.reportContacts();
+      time.askOthers();
+      this.#keepTime();
+      this.#keepKey();
+      this.#keepVersion();
+      this.#partitionSettings.follow();
+      this.#keepLag();
+    }
+    this.deadline.review();
+    this.#check();
+    return this.#isUrgent;
   }
 
   segmentSealed(segment: SegmentStatus): void {
@@ -424,27 +447,20 @@ export class LogMaintenance implements MaintenanceApi {
     for (const { reject } of waiting) reject(error);
   }
 
-  #checkLater(): void {
-    const { scheduler, leader, rest, time } = this.#context;
-    this.#cancel = scheduler.after(CHECK_EVERY_MS, () => {
-      if (this.#stopped) return;
-      // Work that failed earlier may succeed now.
-      if (!rest.isResting || ++this.#checksAtRest % CHECKS_PER_PASS_AT_REST === 0)
-        this.#cleaner.wake();
-      this.#tier.wake();
-      if (leader.role === "leader") {
-        rest.reportContacts();
-        time.askOthers();
-        this.#keepTime();
-        this.#keepKey();
-        this.#keepVersion();
-        this.#partitionSettings.follow();
-        this.#keepLag();
-      }
-      this.deadline.review();
-      this.#check();
-      this.#checkLater();
-    });
+  /** Whether a check that comes some seconds late would delay something that a user waits for. */
+  get #isUrgent(): boolean {
+    const { defaultLog, state, time } = this.#context;
+    const { settings } = this.#proposals;
+    return (
+      this.#awaited !== undefined ||
+      this.#proposed ||
+      this.#partitionSettings.differ ||
+      time.isDisputed ||
+      hasHolds(state.holds) ||
+      settings.remoteStorageEnable ||
+      shortestLimitMs(settings) < LONG_LIMIT_MS ||
+      state.clusterVersion < (defaultLog?.clusterVersion() ?? 0)
+    );
   }
 
   /**
@@ -586,6 +602,22 @@ export class LogMaintenance implements MaintenanceApi {
       live: lastContactMs !== undefined && lastContactMs >= sinceMs,
     }));
   }
+}
+
+/** Returns the shortest time after which a rule of retention or compaction acts by itself. */
+function shortestLimitMs(settings: LogSettings): number {
+  const { deleteRetentionMs, maxCompactionLagMs, minCompactionLagMs, snapshotMaxIntervalMs } =
+    settings;
+  const ofCompaction = compacts(settings)
+    ? [
+        deleteRetentionMs,
+        maxCompactionLagMs,
+        minCompactionLagMs || undefined,
+        snapshotMaxIntervalMs,
+      ]
+    : [];
+  const limits = [settings.retentionMs, settings.segmentMs, ...ofCompaction];
+  return Math.min(...limits.map((ms) => ms ?? Number.POSITIVE_INFINITY));
 }
 
 /** Whether the segment holds more than no-ops, which are the only entries without a payload. */

@@ -27,8 +27,6 @@ import { type LeadershipTransfer, PreferredLeader } from "./transfer.ts";
 
 /** How often a leader checks its learners, and the voters that should lead instead of it. */
 const LOOK_EVERY_MS = 100;
-/** How often a leader checks otherwise. A member may have announced another client address. */
-const CORRECT_EVERY_MS = 1000;
 
 /** How long a member may take to answer at a new address. */
 const CONTACT_MS = 1000;
@@ -273,7 +271,16 @@ export class MemberChanges implements MembersApi {
     );
   }
 
-  /** Does the work that is due on a leader, and schedules the next check. */
+  /** Returns whether the next check is urgent, because another voter should lead. */
+  check(): boolean {
+    // A member may have announced another client address.
+    this.advance();
+    const { leader, members, nodeId } = this.#context;
+    const [preferred = nodeId] = members.membership.preferred ?? [];
+    return leader.role === "leader" && preferred !== nodeId;
+  }
+
+  /** Does the work that is due on a leader, and looks again soon if more may become due. */
   advance(): void {
     const { core, nodeId, scheduler } = this.#context;
     this.#cancel?.();
@@ -284,8 +291,7 @@ export class MemberChanges implements MembersApi {
     // Before the first change the log names no members, so nothing can be due.
     if (configuration.index === 0 && preferred.length === 0) return;
     const isQuiet = learners.length === 0 && (resting || (preferred[0] ?? nodeId) === nodeId);
-    const everyMs = isQuiet ? CORRECT_EVERY_MS : LOOK_EVERY_MS;
-    this.#cancel = scheduler.after(everyMs, () => this.advance());
+    if (!isQuiet) this.#cancel = scheduler.after(LOOK_EVERY_MS, () => this.advance());
     this.#observe(learners, peers);
     if (outgoing !== undefined || configuration.index > commitIndex || this.#isPromoting) return;
     const corrected = correctedMembers(this.#context);

@@ -1,0 +1,76 @@
+import type { Cancel, Scheduler } from "../common/ports.ts";
+
+export const CHECK_EVERY_MS = 1000;
+/** A quiet log is checked in one of this many rounds. */
+const ROUNDS_PER_QUIET_CHECK = 10;
+/** A log counts as quiet after this many checks in a row that left it with nothing to wait for. */
+const QUIET_AFTER_CHECKS = 3;
+/** This many logs are checked in one turn of the event loop, so that appends do not wait long. */
+const CHECKS_PER_TURN = 8;
+
+/** A log with work that no event starts, such as retention by age. */
+export interface CheckedLog {
+  readonly isResting: boolean;
+  /** Does the work that is due. Returns false if the next check may come some seconds late. */
+  check(): boolean;
+}
+
+interface Schedule {
+  /** Spreads the checks of quiet logs over the rounds. */
+  readonly phase: number;
+  idleChecks: number;
+}
+
+/**
+ * The one timer for the periodic work of all logs of a node (docs/internals/budgets.md). It checks
+ * each log every second, and a quiet one every ten seconds.
+ */
+export class PeriodicChecks {
+  readonly #scheduler: Scheduler;
+  readonly #logs = new Map<CheckedLog, Schedule>();
+  #round = 0;
+  #cancel: Cancel | undefined;
+
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler;
+  }
+
+  add(log: CheckedLog): void {
+    this.#logs.set(log, { phase: this.#logs.size % ROUNDS_PER_QUIET_CHECK, idleChecks: 0 });
+    if (this.#cancel === undefined) this.#planRound();
+  }
+
+  remove(log: CheckedLog): void {
+    this.#logs.delete(log);
+    if (this.#logs.size > 0) return;
+    this.#cancel?.();
+    this.#cancel = undefined;
+  }
+
+  /** Lets no log count as quiet, because something has changed that they may have to follow. */
+  alert(): void {
+    for (const schedule of this.#logs.values()) schedule.idleChecks = 0;
+  }
+
+  #planRound(): void {
+    this.#cancel = this.#scheduler.after(CHECK_EVERY_MS, () => {
+      const phase = ++this.#round % ROUNDS_PER_QUIET_CHECK;
+      const due: CheckedLog[] = [];
+      for (const [log, schedule] of this.#logs) {
+        if (!log.isResting) schedule.idleChecks = 0;
+        if (schedule.idleChecks < QUIET_AFTER_CHECKS || schedule.phase === phase) due.push(log);
+      }
+      this.#planRound();
+      this.#check(due);
+    });
+  }
+
+  #check(logs: readonly CheckedLog[]): void {
+    for (const log of logs.slice(0, CHECKS_PER_TURN)) {
+      const schedule = this.#logs.get(log);
+      if (schedule !== undefined) schedule.idleChecks = log.check() ? 0 : schedule.idleChecks + 1;
+    }
+    if (logs.length > CHECKS_PER_TURN)
+      this.#scheduler.defer(() => this.#check(logs.slice(CHECKS_PER_TURN)));
+  }
+}

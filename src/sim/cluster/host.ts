@@ -76,10 +76,10 @@ export class SimProcess {
     this.#time = time;
     this.startedMs = time.nowMs;
     this.alive = alive;
-    const { after, defer } = time.schedulerOf(this);
+    const scheduler = time.schedulerOf(this);
     this.scheduler = {
-      after: (delayMs, run) => after(delayMs + (this.nowMs - time.nowMs), run),
-      defer,
+      after: (delayMs, run) => scheduler.after(delayMs + (this.nowMs - time.nowMs), run),
+      defer: (run) => scheduler.defer(run),
     };
   }
 

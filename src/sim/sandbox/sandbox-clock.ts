@@ -31,15 +31,21 @@ export class JumpingClock {
   }
 
   /**
-   * Moves the clock forward to `timeMs`, unless it is there already. Timers that become due then
-   * run.
+   * Moves the clock forward to `timeMs`, unless it is there already. No simulated time passes, but
+   * the clock stops at each timer on the way. Otherwise the node would take the jump for a pause of
+   * its process, and would not count it as the leader's silence.
    */
   jumpTo(timeMs: number): void {
-    this.aheadMs += Math.max(0, timeMs - this.#nowMs);
+    const { scheduler } = this.#beneath;
+    const stopMs = Math.min(timeMs, ...[...this.#timers].map(({ dueMs }) => dueMs));
+    this.aheadMs += Math.max(0, stopMs - this.#nowMs);
     for (const timer of this.#timers) {
       timer.cancel();
-      timer.cancel = this.#beneath.scheduler.after(timer.dueMs - this.#nowMs, timer.run);
+      const leftMs = timer.dueMs <= stopMs ? 0 : timer.dueMs - this.#nowMs;
+      timer.cancel = scheduler.after(leftMs, timer.run);
     }
+    // What a timer defers must also run before the clock moves on.
+    if (stopMs < timeMs) scheduler.after(0, () => scheduler.defer(() => this.jumpTo(timeMs)));
   }
 
   get #nowMs(): number {

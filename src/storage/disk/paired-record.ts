@@ -105,7 +105,7 @@ export class PairedRecord<T> {
   /** The newest update. Undefined once it has been written. */
   #last: Promise<void> | undefined;
   /** The changes that wait for the write in `#last`, which has not begun. */
-  #waiting: ((current: T) => T)[] = [];
+  readonly #waiting: ((current: T) => T)[] = [];
   #closed = false;
 
   private constructor(format: RecordFormat<T>, files: readonly [File, File], found: Valid<T>) {

@@ -98,13 +98,10 @@ const NOT_APPLIED: Scenario = {
     const { disk } = cluster.host("n1");
     // Without its newest checkpoint, the node must read a sealed segment again, on a slow disk.
     disk.remove(disk.files().findLast((path) => path.endsWith(".checkpoint")) ?? "");
-    disk.fault({
-      operation: "read",
-      path: /\.log$/,
-      effect: "slow",
-      delayMs: 100,
-      times: Infinity,
-    });
+    const slow = { effect: "slow", delayMs: 100, times: Infinity } as const;
+    disk.fault({ ...slow, operation: "read", path: /\.log$/ });
+    // It applies nothing before it has won its election, which waits for these files.
+    disk.fault({ ...slow, operation: "sync", path: /hard-state/ });
     await cluster.start("n1");
     const applied = cluster.raft("n1")?.appliedIndex ?? 0;
     const order = shop.orders.find(({ index }) => index > applied);

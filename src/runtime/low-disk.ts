@@ -7,6 +7,8 @@ const SPACE_PER_BYTE = 2;
 const FULL_SHARES = 100;
 /** The space is checked early when the frames since the last check reach this share of the mark. */
 const UNCHECKED_SHARE = 1 / 16;
+/** At this share, a follower takes no more frames until that check has ended. */
+const MAX_UNCHECKED_SHARE = 1 / 8;
 
 /**
  * Divides the space below the low mark, for all logs of a node together
@@ -88,6 +90,8 @@ export class LowDisk {
 
   /** Returns whether a log may store these frames from its leader, and counts them if so. */
   mayReceive(logId: LogId, bytes: number, checkpointBytes = 0): boolean {
+    // Frames may arrive faster than the check that they have asked for ends.
+    if (!this.isLow && this.#uncheckedBytes >= MAX_UNCHECKED_SHARE * this.#lowBytes) return false;
     const counted = bytes + checkpointBytes / SPACE_PER_BYTE;
     if (this.isLow && !this.fits(counted)) {
       // Each log has a small share of its own, so that no other log can keep a trim from it.

@@ -127,6 +127,15 @@ describe("a disk that is nearly full", () => {
     expect(lowDisk.mayReceive("99", MIB)).toBe(true);
   });
 
+  it("is not filled by entries that arrive during a check (seed 71400060 of kafka)", () => {
+    const { lowDisk } = testContext({}).budgets;
+    let taken = 0;
+    while (taken < 100 && lowDisk.mayReceive(DEFAULT_LOG.id, MIB)) taken++;
+    expect(taken).toBe(16);
+    lowDisk.measured(false, 200 * MIB);
+    expect(lowDisk.mayReceive(DEFAULT_LOG.id, MIB)).toBe(true);
+  });
+
   it("counts the checkpoints that entries will cause (seed 63100213 of everything)", () => {
     const { lowDisk } = testContext({}).budgets;
     lowDisk.measured(true, 128 * MIB);

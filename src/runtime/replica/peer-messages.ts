@@ -85,10 +85,7 @@ export class PeerMessages {
     const { budgets, directory, logRef, state } = this.#context;
     if (frames.length === 0) return true;
     const bytes = byteLengthOf(frames);
-    if (!budgets.lowDisk.isLow) {
-      budgets.lowDisk.take(bytes);
-      return true;
-    }
+    if (!budgets.lowDisk.isLow) return budgets.lowDisk.mayReceive(logRef.id, bytes);
     // Each segment ends with a checkpoint, which may be larger than a small segment.
     const settings = state.settings && withLongerSegments(state.settings, state);
     const segments = bytes / (settings?.segmentBytes ?? Infinity);

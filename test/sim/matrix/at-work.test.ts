@@ -109,7 +109,8 @@ describe("corruption in the log of a leader", () => {
     const image = await prepareImage();
     let cutByLeader = 0;
     for (let seed = 1; seed <= 12; seed++) {
-      const cluster = await atWork(image, seed);
+      // Without this delay, another node is nearly always elected and cuts the entry off.
+      const cluster = await atWork(withoutFetching(image, 4000), seed);
       const { simulation } = cluster;
       const leader = simulation.running.find(isLeader);
       if (leader === undefined) throw new Error("somebody leads");

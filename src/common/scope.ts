@@ -49,7 +49,7 @@ export class Scope {
   limit(scheduler: Scheduler, timeoutMs: number, sinceCongested?: SinceCongested): this {
     const expire = (): void =>
       this.end(new LogError("TIMEOUT", `no answer within ${Math.round(timeoutMs)} ms`));
-    const firstMs = timeoutMs - timeoutMs / 4;
+    const firstMs = 0.75 * timeoutMs;
     const cancel = scheduler.after(firstMs, () =>
       this.#cleanups.push(afterCongestion(scheduler, timeoutMs, sinceCongested, expire, firstMs)),
     );

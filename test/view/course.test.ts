@@ -88,7 +88,7 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
   it("gets no verdict on an old link, and goes back after a wrong turn", async () => {
     if (student === undefined) return;
     const { page, lesson } = student;
-    const actions = "3001.isolate.n2,4400.kill.n1,4500.reconnect,7000.start.n1";
+    const actions = "3005.isolate.n2,3876.kill.n3,3932.reconnect,7000.start.n3";
     const link = `${url}#lesson=figure8&answer=2&seed=1&variant=figure8&do=${actions}&at=7300`;
     await page.goto(link);
     await lesson.getByText("Another version of Balsa made this link.").waitFor();
@@ -100,7 +100,7 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     await student.click("Do it for me");
     await student.until(4);
     expect(await lesson.innerText()).toContain("Your answer was right.");
-    expect(page.url()).toMatch(/4500\.reconnect,\d+\.kill\.n2,\d+\.start\.n1&/);
+    expect(page.url()).toMatch(/3932\.reconnect,\d+\.kill\.n2,\d+\.start\.n3&/);
     expect(errors.splice(0)).toEqual([]);
   });
 });

@@ -12,7 +12,7 @@ type Way = [id: string, right: number, moves: readonly (Action | number)[]];
 
 /** Each way ends with the explanation, and the step to which the lesson offers to go back. */
 const WRONG_TURNS: readonly [what: string, ...Way, why: RegExp, back: number][] = [
-  ["starts the second leader first", "figure8", 3, [on("start", "n1"), 900], /had to be dead/, 3],
+  ["starts the second leader first", "figure8", 3, [on("start", "n3"), 900], /had to be dead/, 3],
   ["reconnects too early", "figure8", 1, [on("reconnect"), 100], /stay cut off/, 1],
   [
     "starts a node too early",
@@ -54,9 +54,9 @@ const EXPLORING: readonly Way[] = [
  * misread: raise `LESSON_EDITION` if that edition is released, and make these links again.
  */
 const HANDED_IN = [
-  "#lesson=kill&edition=2&seed=1&do=4933.kill.n2,5071.start.n2&at=5152",
-  "#lesson=figure8&edition=2&seed=1&variant=figure8" +
-    "&do=3007.isolate.n2,3633.kill.n1,3697.reconnect,5014.kill.n2,5014.start.n1&at=6417",
+  "#lesson=kill&edition=3&seed=1&do=4905.kill.n2,5077.start.n2&at=5160",
+  "#lesson=figure8&edition=3&seed=1&variant=figure8" +
+    "&do=3005.isolate.n2,3876.kill.n3,3932.reconnect,5176.kill.n2,5176.start.n3&at=7008",
 ];
 
 describe("a lesson", () => {
@@ -88,7 +88,7 @@ describe("a lesson", () => {
     await learner.solveUntil(3);
     await learner.play([on("kill", "leader"), 100]);
     expect(learner.run.solutionAt(learner.sandbox.nowMs)).toMatchObject([
-      { verb: "start", node: "n1" },
+      { verb: "start", node: "n3" },
     ]);
   });
 

@@ -427,7 +427,7 @@ export const SPLIT_VOTE: Lesson = {
   ],
   // About one seed in 25 splits the votes evenly. If the timing changes, a new one is needed.
   scenario: {
-    seed: 2,
+    seed: 38,
     nodes: 5,
     variant: "quiet",
     actions: [

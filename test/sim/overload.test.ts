@@ -44,4 +44,9 @@ describe("a cluster whose load takes half of its processors", () => {
     expect(run.faults).toEqual({ [faults]: 1 });
     expect(run.record.overload?.calls.length).toBeGreaterThan(80);
   });
+
+  it("lets its logs rest again although answers come late (seed 81000134)", async () => {
+    const run = await runSimulation({ ...DEFAULT_RUN, seed: 81_000_134, faults: "overload" });
+    expect(run.violations).toEqual([]);
+  });
 });

@@ -53,7 +53,7 @@ export class PeerMessages {
    * @returns the reason if the message cannot be true. The caller must then close the connection.
    */
   received(from: NodeId, message: PeerMessage): string | undefined {
-    const { time, validation, leader } = this.#context;
+    const { time, validation, leader, rest } = this.#context;
     const { clockMs } = message;
     if (clockMs !== undefined && message.message.type === "AppendEntries") time.received(clockMs);
     else if (clockMs !== undefined) time.heard(from, clockMs);
@@ -61,6 +61,7 @@ export class PeerMessages {
       this.#heardOfCommit(message.message.leaderCommit);
     // The message is dropped. The leader sends the entries again, as after any lost message.
     if (!this.#hasRoomFor(message)) return undefined;
+    if (rest.isLateAnswer(from, message.message, leader.term)) return undefined;
     const answeredIn = countedIn(message.message);
     // Only an answer in this node's term waits for the disk mark. An answer from a newer term
     // counts for nothing and ends this node's term at once.

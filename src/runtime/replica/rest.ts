@@ -1,5 +1,5 @@
 import type { NodeId } from "../../common/brand.ts";
-import type { Effect, RaftEvent, RaftStatus } from "../../raft/index.ts";
+import type { Effect, Message, RaftEvent, RaftStatus } from "../../raft/index.ts";
 import type { RestWatch } from "../../transport/peer-transport.ts";
 import type { NodeContext } from "../context.ts";
 import type { DiskMarks } from "../peers/disk-marks.ts";
@@ -21,6 +21,7 @@ export class Rest {
   readonly #marks: DiskMarks;
   #current: { readonly peers: readonly NodeId[]; readonly watch: RestWatch } | undefined;
   #hasLed = false;
+  #beganMs = 0;
 
   constructor(context: NodeContext, time: LogTime, marks: DiskMarks) {
     this.#marks = marks;
@@ -52,6 +53,22 @@ export class Rest {
     const watch = transport.rest?.({ leads, peers, silent, mayAnswer, pulseEveryMs, leftMs, wake });
     this.#current = watch && { peers, watch };
     this.#hasLed ||= leads;
+    this.#beganMs = beganMs;
+  }
+
+  /**
+   * Whether a message may be the late answer to a heartbeat from before the rest. It must not wake
+   * the leader, whose heartbeats would end the next rest in the same way. A follower that has sent
+   * it to wake its leader succeeds later, with a pre-vote at the latest.
+   */
+  isLateAnswer(from: NodeId, message: Message, term: number): boolean {
+    if (!this.isResting || message.type !== "AppendEntriesResult") return false;
+    if (message.term !== term || message.conflict !== undefined) return false;
+    const { peerDelays, processor } = this.#context.budgets;
+    if (processor.patience === 1 && !peerDelays.isLate(from)) return false;
+    const { electionTimeoutMsMin } = this.#context.options;
+    const wasAsked = this.#current?.peers.includes(from) === true;
+    return wasAsked && processor.leftOf(electionTimeoutMsMin, this.#beganMs) > 0;
   }
 
   /** Ends the rest. Returns the events that the core needs before the one that wakes it. */

@@ -351,6 +351,11 @@ describe("a simulation of three nodes", () => {
     expect(violationsOf(result)).toEqual([]);
   });
 
+  it("lets a group leave a node that is too starved to answer pings (seed 81000005)", async () => {
+    const result = await runSimulation({ ...DEFAULT_RUN, seed: 81_000_005, faults: "lasting" });
+    expect(violationsOf(result)).toEqual([]);
+  });
+
   it("creates no log on a disk that filled up since the check (seed 71800019)", async () => {
     const result = await runSimulation({ ...DEFAULT_RUN, seed: 71_800_019, faults: "everything" });
     expect(violationsOf(result)).toEqual([]);

@@ -39,6 +39,8 @@ interface Segment {
  * ended.
  */
 export class Pipe {
+  /** The number of messages that were sent. */
+  sent = 0;
   readonly #time: VirtualTime;
   readonly #route: Route;
   readonly #sender: SimProcess;
@@ -55,6 +57,7 @@ export class Pipe {
   }
 
   send(bytes: number, deliver: () => void): void {
+    this.sent++;
     this.#sender.spend("send");
     this.#freeMs = Math.max(this.#freeMs, this.#sender.nowMs) + bytes / this.#route.bytesPerMs();
     this.#segments.push({ arrivalMs: this.#freeMs + this.#route.delayMs(), deliver });
@@ -144,7 +147,23 @@ export class Connection {
     const { alive, paused } = this.listener.process;
     const answers = alive && !paused && !this.#route.isCut();
     if (!answers && !wasAnswered) return this.close("a ping was not answered");
-    this.#time.plan(KEEPALIVE_MS, () => this.#ping(answers), this.#caller);
+    const isSilent = this.#watchSilence();
+    const next = (): void =>
+      answers && isSilent() ? this.close("a ping was not answered") : this.#ping(answers);
+    this.#time.plan(KEEPALIVE_MS, next, this.#caller);
+  }
+
+  /**
+   * A ping waits behind the other events of a process with a limited processor. The result tells
+   * whether such a process has neither reached the ping nor sent anything since.
+   */
+  #watchSilence(): () => boolean {
+    const { process } = this.listener;
+    if (process.processorShare === undefined) return () => false;
+    const { sent } = this.toCaller;
+    let isReached = false;
+    process.run(() => (isReached = true));
+    return () => !isReached && this.toCaller.sent === sent;
   }
 }
 

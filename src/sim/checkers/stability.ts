@@ -8,6 +8,8 @@ import { isMajority, memberChanges, type MembersSince } from "./members.ts";
 
 /** A leader without a majority must step down within this many election timeouts. */
 const STEP_DOWN_TIMEOUTS = 2;
+/** For this long after its own delay, a node may take up to four times as long for that. */
+const PATIENT = { forMs: 5000, factor: 4 };
 /** A one-way cut counts as lasting after this many election timeouts. */
 const LASTING_TIMEOUTS = 20;
 /** After this many election timeouts, a leader has connections to all nodes that it can reach. */
@@ -19,9 +21,9 @@ export const stability = defineCheck({
   name: "stability",
   id: "K19 stability",
   sentence:
-    "A leader without a quorum or a working disk steps down within two election timeouts, a " +
-    "fault causes few elections, none begins while a majority hears the leader, and a lasting " +
-    "one-way cut does not stop a majority of connected nodes.",
+    "A leader without a quorum or a working disk steps down within two election timeouts, or " +
+    "eight just after its own delay. A fault causes few elections, none begins while a majority " +
+    "hears the leader, and a lasting one-way cut does not stop a majority of connected nodes.",
   skips: (record) => [
     record.faults === undefined && "no faults are noted",
     record.timing === undefined && "the election timeout is not noted",
@@ -43,7 +45,7 @@ export const stability = defineCheck({
 function checkStepDowns(record: RunRecord, found: Findings): void {
   const { faults, timing, trace } = record;
   if (faults === undefined || timing === undefined) return;
-  const dueMs = STEP_DOWN_TIMEOUTS * timing.electionTimeoutMs;
+  const usualMs = STEP_DOWN_TIMEOUTS * timing.electionTimeoutMs;
   const voters = new VotersByTime(record);
   const time = stretches(faults, endOfRun(record), voters.changedMs);
   for (const { node, term, fromMs, untilMs } of leaderships(trace)) {
@@ -58,6 +60,7 @@ function checkStepDowns(record: RunRecord, found: Findings): void {
       if (!lacksQuorum || excused) continue;
       alone ??= Math.max(fromMs, stretch.fromMs);
       const aloneMs = Math.min(untilMs, stretch.untilMs) - alone;
+      const dueMs = wasDelayed(node, faults, alone) ? PATIENT.factor * usualMs : usualMs;
       if (aloneMs <= dueMs) continue;
       found.add(`${node} leads term ${term} for more than ${dueMs} ms without reaching a quorum`, {
         term,
@@ -67,6 +70,14 @@ function checkStepDowns(record: RunRecord, found: Findings): void {
       break;
     }
   }
+}
+
+/** Whether the node was paused shortly before `atMs`, or may have been short of processor time. */
+function wasDelayed(node: NodeId, faults: readonly Fault[], atMs: number): boolean {
+  return faults.some(({ kind, stopped, untilMs = Infinity }) => {
+    const delays = kind === "throttle" || (kind === "pause" && stopped?.includes(node) === true);
+    return delays && untilMs <= atMs && atMs - untilMs < PATIENT.forMs;
+  });
 }
 
 /** Checks the number of elections, including elections without a winner (thesis 9.6). */

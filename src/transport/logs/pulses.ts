@@ -117,8 +117,8 @@ export class Pulses {
 }
 
 /**
- * Nodes whose clocks agree send their pulses at the same moments. A node then handles all pulses and
- * answers in one go, and waking a process costs more than that work.
+ * Nodes whose clocks agree send their pulses at the same moments. A node then handles all pulses
+ * and answers in one go, and waking a process costs more than that work.
  */
 function msUntilPulse(wallMs: number, everyMs: number): number {
   const leftMs = everyMs - (Math.max(0, wallMs) % everyMs);

@@ -73,7 +73,7 @@ async function countingCluster() {
 }
 
 describe("what one of many logs costs a node", () => {
-  it("is one election and few handshakes and file calls, when created and when restarted", async () => {
+  it("is one election and few handshakes and file calls, at each start", async () => {
     const { cluster, costs, allRest, createAll } = await countingCluster();
     const { simulation } = cluster;
     const created = await costs(createAll);

@@ -265,7 +265,7 @@ export class TailIterator<V> implements Tail<V> {
     const { clock, policy, readWindow } = this.#context;
     const retries = new Retries(this.#context, "member", { patienceMs: policy.maxElapsedMs });
     const sinceMs = clock.nowMs();
-    // The signal of a tail usually is no time limit.
+    // The signal of a tail is usually not a time limit.
     const limit = { timeoutMs: this.#options.timeoutMs ?? Infinity, hasSignal: false };
     await this.#lookUp({ signal });
     while (!this.#done) {

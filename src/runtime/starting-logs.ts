@@ -8,7 +8,7 @@ const MAX_WAIT_MS = 500;
 
 /**
  * The named logs that a node has begun to open, and whose first leader it does not know yet. While
- * there are many, clients are told to stay away, because their attempts would only delay that work.
+ * there are many, the node asks clients to stay away, because their attempts would delay that work.
  */
 export class StartingLogs {
   /** When the preferred leader of such a log was last elected. More of them may be in its line. */

@@ -40,11 +40,11 @@ describe("the stability check", () => {
     expect(messages(leads(faults)).length).toBe(1);
   });
 
-  it("does not count the time in which a leader is paused", () => {
+  it("does not count a leader's pause, and allows four times as long after it", () => {
     const paused = { kind: "pause", atMs: 1000, untilMs: 4000, stopped: ["n1"] };
-    const cut = { kind: "cut", atMs: 1000, untilMs: 4100, cut: ALONE };
+    const cut = { kind: "cut", atMs: 1000, untilMs: 4700, cut: ALONE };
     expect(messages(leads([paused, cut]))).toEqual([]);
-    expect(messages(leads([paused, { ...cut, untilMs: 4300 }])).length).toBe(1);
+    expect(messages(leads([paused, { ...cut, untilMs: 4900 }])).length).toBe(1);
   });
 
   it("accepts a leader that receives late answers", () => {

@@ -66,7 +66,7 @@ export class Endpoints {
 
   /**
    * Returns a member to read from. It stays the same until the client turns to another.
-   * @param except the members to pass over, unless there is no other
+   * @param except the members to skip, unless no other member is left
    */
   anyMember(except?: ReadonlySet<string>): string {
     const { addresses, next } = this.#members;

@@ -53,7 +53,7 @@ export const NODE_LIMITS = {
    * `pendingBytes` of it, and the rest is as much as another port has for unfinished requests.
    */
   kafkaMemoryBytes: 128 << 20,
-  /** The unanswered requests of one Kafka connection. Above it, the connection is not read. */
+  /** The most unanswered requests of one Kafka connection. A slow node allows fewer. */
   kafkaOpenRequests: 256,
   /** A Kafka connection is read this far ahead while its next request waits. */
   kafkaReadAheadBytes: 64 << 10,

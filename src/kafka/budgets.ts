@@ -12,6 +12,7 @@ export const MAX_KAFKA_DECOMPRESSIONS = 4;
 /** What all connections of a Kafka port share. */
 export class KafkaBudgets {
   readonly limits: NodeLimits;
+  readonly clock: Clock;
   /** When it is used up, the connections that have been still for the longest time are closed. */
   readonly memory: Budget;
   readonly decompressions = new Semaphore(MAX_KAFKA_DECOMPRESSIONS);
@@ -24,6 +25,7 @@ export class KafkaBudgets {
 
   constructor(limits: NodeLimits, clock: Clock, scheduler: Scheduler) {
     this.limits = limits;
+    this.clock = clock;
     this.memory = new Budget(limits.kafkaMemoryBytes);
     this.reads = new Semaphore(limits.kafkaReads);
     this.lookups = new Semaphore(limits.kafkaLookups);

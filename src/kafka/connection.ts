@@ -4,7 +4,8 @@ import type { PendingAppends } from "../service/pending-appends.ts";
 import type { KafkaBudgets } from "./budgets.ts";
 import type { AdminCall, KafkaCaller, KafkaSession, LastRead, RequestControl } from "./context.ts";
 import { MessageSplitter } from "./message-splitter.ts";
-import { PRODUCE } from "./protocol/data.ts";
+import { PRODUCE, wantsNoAnswer } from "./protocol/data.ts";
+import { RequestWindow } from "./request-window.ts";
 
 /** The largest request. It holds the largest batch, or default-sized batches of many topics. */
 export const MAX_REQUEST_BYTES = 16 << 20;
@@ -70,6 +71,7 @@ export class KafkaConnection implements KafkaSession, Holder {
   readonly #closing = new AbortController();
   readonly #input = new MessageSplitter();
   readonly #open: OpenRequest[] = [];
+  readonly #window: RequestWindow;
   #openBytes = 0;
   #turn: OpenRequest | undefined;
   #isEnding = false;
@@ -81,6 +83,7 @@ export class KafkaConnection implements KafkaSession, Holder {
 
   constructor(socket: KafkaSocket, serve: Serve, pending: PendingAppends, budgets: KafkaBudgets) {
     this.#budgets = budgets;
+    this.#window = new RequestWindow(budgets.clock, budgets.limits.kafkaOpenRequests);
     this.#socket = socket;
     this.#serve = serve;
     this.#pending = pending;
@@ -139,9 +142,7 @@ export class KafkaConnection implements KafkaSession, Holder {
   /** Begins the next request if it may, and reads from the socket unless a request waits. */
   readonly #proceed = (): void => {
     const input = this.#input;
-    // With `acks=0`, a producer may close its connection right after its last request.
-    const isOver = this.signal.aborted && !(input.hasMessage && input.nextKey === PRODUCE.key);
-    if (isOver) this.end();
+    if (this.signal.aborted) this.#dropAbandoned();
     if (this.#isEnding) {
       this.#pending.forget(this.#proceed);
       return this.#countMemory();
@@ -164,6 +165,19 @@ export class KafkaConnection implements KafkaSession, Holder {
     this.#countMemory();
   };
 
+  /**
+   * Drops the requests of a caller that has left, which must cost much less than serving them. With
+   * `acks=0`, a producer may close its connection right after its last request, so those stay.
+   */
+  #dropAbandoned(): void {
+    const input = this.#input;
+    while (input.hasMessage && this.#allowsSize(input.nextSize ?? 0)) {
+      if (wantsNoAnswer(input.peek())) return;
+      input.take();
+    }
+    this.end();
+  }
+
   #allowsSize(size: number): boolean {
     if (size < 0 || size > MAX_REQUEST_BYTES) return false;
     if (size <= MAX_STRANGER_REQUEST_BYTES) return true;
@@ -173,9 +187,8 @@ export class KafkaConnection implements KafkaSession, Holder {
 
   #mayBegin(): boolean {
     if (this.#turn !== undefined || this.#unreadBytes > 0) return false;
-    const { kafkaOpenRequests, streamPendingBytes } = this.#budgets.limits;
-    if (this.#open.length >= kafkaOpenRequests) return false;
-    return this.#openBytes < streamPendingBytes && this.#hasTime();
+    if (this.#open.length >= this.#window.size) return false;
+    return this.#openBytes < this.#budgets.limits.streamPendingBytes && this.#hasTime();
   }
 
   /** Returns whether this turn of the event loop has time. If not, it proceeds in a later one. */
@@ -205,6 +218,7 @@ export class KafkaConnection implements KafkaSession, Holder {
     this.#open.push(request);
     this.#turn = request;
     this.#socket.used();
+    const ended = this.#window.begin();
     const hold = (bytes: number): void => {
       request.bytes += bytes;
       this.#openBytes += bytes;
@@ -215,6 +229,7 @@ export class KafkaConnection implements KafkaSession, Holder {
       this.#proceed();
     };
     const answered = (answer: Uint8Array | undefined): void => {
+      ended();
       request.isAnswered = true;
       request.answer = answer;
       hold((answer?.length ?? 0) - request.bytes);

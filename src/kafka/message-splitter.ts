@@ -46,6 +46,12 @@ export class MessageSplitter {
     return this.#bytes >= SIZE_BYTES + (this.nextSize ?? 0);
   }
 
+  /** Returns the next message, which must be complete, without its size. */
+  peek(): Buffer {
+    const end = SIZE_BYTES + (this.nextSize ?? 0);
+    return this.#first(end).subarray(SIZE_BYTES, end);
+  }
+
   /** Removes the next message, which must be complete, and returns it without its size. */
   take(): Buffer {
     const end = SIZE_BYTES + (this.nextSize ?? 0);

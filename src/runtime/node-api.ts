@@ -87,6 +87,8 @@ export interface NodeApi {
   readonly catalogue: CatalogueApi;
   readonly limits: NodeLimits;
   readonly processor: ProcessorLoad;
+  /** Returns the problems of another member that this node has heard of on the port for peers. */
+  problemsOfPeer(nodeId: NodeId): readonly Problem[];
   /** Returns why the cluster cannot rely on this node in every log, or undefined if it can. */
   whyNotReady(): string | undefined;
   /**

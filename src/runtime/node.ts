@@ -27,6 +27,7 @@ import { type MetricFamily, NodeMetrics, withNamedLogs } from "./metrics/metrics
 import { addNodeGauges, addReadinessGauges } from "./metrics/node-gauges.ts";
 import type { CatalogueApi, NodeApi, LogApi } from "./node-api.ts";
 import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
+import { runsLate } from "./peers/peer-delays.ts";
 import { type Problem, problemsOf } from "./problems.ts";
 import type { ProcessorLoad } from "./processor-watch.ts";
 import { whyNotReady } from "./readiness.ts";
@@ -240,6 +241,11 @@ export class LogNode implements NodeApi {
     return this.#context.budgets.processor;
   }
 
+  problemsOfPeer(nodeId: NodeId): readonly Problem[] {
+    const lostShare = this.#context.budgets.peerDelays.lostShare(nodeId) ?? 0;
+    return problemsOf({ processorShort: runsLate(lostShare) ? lateText(lostShare) : undefined });
+  }
+
   whyNotReady(): string | undefined {
     const { logs = [] } = this.#default.recoveredReplica?.state.catalogue ?? {};
     return whyNotReady(this.#default, logs, ({ id }) => this.#named.find(id));
@@ -295,10 +301,8 @@ export class LogNode implements NodeApi {
     const unknown = this.#named.unknownPaths.join(", ");
     const slow = "its link was much slower than those between the other nodes when it last led";
     const { isShort, lostShare } = this.#context.budgets.processor;
-    const percent = Math.round(100 * lostShare);
-    const late = `it is short of processor time, and runs late for ${percent} % of the time`;
     const own = problemsOf({
-      processorShort: isShort ? late : undefined,
+      processorShort: isShort ? lateText(lostShare) : undefined,
       linkSlow: this.#default.validation.link.isSlow ? slow : undefined,
       remoteDelayed: this.#eraser.delay,
       unknownDirectory: unknown === "" ? undefined : `no list of its logs has ${unknown}`,
@@ -494,4 +498,9 @@ function logOptions(options: NodeOptions, { storage }: NodeBudgets): LogOptions 
     budgets: storage,
     cacheBytes: Math.min(2 * options.maxAppendEntriesBytes, MAX_TAIL_CACHE_BYTES),
   };
+}
+
+function lateText(lostShare: number): string {
+  const percent = Math.round(100 * lostShare);
+  return `it is short of processor time, and runs late for ${percent} % of the time`;
 }

@@ -33,6 +33,8 @@ export interface ProcessorLoad {
   readonly delayMs: number;
   /** True if the node has lost much of the last half minute to such delays. */
   readonly isShort: boolean;
+  /** Works like {@link Scheduler.after}, but the node's own delays do not count. */
+  after(timeoutMs: number, run: () => void): Cancel;
 }
 
 /**
@@ -103,7 +105,6 @@ export class ProcessorWatch implements ProcessorLoad {
     return fromMs + timeoutMs + this.excusedSince(fromMs) - this.#clock.nowMs();
   }
 
-  /** Works like {@link Scheduler.after}, but excused time does not count. */
   after(timeoutMs: number, run: () => void): Cancel {
     const fromMs = this.#clock.nowMs();
     const look = (): void => {

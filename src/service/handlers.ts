@@ -79,7 +79,7 @@ export class NodeService {
   #clusterId: string | undefined;
 
   constructor({ metrics, network, node, ...options }: NodeServiceOptions) {
-    const members = new MemberStatusClient(network, options.scheduler);
+    const members = new MemberStatusClient(network, node);
     const keyReads = new KeyReads(options.scheduler, node.limits.keyReads);
     const keyDispatchers = new KeyDispatchers(options.scheduler);
     const shared = {

@@ -1,21 +1,22 @@
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import type { LogId } from "../common/log-id.ts";
-import { afterCongestion, type Scheduler } from "../common/ports.ts";
-import type { LogApi } from "../runtime/node-api.ts";
+import { afterCongestion } from "../common/ports.ts";
+import type { LogApi, NodeApi } from "../runtime/node-api.ts";
 import type { CallNetwork } from "../wire/call-network.ts";
 import type { StatusRequest, WireNodeStatus } from "../wire/messages/log-messages.ts";
 
 /** A member that does not answer within this time is shown as down. */
 const MEMBER_STATUS_TIMEOUT_MS = 1000;
+
 /** Asks the other members for their status. */
 export class MemberStatusClient {
   readonly #network: CallNetwork;
-  readonly #scheduler: Scheduler;
+  readonly #node: NodeApi;
 
-  constructor(network: CallNetwork, scheduler: Scheduler) {
+  constructor(network: CallNetwork, node: NodeApi) {
     this.#network = network;
-    this.#scheduler = scheduler;
+    this.#node = node;
   }
 
   /**
@@ -41,14 +42,17 @@ export class MemberStatusClient {
     const channel = this.#network.channel(address, clusterId, logId);
     const limit = new AbortController();
     const sinceCongested = () => this.#network.sinceCongested?.(address) ?? Infinity;
-    const cancel = afterCongestion(this.#scheduler, MEMBER_STATUS_TIMEOUT_MS, sinceCongested, () =>
+    const { processor } = this.#node;
+    const cancel = afterCongestion(processor, MEMBER_STATUS_TIMEOUT_MS, sinceCongested, () =>
       limit.abort(new LogError("TIMEOUT", `no answer within ${MEMBER_STATUS_TIMEOUT_MS} ms`)),
     );
     try {
       const { nodes } = await channel.unary("Status", { ...request, cluster: false }, limit.signal);
       return nodes[0] ?? downStatus(nodeId, address, "answered without a status");
     } catch (thrown) {
-      return downStatus(nodeId, address, LogError.from(thrown).message);
+      const down = downStatus(nodeId, address, LogError.from(thrown).message);
+      // A node that is too slow to answer cannot say so itself.
+      return limit.signal.aborted ? { ...down, problems: this.#node.problemsOfPeer(nodeId) } : down;
     } finally {
       cancel();
     }

@@ -71,6 +71,20 @@ function found(name: string, observed: Observed): string | readonly string[] | u
   return result.map(({ level, what }) => `${level}: ${what}`);
 }
 
+describe("the advice for a node that does not answer", () => {
+  const advice = (status) =>
+    CHECKS["members"](cluster({ down: ["n3"], status: { n3: status } }))[0].fix;
+  const error = "no answer within 1000 ms";
+
+  it("is to start it only if it may have ended", () => {
+    expect(advice({})).toMatch(/^start it;/);
+    expect(advice({ error })).toMatch(/^see whether it is paused, cut off or short of processor/);
+    expect(advice({ error, problems: [{ kind: "processorShort" }] })).toBe(
+      "see the check `problems`",
+    );
+  });
+});
+
 /** The omitted checks need a program's state, a group with a problem, an access file or a port. */
 const OF_EVERY_CLUSTER = Object.keys(CHECKS).filter(
   (name) => !["state", "groups", "queues", "access", "kafka"].includes(name),

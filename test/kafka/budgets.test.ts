@@ -10,7 +10,7 @@ import {
 } from "../../src/kafka/connection.ts";
 import { MessageSplitter } from "../../src/kafka/message-splitter.ts";
 import { encodeResponse, MAX_ANSWER_BYTES } from "../../src/kafka/protocol/api.ts";
-import { METADATA } from "../../src/kafka/protocol/connect.ts";
+import { API_VERSIONS, METADATA } from "../../src/kafka/protocol/connect.ts";
 import { FETCH, PRODUCE } from "../../src/kafka/protocol/data.ts";
 import { MAX_BATCH_HEADERS } from "../../src/kafka/records/records.ts";
 import { MAX_REQUEST_ELEMENTS } from "../../src/kafka/protocol/fields.ts";
@@ -161,6 +161,30 @@ describe("the memory of all connections", () => {
   });
 });
 
+describe("the open requests of a connection", () => {
+  it("become more while they are answered promptly, and fewer when they take long", async () => {
+    const port = new Port();
+    const open = [];
+    const { connection } = port.connect(async (_message, _session, { passTurn }) => {
+      await Promise.resolve();
+      const append = deferred();
+      open.push(append);
+      passTurn();
+      return append.promise;
+    });
+    connection.receive(Buffer.concat(Array.from({ length: 2000 }, () => request(10))));
+    const counts = [];
+    for (const tookMs of [10, 10, 10, 10, 10, 10, 1000, 1000]) {
+      await port.turn();
+      counts.push(open.length);
+      port.nowMs += tookMs;
+      await port.turn();
+      for (const append of open.splice(0)) append.resolve(undefined);
+    }
+    expect(counts).toEqual([8, 16, 32, 64, 128, 256, 256, 8]);
+  });
+});
+
 describe("a turn of the event loop", () => {
   it("ends after a few requests, and each connection gets its share", async () => {
     const port = new Port();
@@ -237,8 +261,11 @@ describe("a request", () => {
     const leader = await cluster.leaderOf();
     for (const acks of [-1, 0]) {
       const caller = cluster.connect(leader);
-      for (let i = 0; i < 3; i++)
+      for (let i = 0; i < 3; i++) {
         caller.tell(PRODUCE, produceRequest(batchOf([`acks ${acks}`]), "default", acks));
+        // Other calls in between are dropped too, and take nothing with them.
+        caller.tell(API_VERSIONS, {});
+      }
       caller.hangUp();
       await cluster.simulation.runFor(500);
     }

@@ -351,6 +351,11 @@ describe("a simulation of three nodes", () => {
     expect(violationsOf(result)).toEqual([]);
   });
 
+  it("does not fill a low disk with the files of a key index (seed 82000036)", async () => {
+    const result = await runSimulation({ ...DEFAULT_RUN, seed: 82_000_036, faults: "everything" });
+    expect(violationsOf(result)).toEqual([]);
+  });
+
   it("lets a group leave a node that is too starved to answer pings (seed 81000005)", async () => {
     const result = await runSimulation({ ...DEFAULT_RUN, seed: 81_000_005, faults: "lasting" });
     expect(violationsOf(result)).toEqual([]);

@@ -3,6 +3,7 @@ import { LogError } from "../../src/common/errors.ts";
 import { encodeFrame, type EntryType, type Frame } from "../../src/common/frame.ts";
 import { DEFAULT_LOG, type LogId } from "../../src/common/log-id.ts";
 import { NODE_LIMITS } from "../../src/common/node-limits.ts";
+import { systemScheduler } from "../../src/common/system-ports.ts";
 import type { TraceEvent } from "../../src/common/trace.ts";
 import type { LogTerms, Membership } from "../../src/raft/types.ts";
 import { type MetricFamily, NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
@@ -49,7 +50,8 @@ const noNamedLogs = () => new LogError("UNAVAILABLE", "a fake node has only the 
  */
 export class FakeNode implements NodeApi, LogApi {
   limits = NODE_LIMITS;
-  processor = { delayMs: 0, isShort: false };
+  processor = { delayMs: 0, isShort: false, after: systemScheduler.after };
+  problemsOfPeer = () => [];
   readonly nodeId: NodeId;
   readonly id = DEFAULT_LOG.id;
   readonly name = DEFAULT_LOG.name;

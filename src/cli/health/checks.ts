@@ -214,11 +214,7 @@ function whyApart(node: WireNodeStatus, leader: string | undefined): Finding | u
   if (isDown(node))
     return warning(
       `${nodeId} does not answer: ${/ECONNREFUSED/.test(error) ? "connection refused" : error}`,
-      // Members change only through a leader.
-      leader === undefined
-        ? "start it with its data directory"
-        : "start it; if its disk is lost, start it with an empty one, and then run " +
-            `\`balsa members replace ${nodeId}\``,
+      fixForDown(node, leader),
     );
   if (role === "waiting")
     return warning(
@@ -234,6 +230,19 @@ function whyApart(node: WireNodeStatus, leader: string | undefined): Finding | u
     );
   if (leader === undefined || leaderId === leader) return undefined;
   return warning(`${nodeId} does not follow ${leader}`, SHOW_ELECTIONS);
+}
+
+function fixForDown(node: WireNodeStatus, leader: string | undefined): string {
+  const { error, nodeId, problems = [] } = node;
+  if (problems.length > 0) return "see the check `problems`";
+  // Members change only through a leader.
+  const start =
+    leader === undefined
+      ? "start it with its data directory"
+      : "start it; if its disk is lost, start it with an empty one, and then run " +
+        `\`balsa members replace ${nodeId}\``;
+  if (!error.includes("no answer within")) return start;
+  return `see whether it is paused, cut off or short of processor time; if it has ended, ${start}`;
 }
 
 /** Finds followers that do not reach each other, and so could not elect the next leader. */

@@ -1,5 +1,5 @@
 /** The calls that write and read records. */
-import type { Api } from "./api.ts";
+import { type Api, requestHeader } from "./api.ts";
 import {
   array,
   byTopic,
@@ -12,6 +12,7 @@ import {
   nullableArray,
   nullableBytes,
   nullableString,
+  Reader,
   since,
   string,
   struct,
@@ -38,6 +39,21 @@ export const INIT_PRODUCER_ID = {
   }),
 } as const satisfies Api;
 
+const PRODUCE_HEAD = { transactionalId: since(3, nullableString, null), acks: int16 };
+const produceHead = struct(PRODUCE_HEAD);
+
+/** Returns whether a request is a Produce with `acks=0`. It reads only the first fields. */
+export function wantsNoAnswer(message: Buffer): boolean {
+  const reader = new Reader(message);
+  try {
+    const { key, version } = requestHeader.read(reader, 0);
+    return key === PRODUCE.key && produceHead.read(reader, version).acks === 0;
+  } catch {
+    // A request that cannot be read would not be served either.
+    return false;
+  }
+}
+
 export const PRODUCE = {
   name: "Produce",
   key: 0,
@@ -46,8 +62,7 @@ export const PRODUCE = {
   // takes the broker for one that cannot choose a new topic's number of replicas.
   versions: [0, 8],
   request: struct({
-    transactionalId: since(3, nullableString, null),
-    acks: int16,
+    ...PRODUCE_HEAD,
     // A leader without a majority steps down, and answers then.
     timeoutMs: fixed(int32, 30_000),
     topics: byTopic(struct({ index: int32, records: nullableBytes })),

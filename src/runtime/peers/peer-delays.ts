@@ -22,7 +22,7 @@ export class PeerDelays {
   }
 
   isLate(peer: NodeId): boolean {
-    return runsLate(this.#lostShare(peer) ?? 0);
+    return runsLate(this.lostShare(peer) ?? 0);
   }
 
   /**
@@ -31,10 +31,11 @@ export class PeerDelays {
    */
   relievers(voters: readonly NodeId[]): readonly NodeId[] {
     if (voters.some((voter) => this.isLate(voter))) return [];
-    return voters.filter((voter) => this.#lostShare(voter) !== undefined);
+    return voters.filter((voter) => this.lostShare(voter) !== undefined);
   }
 
-  #lostShare(peer: NodeId): number | undefined {
+  /** Returns the share of its time that the peer loses, if it has reported that lately. */
+  lostShare(peer: NodeId): number | undefined {
     const { atMs = Number.NEGATIVE_INFINITY, lostShare } = this.#reports.get(peer) ?? {};
     return this.#clock.nowMs() - atMs < REPORT_LASTS_MS ? lostShare : undefined;
   }

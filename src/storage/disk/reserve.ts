@@ -44,6 +44,9 @@ export class DirectorySpace {
   /** Whether `RESERVE` is complete and durable. Undefined before the first check. */
   #reserved: boolean | undefined;
   #freeBytes = Number.POSITIVE_INFINITY;
+  #takenSinceCheck = 0;
+  /** These bytes still count, because the check may have come before they were written. */
+  #takenBeforeCheck = 0;
 
   constructor(fileSystem: FileSystem, directory: string, marks: SpaceMarks) {
     this.#fileSystem = fileSystem;
@@ -76,11 +79,19 @@ export class DirectorySpace {
   }
 
   /**
-   * The number of bytes that a compaction may use, as of the last check. A compaction frees space,
-   * so it may go below `lowBytes`, but it must leave half of `lowBytes` to the log.
+   * The number of bytes that compactions and key files may use, as of the last check. The log needs
+   * them to go on, so they may go below `lowBytes`, but they must leave it half of `lowBytes`.
    */
   get spareBytes(): number {
-    return Math.max(0, this.#freeBytes - this.claimedBytes() - this.#marks.lowBytes / 2);
+    const takenBytes = this.#takenBeforeCheck + this.#takenSinceCheck + this.claimedBytes();
+    return Math.max(0, this.#freeBytes - takenBytes - this.#marks.lowBytes / 2);
+  }
+
+  /** Returns whether there are so many spare bytes, and counts them as used if so. */
+  takeSpare(bytes: number): boolean {
+    if (bytes > this.spareBytes) return false;
+    this.#takenSinceCheck += bytes;
+    return true;
   }
 
   /** Resolves when no check is under way. */
@@ -94,6 +105,8 @@ export class DirectorySpace {
     this.#reserved ??= await this.#isReserved();
     const free = await this.#fileSystem.freeBytes(this.#directory);
     this.#freeBytes = free;
+    this.#takenBeforeCheck = this.#takenSinceCheck;
+    this.#takenSinceCheck = 0;
     if (this.#reserved) {
       if (free >= lowBytes) return { freeBytes: free, low: false };
       await this.#release();

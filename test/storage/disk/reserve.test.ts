@@ -46,6 +46,22 @@ describe("the monitor of free space", () => {
     expect(hasReserve(disk)).toBe(true);
   });
 
+  it("lets files use the spare bytes only once, until two checks have seen them", async () => {
+    const disk = new SimDisk();
+    const { space } = await directoryOn(disk);
+    leave(disk, 9_000);
+    await space.check();
+    expect([3_000, 3_000, 1_000].map((bytes) => space.takeSpare(bytes))).toEqual([
+      true,
+      false,
+      true,
+    ]);
+    await space.check();
+    expect(space.spareBytes).toBe(0);
+    await space.check();
+    expect(space.spareBytes).toBe(4_000);
+  });
+
   it("creates no reserve on a disk that is low from the start", async () => {
     const disk = new SimDisk();
     const { space } = await directoryOn(disk);

@@ -43,9 +43,12 @@ export function isFault(thrown: unknown): thrown is Error {
   );
 }
 
-/** @throws LogError STORAGE_FULL if a file of so many pairs would take space that the log needs */
+/**
+ * Counts the space for a file of so many pairs.
+ * @throws LogError STORAGE_FULL if the file would take space that the log needs
+ */
 export function needRoom({ replica }: IndexContext, pairs: number): void {
-  if (keyFileBytes(pairs) > replica.directory.space.spareBytes)
+  if (!replica.directory.space.takeSpare(keyFileBytes(pairs)))
     throw new LogError("STORAGE_FULL", "the disk has no room for a key file");
 }
 

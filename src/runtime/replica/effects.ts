@@ -13,6 +13,7 @@ import type { Applier } from "./applier.ts";
 import { Deadline } from "./deadline.ts";
 import type { LeadershipTransfer } from "./members/transfer.ts";
 import type { PeerMessages } from "./peer-messages.ts";
+import type { Queues } from "./queues/queues.ts";
 import type { LogReader } from "./reads/log-reader.ts";
 import type { EventPayload, ReplicaContext } from "./replica-context.ts";
 import type { SnapshotReceiver } from "./snapshots/receiver.ts";
@@ -22,6 +23,7 @@ import type { Timeouts } from "./timeouts.ts";
 /** The parts of a replica that help to carry out effects. */
 interface ReplicaParts {
   readonly proposals: ProposalQueue;
+  readonly queues: Pick<Queues, "stamped">;
   readonly reader: LogReader;
   readonly messages: PeerMessages;
   readonly snapshotSender: SnapshotSender;
@@ -183,6 +185,7 @@ export class Effects implements Sender {
     this.#context.budgets.busyLogs.appended(this.#context.logRef.id);
     this.#applier.appending(frames);
     this.#context.log.append(frames);
+    if (effect.source === "proposals") this.#parts.queues.stamped(frames);
   }
 
   /**

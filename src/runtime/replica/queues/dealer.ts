@@ -1,4 +1,5 @@
 import { copyError, LogError } from "../../../common/errors.ts";
+import type { FrameBlock } from "../../../common/frame.ts";
 import type { Cancel } from "../../../common/ports.ts";
 import { type Deferred, deferred } from "../../../common/promises.ts";
 import type { OpenJob } from "../../../statemachine/open-jobs.ts";
@@ -94,6 +95,15 @@ export class Dealer {
   /** Sets the way to the source, which each worker's call brings along. */
   readFrom(reader: SourceReader): void {
     this.#reader = reader;
+  }
+
+  /**
+   * Deals the jobs of the queue's own log before they are committed, so that both entries travel
+   * together. The deal comes later in the same term, so it is never committed without its jobs.
+   */
+  stamped(frames: FrameBlock): void {
+    const isOwnLog = this.#queue.definition.source === undefined;
+    if (isOwnLog && this.#records?.offer(frames) === true) this.#wake();
   }
 
   keyOf(job: OpenJob): Uint8Array | undefined {

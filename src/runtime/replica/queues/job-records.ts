@@ -1,6 +1,6 @@
 import { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
-import type { Frame } from "../../../common/frame.ts";
+import { ENCRYPTED_FLAG, type Frame, type FrameBlock } from "../../../common/frame.ts";
 import type { Scheduler } from "../../../common/ports.ts";
 import { Scope, within } from "../../../common/scope.ts";
 import { type Queue, stateOf } from "../../../statemachine/queues.ts";
@@ -99,6 +99,15 @@ export class JobRecords implements KnownRecords {
     for (const offset of this.compacted) if (!jobs.has(offset)) this.compacted.delete(offset);
   }
 
+  /** Takes new frames of the source if the queue waits for just these. Returns whether it does. */
+  offer(block: FrameBlock): boolean {
+    const isAwaited = this.readTo === this.#queue.next && this.readTo === block.baseOffset(0);
+    if (!isAwaited || block.bytes.length > OPEN_READ_BYTES) return false;
+    if (block.starts.some((_, at) => (block.flags(at) & ENCRYPTED_FLAG) !== 0)) return false;
+    this.#keepAhead([...iterateFrames(block.bytes)], this.readTo);
+    return this.readTo > this.#queue.next;
+  }
+
   /** Returns the record of an open job and forgets it, or returns undefined if it must be read. */
   take(offset: number): LogRecord | undefined {
     return this.#open.take(offset);
@@ -137,16 +146,20 @@ export class JobRecords implements KnownRecords {
 
   async #readAhead(): Promise<void> {
     const from = this.readTo;
-    if (!(await this.#waitFor(Offset(from)))) return;
+    // The records may have been offered meanwhile, or the queue may have skipped lost jobs.
+    if (!(await this.#waitFor(Offset(from))) || this.readTo !== from) return;
     const { end, frames } = await this.#framesFrom(from, AHEAD_READ_BYTES);
-    // The queue has skipped lost jobs meanwhile.
-    if (this.readTo !== from) return;
+    if (this.readTo === from && this.#keepAhead(frames, from)) this.readTo = end;
+  }
+
+  /** Keeps the records from the offset `from` on. Returns whether there is room for more. */
+  #keepAhead(frames: readonly Frame[], from: number): boolean {
     for (const record of recordsOf(frames, from)) {
       this.#ahead.add(copyOf(record));
       this.readTo = record.offset + 1;
-      if (this.#ahead.isFull) return;
+      if (this.#ahead.isFull) return false;
     }
-    this.readTo = end;
+    return true;
   }
 
   /** Reads the keys of the `missing` jobs, and keeps the `wanted` records as far as they fit. */

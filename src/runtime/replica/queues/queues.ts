@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { Offset } from "../../../common/brand.ts";
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
+import type { FrameBlock } from "../../../common/frame.ts";
 import { unknownQueue } from "../../../common/log-errors.ts";
 import { DEFAULT_QUEUE_WINDOW, MAX_OPEN_JOBS, SMALL_QUEUE_WINDOW } from "../../../common/limits.ts";
 import { sleep } from "../../../common/scope.ts";
@@ -106,6 +107,11 @@ export class Queues implements QueuesApi {
 
   async surveySources(sourceOf: SourceOf): Promise<void> {
     if (this.#leads) await this.#sources.refresh(sourceOf);
+  }
+
+  /** Called when this leader has appended entries, which are not committed yet. */
+  stamped(frames: FrameBlock): void {
+    for (const dealer of this.#dealers.values()) dealer.stamped(frames);
   }
 
   /** Called at every change of role, term, leader or readiness. */

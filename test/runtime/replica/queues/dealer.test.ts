@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import { LogError } from "../../../../src/common/errors.ts";
 import { encodeStateImage } from "../../../../src/statemachine/log-state.ts";
 import type { Replica } from "../../../../src/runtime/replica/replica.ts";
+import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 import { SmallCluster } from "../maintenance/small-cluster.ts";
 import { RawWorker } from "./raw-worker.ts";
 
@@ -27,6 +28,28 @@ describe("The leader of a queue", () => {
     expect(worker.seen).toEqual(["0#1", "1#1", "2#1"]);
     expect(worker.closed).toEqual([{ offset: 1, attempt: 1, dead: false }]);
     expect([...((await status())?.jobs.held.keys() ?? [])]).toEqual([0, 2]);
+  });
+
+  it("deals a job before it is committed, but sends it only when the deal is", async () => {
+    const { cluster, settle } = await withJobs("");
+    const worker = await RawWorker.join(cluster);
+    await settle();
+    const log = await cluster.leadingLog();
+    const before = log.status().raft.lastIndex;
+    const followers = cluster.simulation.hosts.filter(({ nodeId }) => nodeId !== log.nodeId);
+    for (const host of followers) cluster.simulation.kill(host);
+    log
+      .replica()
+      .proposals.append(
+        {
+          payload: encodeRecordBatch([{ value: Buffer.from("job"), headers: [] }]),
+          recordCount: 1,
+        },
+        () => undefined,
+      );
+    await settle(20);
+    expect(log.status().raft).toMatchObject({ lastIndex: before + 2, commitIndex: before });
+    expect(worker.seen).toEqual([]);
   });
 
   it("lets idle workers take turns", async () => {

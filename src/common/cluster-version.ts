@@ -26,11 +26,12 @@
  * - 9: the producer's time in records, and the settings for Kafka's topics.
  * - 9: the members of Kafka groups, the metadata of their commits, and more positions.
  * - 9: partitions, Kafka's topic names, and more than 100 logs.
+ * - 10: the setting `compaction.keep.last.record`.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
  */
-export const CLUSTER_VERSION = 9;
+export const CLUSTER_VERSION = 10;
 
 /** The version of clusters and programs that do not report one. */
 export const FIRST_CLUSTER_VERSION = 1;
@@ -59,4 +60,5 @@ export const SINCE_VERSION = {
   topicSettings: 9,
   kafkaMembers: 9,
   partitions: 9,
+  keepLastRecord: 10,
 } as const;

@@ -163,8 +163,13 @@ export const unprocessedKept = defineCheck({
     "group has not processed.",
   skips: ({ retention: watched }) =>
     watched === undefined ? ["the run did not record what was trimmed"] : [],
-  check({ retention: watched }, found) {
+  check({ programs, retention: watched }, found) {
     if (watched === undefined) return;
+    for (const { log, offset, timeMs } of programs?.kafka?.unreadTrims ?? [])
+      found.add(`${log} loses offset ${offset}, which a stopped Kafka group has not read`, {
+        offset,
+        timeMs,
+      });
     for (const trim of watched.trims) {
       const { logStartOffset, nodeId, timeMs, unprocessed: offset = logStartOffset } = trim;
       if (offset >= logStartOffset || isOrdered(trim, watched)) continue;

@@ -7,6 +7,8 @@ import { CREATE_PARTITIONS, CREATE_TOPICS } from "../../kafka/protocol/topics.ts
 import { BACKOFF_MS, type KafkaClient } from "./client.ts";
 import { FIRST_PARTITIONS } from "./ports.ts";
 import { KafkaProgram } from "./program.ts";
+import { StoppedGroup } from "./stopped-group.ts";
+import type { KafkaTopic } from "./topic.ts";
 
 const TOPIC = "_events";
 /** The topic stays small, because each log costs as much as a small cluster. */
@@ -16,17 +18,29 @@ const PAUSE_MS_MAX = 6000;
 
 /**
  * Creates a topic with partitions, by a request or by its first use, and extends it later. It
- * checks that no node shows fewer partitions than an earlier answer has.
+ * checks that no node shows fewer partitions than an earlier answer has. If the topic keeps
+ * unprocessed records, a group has stopped before the extension.
  */
 export class TopicKeeper extends KafkaProgram {
   /** The number of partitions that the topic certainly has. */
   #known = 0;
+  readonly #stoppedGroup: StoppedGroup | undefined;
+
+  constructor(name: string, owner: KafkaTopic, thinkMsMax: () => number) {
+    super(name, owner, thinkMsMax);
+    const keeps = owner.operations.simulation.options.settings?.retentionKeepUnprocessed === true;
+    this.#stoppedGroup = keeps ? new StoppedGroup(TOPIC, owner) : undefined;
+  }
 
   protected async main(client: KafkaClient): Promise<void> {
     const isByUse = this.random.next() < 0.5;
     await this.#grow(client, FIRST_PARTITIONS, () =>
       isByUse ? this.#lookUp(client) : this.#create(client),
     );
+    while (!this.isStopped && this.#stoppedGroup?.hasCommitted === false) {
+      await this.#stoppedGroup.commit(client);
+      await client.host.sleep(BACKOFF_MS);
+    }
     await this.#grow(client, LAST_PARTITIONS, () => this.#extend(client));
     await this.#watch(client, Infinity);
   }

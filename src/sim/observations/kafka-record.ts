@@ -8,6 +8,12 @@ export interface KafkaRecord {
   readonly positions: GroupPosition[];
   /** The members that were told to be unknown well within their session. */
   readonly earlyDismissals: { readonly client: string; readonly timeMs: number }[];
+  /** The trims of records that a stopped group has not read, with the first lost offset. */
+  readonly unreadTrims: {
+    readonly log: string;
+    readonly offset: number;
+    readonly timeMs: number;
+  }[];
   /** What new clients have left undone after the faults, if anything. */
   unfinished?: string;
 }
@@ -46,5 +52,12 @@ export interface GroupPosition {
 }
 
 export function emptyKafkaRecord(): KafkaRecord {
-  return { jumps: [], handled: [], commits: [], positions: [], earlyDismissals: [] };
+  return {
+    jumps: [],
+    handled: [],
+    commits: [],
+    positions: [],
+    earlyDismissals: [],
+    unreadTrims: [],
+  };
 }

@@ -105,11 +105,20 @@ export class KafkaGroups implements KafkaGroupsApi {
     const others = new Map(offsets);
     for (const { source } of held) others.delete(source);
     const refusals = others.size > 0 ? await commit(others) : [];
-    const later = await this.#consumers.whileHeld(held, () => {
+    const later = await this.#whileHeld(group, held, () => {
       confirm?.();
       return commit(new Map(held.map(({ offset, source }) => [source, offset])));
     });
     return new Map([...refusals, ...later]);
+  }
+
+  #whileHeld<T>(
+    group: string,
+    held: readonly WantedHold[],
+    change: (starts: readonly number[]) => Promise<T>,
+  ): Promise<T> {
+    const own = () => cursorsOf(this.#proposals.stampedCursors, group);
+    return this.#consumers.whileTopicsHeld(held, own, change);
   }
 
   /** Returns the positions that are new or move back. */
@@ -221,7 +230,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     // A seek that is refused must not disturb the members.
     if (this.#proposals.open) checkRoom(this.#context.state.cursors);
     const held = this.#toHold(group, new Map([[source, next]]));
-    await this.#consumers.whileHeld(held, ([start = 0]) => {
+    await this.#whileHeld(group, held, ([start = 0]) => {
       checkKept(group, next, start);
       this.#coordinator?.reset(group);
       return this.#proposals.changeCursors((cursors) => {

@@ -1,5 +1,11 @@
 import { DEFAULT_LOG, type LogId } from "../../../common/log-id.ts";
-import { type Catalogue, EMPTY_CATALOGUE, hasDeleted } from "../../../statemachine/catalogue.ts";
+import { partitionOf } from "../../../common/partition-name.ts";
+import {
+  type Catalogue,
+  EMPTY_CATALOGUE,
+  findLog,
+  hasDeleted,
+} from "../../../statemachine/catalogue.ts";
 import type { ConsumerLog, ConsumerLogs, HoldControl } from "../../../statemachine/holds.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Consumer, Unprocessed } from "./consumers.ts";
@@ -31,7 +37,7 @@ export class ConsumerWatch {
   unprocessed(): Unprocessed | undefined {
     const { holds, logStartOffset: start } = this.#context.state;
     const { complete = this.#areOthersReplayed(), logs = [] } = holds.consumerLogs ?? {};
-    if (!complete || logs.some((log) => this.#isBehind(log)))
+    if (!complete || this.#mayMissGroups() || logs.some((log) => this.#isBehind(log)))
       return { offset: start, by: "unknown" };
     const consumers = this.#logIds(logs).flatMap((id) => this.#consumersIn(id));
     if (consumers.every(({ kind }) => kind === "hold"))
@@ -104,6 +110,17 @@ export class ConsumerWatch {
   #logIds(listed: readonly ConsumerLog[]): readonly LogId[] {
     const others = listed.map(({ id }) => id).filter((id) => !isDeleted(this.#context, id));
     return [...new Set([...allLogIds(this.#context), this.#context.logRef.id, ...others])];
+  }
+
+  /**
+   * The Kafka groups that are older than a partition have taken no hold on it. A copy of the
+   * default log has them once it lists the partition, which it may not after a start.
+   */
+  #mayMissGroups(): boolean {
+    const { logRef, state } = this.#context;
+    if (state.holds.consumerLogs === undefined || partitionOf(logRef.name).partition === 0)
+      return false;
+    return findLog(catalogueIn(this.#context).logs, logRef.id) === undefined;
   }
 
   #isBehind({ id, index }: ConsumerLog): boolean {

@@ -9,6 +9,8 @@ export interface Consumer {
   readonly log: LogRef;
   /** The oldest record that it has not processed. */
   readonly offset: number;
+  /** Set for a Kafka group that has a position only in other partitions of the topic. */
+  readonly lacksPosition?: true;
   /** Decrypts the name. Returns undefined if there is none, or this node lacks the key. */
   readonly name: () => string | undefined;
 }
@@ -45,5 +47,7 @@ export function unprocessedText({ by, offset }: Unprocessed, maySee: MaySee): st
   const place = by.kind === "Kafka group" ? "" : ` of the log ${by.log.name}`;
   const who =
     name === undefined ? `a ${by.kind}` : `the ${by.kind} ${JSON.stringify(name)}${place}`;
-  return `${who} has not processed offset ${offset}`;
+  return by.lacksPosition
+    ? `${who} reads other partitions of this topic, but has no position in this one`
+    : `${who} has not processed offset ${offset}`;
 }

@@ -1,7 +1,9 @@
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { LogId } from "../../../common/log-id.ts";
+import { logsOfTopic } from "../../../common/topics.ts";
 import { sleep } from "../../../common/scope.ts";
+import { findLog } from "../../../statemachine/catalogue.ts";
 import { type Cursor, isGroup } from "../../../statemachine/cursors.ts";
 import type { Hold, HoldControl } from "../../../statemachine/holds.ts";
 import type { LogState } from "../../../statemachine/log-state.ts";
@@ -98,10 +100,63 @@ export class StoredConsumers implements Neighbour {
       const offset = cursor.stopped === true ? start : cursor.next;
       found.push({ kind, log, offset, name: () => plainName(context, cursor) });
     }
+    for (const cursor of this.#kafkaGroupsMissingIn(source)) {
+      const name = () => plainName(context, cursor);
+      found.push({ kind: "Kafka group", log, offset: start, name, lacksPosition: true });
+    }
     const hold = state.holds.taken.find((one) => one.source === source);
     if (hold !== undefined)
       found.push({ kind: "hold", log, offset: hold.offset, name: () => undefined });
     return found;
+  }
+
+  /** Returns one cursor of each Kafka group that reads the topic of `source`, but not `source`. */
+  #kafkaGroupsMissingIn(source: LogId): Iterable<Cursor> {
+    const topic = new Set<LogId | undefined>(this.#partitionsWith(source));
+    if (topic.size <= 1) return [];
+    const positions = this.state.cursors
+      .all()
+      .filter((cursor) => cursor.kind === "kafkaGroup" && topic.has(cursor.source));
+    const groups = new Map(positions.map((cursor) => [cursor.hash, cursor]));
+    for (const cursor of positions) if (cursor.source === source) groups.delete(cursor.hash);
+    return groups.values();
+  }
+
+  /** Returns the partitions of a log's topic. Only the default log knows them. */
+  #partitionsWith(source: LogId): readonly LogId[] {
+    const { logs } = this.state.catalogue;
+    const name = findLog(logs, source)?.name;
+    return name === undefined ? [] : logsOfTopic(logs, name).map(({ id }) => id);
+  }
+
+  /**
+   * Works like {@link whileHeld} for a Kafka group. Its first position in a topic makes it a
+   * consumer of all partitions, so the others are held too, even those that are added meanwhile.
+   * @param own returns the cursors that the group has now
+   */
+  whileTopicsHeld<T>(
+    positions: readonly WantedHold[],
+    own: () => readonly Cursor[],
+    change: (starts: readonly number[]) => Promise<T>,
+  ): Promise<T> {
+    const held = new Set(positions.map(({ source }) => source));
+    const holdRest = (starts: readonly number[]): Promise<T> => {
+      const read = new Set(own().map(({ source }) => source));
+      const rest = [...new Set(positions.flatMap(({ source }) => this.#toHoldWith(source, read)))]
+        .filter((source) => !held.has(source))
+        .map((source) => ({ source, offset: 0 }));
+      if (rest.length === 0) return change(starts);
+      for (const { source } of rest) held.add(source);
+      return this.whileHeld(rest, () => holdRest(starts));
+    };
+    return this.whileHeld(positions, holdRest);
+  }
+
+  /** Without the setting, a fault of another partition must not delay a commit. */
+  #toHoldWith(source: LogId, read: ReadonlySet<LogId | undefined>): readonly LogId[] {
+    if (!this.#keepsUnprocessed(source)) return [];
+    const topic = this.#partitionsWith(source);
+    return topic.some((id) => read.has(id)) ? [] : topic;
   }
 
   /**

@@ -1,0 +1,44 @@
+import { partitionOf as splitLogName } from "../../common/partition-name.ts";
+import { OFFSET_COMMIT } from "../../kafka/protocol/groups.ts";
+import type { SimLog } from "../cluster/sim-log.ts";
+import type { KafkaClient } from "./client.ts";
+import { type KafkaTopic, partitionOf } from "./topic.ts";
+
+/**
+ * A Kafka group that commits once, in partition 0 of a topic, and never runs again. From then on,
+ * retention must keep the records of the other partitions, also of those that are added later.
+ */
+export class StoppedGroup {
+  /** True once the commit is acknowledged. */
+  hasCommitted = false;
+  readonly #name: string;
+
+  /** @param owner the clients of the default log, whose record gets the trims */
+  constructor(name: string, owner: KafkaTopic) {
+    this.#name = name;
+    owner.operations.simulation.watchers.push({ logCreated: (log) => this.#watch(log, owner) });
+  }
+
+  /** Tries the commit once, at any node. */
+  async commit(client: KafkaClient): Promise<void> {
+    const claim = { group: "stopped", generation: -1, memberId: "", instanceId: null };
+    const topics = [{ name: this.#name, partitions: [{ index: 0, offset: 0, metadata: "" }] }];
+    const error = partitionOf(await client.askAny(OFFSET_COMMIT, { ...claim, topics }))?.error;
+    if (error === "NONE") this.hasCommitted = true;
+    else client.expectRetriable(error, OFFSET_COMMIT);
+  }
+
+  #watch(log: SimLog, { record }: KafkaTopic): void {
+    if (splitLogName(log.name).topic !== this.#name) return;
+    let start = 0;
+    log.watchers.push({
+      traced: ({ event, facts, time: timeMs }) => {
+        const logStartOffset = Number(facts["logStartOffset"]);
+        // Each node traces a trim, and does so again after a restart.
+        if (event !== "log.trimmed" || logStartOffset <= start) return;
+        if (this.hasCommitted) record.unreadTrims.push({ log: log.name, offset: start, timeMs });
+        start = logStartOffset;
+      },
+    });
+  }
+}

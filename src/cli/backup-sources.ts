@@ -6,6 +6,7 @@ import { namingLog } from "../common/log-hints.ts";
 import { isDefaultLog, type LogId, type LogRef } from "../common/log-id.ts";
 import { Scope } from "../common/scope.ts";
 import { systemScheduler } from "../common/system-ports.ts";
+import { exactName } from "../common/partition-name.ts";
 import type { BackupSource, BackupSources } from "../storage/backup/copy-log.ts";
 import { isFaultOfLog, type LogToCopy } from "../storage/backup/create-backup.ts";
 import type { SegmentStatus } from "../storage/types.ts";
@@ -47,7 +48,7 @@ export async function logsToCopy(
   const all: LogToCopy[] = [];
   for (const { id, name } of logs) {
     const logRef = { id, name };
-    const handle = isDefaultLog(logRef) ? client : client.log(name, { id });
+    const handle = isDefaultLog(logRef) ? client : client.log(exactName(name), { id });
     // A local call resolves the name without the default log. The copy reports any failure.
     if (isStopped) await handle.admin.status().catch(() => undefined);
     const sources = async () => {

@@ -1,8 +1,10 @@
 import { LogError } from "../common/errors.ts";
 import { MAX_CLEANUP_WAIT_MS } from "../common/limits.ts";
 import { errorAbout, namingLog } from "../common/log-hints.ts";
+import { noOwnSettings } from "../common/log-errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { nearest } from "../common/nearest.ts";
+import { exactName, namesOnePartition } from "../common/partition-name.ts";
 import type {
   ChangeMemberRequest,
   ChangeSettingsRequest,
@@ -43,6 +45,7 @@ import {
   unlessMade,
 } from "./calls.ts";
 import { turnToLeader } from "./find-leader.ts";
+import { inAllPartitions, type OfTopic, warnOfFurtherPartitions } from "./further-partitions.ts";
 import { sourceContext, storedSource } from "./group-source.ts";
 import type { Names as NamesOf, Signatures } from "./mistakes.ts";
 import { createQueueAdmin, QUEUE_SIGNATURES, type QueueAdmin } from "./queue-admin.ts";
@@ -186,16 +189,18 @@ export interface Admin extends QueueAdmin {
   /**
    * Seals the active segment and takes a snapshot at its end. `index` is the snapshot's last entry,
    * and `offset` is the offset after its last record. `cleanup` says what the leader has freed. For
-   * that, the call waits for a compaction, but at most for half of its timeout.
+   * that, the call waits for a compaction, but at most for half of its timeout. In a topic, it acts
+   * on all partitions.
    */
-  triggerSnapshot(options?: CallOptions): Promise<TriggeredSnapshot>;
+  triggerSnapshot(options?: CallOptions): Promise<OfTopic<TriggeredSnapshot>>;
   /**
    * Starts a new segment, unless the active one has no records. With `withoutRecords`, entries
    * without records also count as content. Resolves with the first index of the active segment.
+   * In a topic, it acts on all partitions.
    */
   roll(
     options?: CallOptions & { readonly withoutRecords?: boolean | undefined },
-  ): Promise<{ readonly firstIndex: number }>;
+  ): Promise<OfTopic<{ readonly firstIndex: number }>>;
   /**
    * Raises the cluster version to the newest one that every member supports. It cannot be lowered.
    * @throws LogError INVALID_ARGUMENT naming a member that is not known to support it
@@ -296,8 +301,39 @@ const SIGNATURES: Signatures<Admin> = {
   ...QUEUE_SIGNATURES,
 };
 
+/** The calls that cover a topic or the cluster, or warn by themselves. */
+const BEYOND_ONE_PARTITION: ReadonlySet<string> = new Set<keyof Admin>([
+  "settings",
+  "changeSettings",
+  "triggerSnapshot",
+  "roll",
+  "upgrade",
+  "addMember",
+  "updateMember",
+  "promoteMember",
+  "removeMember",
+  "replaceMember",
+  "seekGroup",
+  "forgetName",
+]);
+
+/** Lets all other calls warn if the log has further partitions. */
+function warningOfPartitions(context: ClientContext, admin: Admin): Admin {
+  if (!context.binding.meansTopic) return admin;
+  const warning = Object.entries(admin)
+    .filter(([name]) => !BEYOND_ONE_PARTITION.has(name))
+    .map(([name, method]: [string, (...args: unknown[]) => unknown]) => [
+      name,
+      (...args: unknown[]): unknown => {
+        warnOfFurtherPartitions(context, "concerns");
+        return method(...args);
+      },
+    ]);
+  return { ...admin, ...Object.fromEntries(warning) };
+}
+
 export function createAdmin(context: ClientContext): Admin {
-  const admin = uncheckedAdmin(context);
+  const admin = warningOfPartitions(context, uncheckedAdmin(context));
   return context.mistakes?.checking("admin.", admin, SIGNATURES) ?? admin;
 }
 
@@ -318,9 +354,12 @@ function uncheckedAdmin(context: ClientContext): Admin {
       checkOffset(beforeOffset);
       return callCluster(context, "change", "Trim", { beforeOffset }, options);
     },
-    triggerSnapshot: (options) => triggerSnapshot(context, options),
+    triggerSnapshot: (options) =>
+      inAllPartitions(context, options, (one) => triggerSnapshot(one, options)),
     roll: ({ withoutRecords = false, ...options } = {}) =>
-      callCluster(context, "change", "Roll", { withoutRecords }, options),
+      inAllPartitions(context, options, (one) =>
+        callCluster(one, "change", "Roll", { withoutRecords }, options),
+      ),
     upgrade: (options) => callCluster(cluster, "change", "Upgrade", {}, options),
     async members(options = {}) {
       return (await callMember(context, "Members", {}, options)).members;
@@ -349,6 +388,7 @@ function uncheckedAdmin(context: ClientContext): Admin {
     seekGroup: (group, from, options = {}) => seekGroup(context, group, from, options),
     async forgetName(kind, name, options) {
       const keeper = kind === "kafkaGroup" ? cluster : context;
+      warnOfFurtherPartitions(keeper, "concerns");
       const change = callCluster(keeper, "change", "ForgetName", { kind, name }, options);
       await unlessMade(change, async () => {
         const { names } = await confirmedNames(keeper, options ?? {});
@@ -387,6 +427,7 @@ async function seekGroup(
   checkFrom(from);
   if (options.kafka === true) return seekKafkaGroup(context, group, from, options);
   const seekIn = async (source: ClientContext): Promise<number> => {
+    warnOfFurtherPartitions(source, "concerns");
     const sourceId = source === context ? undefined : await logIdOf(source, options);
     const nextOffset = await startOffset(source, from, options);
     await callCluster(context, "change", "SeekGroup", { group, nextOffset, sourceId }, options);
@@ -411,6 +452,7 @@ async function seekKafkaGroup(
   options: SeekGroupOptions,
 ): Promise<number> {
   const topic = sourceContext(context, options.source);
+  warnOfFurtherPartitions(topic, "concerns");
   const sourceId = await logIdOf(topic, options);
   const nextOffset = await startOffset(topic, from, options);
   const request = { group: "", kafkaGroup, nextOffset, sourceId };
@@ -621,6 +663,10 @@ async function changeSettings(
   options?: CallOptions,
 ): Promise<LogSettings> {
   checkIsGiven("the change", changes, "give the new settings, such as { keyIndex: true }");
+  const { meansTopic, name } = context.binding;
+  // A node cannot tell `orders@0` from `orders`. It refuses the other partitions itself.
+  if (!meansTopic && name !== DEFAULT_LOG_NAME && !namesOnePartition(name))
+    throw noOwnSettings(exactName(name));
   const request = toWireChanges(changes);
   if (request.changes?.retentionKeepUnprocessed) await keepUnprocessed(context, options);
   const { settings } = await callCluster(context, "change", "ChangeSettings", request, options);

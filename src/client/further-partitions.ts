@@ -1,12 +1,84 @@
-import { partitionOf, readsOnlyFirst } from "../common/partition-name.ts";
-import type { ClientContext } from "./calls.ts";
+// A call on the handle of a topic either covers all its partitions, or warns that it does not.
+import { LogError } from "../common/errors.ts";
+import { deletedLog } from "../common/log-errors.ts";
+import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import { partitionName, type PartitionUse, usesOnlyFirst } from "../common/partition-name.ts";
+import type { WireConsistency } from "../wire/messages/log-messages.ts";
+import { callCluster, type CallOptions, type ClientContext } from "./calls.ts";
+import { MAJORITY_PATIENCE_MS } from "./log-binding.ts";
+import type { Mistakes } from "./mistakes.ts";
 
-/** Warns a reader of partition 0 once, because it may expect all records of the topic. */
-export function warnOfFurtherPartitions({ binding, mistakes }: ClientContext): void {
+/** The result of a call on a topic. Its own fields are those of partition 0. */
+export type OfTopic<Result> = Result & {
+  /** The result in each partition that the call has changed, if the topic has several. */
+  readonly partitions?: readonly (Result & { readonly log: string })[];
+};
+
+/** Warns once that a call uses only partition 0, because its caller may expect the whole topic. */
+export function warnOfFurtherPartitions(
+  { binding, mistakes }: ClientContext,
+  use: PartitionUse,
+): void {
+  if (mistakes === undefined || !binding.meansTopic) return;
+  binding.whenResolved((partitions) => reportPartitions(mistakes, binding.name, partitions, use));
+}
+
+export function reportPartitions(
+  mistakes: Mistakes,
+  topic: string,
+  partitions: number,
+  use: PartitionUse,
+): void {
+  if (partitions > 1)
+    mistakes.report(`the log ${topic}`, "partitions", () => usesOnlyFirst(topic, partitions, use));
+}
+
+/**
+ * Returns the names of the further partitions. It asks each time, because the topic may have been
+ * extended. Without a majority for the default log, the answer of one node is used.
+ */
+export async function furtherPartitions(
+  { binding, forLog }: ClientContext,
+  { signal, timeoutMs }: CallOptions = {},
+): Promise<readonly string[]> {
   const { name } = binding;
-  if (partitionOf(name).partition > 0) return;
-  binding.whenResolved((partitions) => {
-    if (partitions === 1) return;
-    mistakes?.report(`the log ${name}`, "partitions", () => readsOnlyFirst(name, partitions));
+  const ask = (consistency: WireConsistency, limit: CallOptions) =>
+    callCluster(forLog(DEFAULT_LOG_NAME), "read", "ResolveLog", { name, consistency }, limit);
+  const { id, partitions = 1 } = await ask("CONSISTENCY_LINEARIZABLE", {
+    signal,
+    timeoutMs: Math.min(timeoutMs ?? Infinity, MAJORITY_PATIENCE_MS),
+  }).catch(async (thrown: unknown) => {
+    const { code, retryable } = LogError.from(thrown);
+    if (!retryable && code !== "TIMEOUT") throw thrown;
+    const local = await ask("CONSISTENCY_LOCAL", { signal, timeoutMs });
+    // A node that is behind may still have an earlier log of this name.
+    if (local.id === (binding.id ?? local.id)) return local;
+    throw thrown;
   });
+  if (id !== (binding.id ?? id)) throw deletedLog(name);
+  return Array.from({ length: partitions - 1 }, (_, at) => partitionName(name, at + 1));
+}
+
+/** Waits for all calls, so that a broken partition does not keep the others from their change. */
+export async function allOrFirstError<Result>(
+  calls: readonly Promise<Result>[],
+): Promise<readonly Result[]> {
+  await Promise.allSettled(calls);
+  return Promise.all(calls);
+}
+
+/** Makes a call in all partitions at once, unless the handle names only one. */
+export async function inAllPartitions<Result extends object>(
+  context: ClientContext,
+  options: CallOptions | undefined,
+  call: (partition: ClientContext) => Promise<Result>,
+): Promise<OfTopic<Result>> {
+  const further = context.binding.meansTopic ? await furtherPartitions(context, options) : [];
+  if (further.length === 0) return call(context);
+  const first = call(context);
+  const partitions = await allOrFirstError([
+    first.then((result) => ({ log: context.binding.name, ...result })),
+    ...further.map(async (log) => ({ log, ...(await call(context.forLog(log))) })),
+  ]);
+  return { ...(await first), partitions };
 }

@@ -9,7 +9,9 @@ import type { ClientContext } from "./calls.ts";
  * @throws LogError INVALID_ARGUMENT
  */
 export function sourceContext(context: ClientContext, name: string | undefined): ClientContext {
-  return name === undefined || name === context.binding.name ? context : context.forLog(name);
+  if (name === undefined) return context;
+  const source = context.forLog(name);
+  return source.binding.name === context.binding.name ? context : source;
 }
 
 /**

@@ -190,7 +190,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     this.#context = context;
     this.#delayLimit = new DelayLimit(context);
     this.#source = sourceContext(context, options.source);
-    warnOfFurtherPartitions(this.#source);
+    warnOfFurtherPartitions(this.#source, "reads");
     this.#name = name;
     this.#options = options;
     this.#selectsKeys = keyFilter(options) !== undefined;

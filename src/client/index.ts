@@ -24,6 +24,7 @@ export type {
 export type { AppendAck, ProducerOptions } from "./append-buffer.ts";
 export type { AppendExpectation, ConditionOptions } from "./conditions.ts";
 export type { LeaderInfo } from "./endpoints.ts";
+export type { OfTopic } from "./further-partitions.ts";
 export type { Log, LogOffsets } from "./log.ts";
 export type { Client } from "./log-client.ts";
 export type { CreateLogOptions, LogInfo, LogOptions, Logs } from "./logs.ts";

@@ -3,6 +3,7 @@ import { copyError, LogError } from "../common/errors.ts";
 import { deletedLog } from "../common/log-errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
 import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
+import { namesOnePartition, storedName } from "../common/partition-name.ts";
 import type { Scheduler, SinceCongested } from "../common/ports.ts";
 import { Scope } from "../common/scope.ts";
 import type { Channel } from "../wire/call-network.ts";
@@ -12,7 +13,7 @@ import type { ClusterBinding } from "./binding.ts";
 /** The client gives up on a node that does not resolve a name in this time: it may be paused. */
 const RESOLVE_TIMEOUT_MS = 3000;
 /** How long a caller that accepts a local answer waits for a majority first. */
-const MAJORITY_PATIENCE_MS = 500;
+export const MAJORITY_PATIENCE_MS = 500;
 
 /**
  * Binds calls to one log of the cluster. The first call resolves the name to an id, which never
@@ -20,6 +21,8 @@ const MAJORITY_PATIENCE_MS = 500;
  */
 export class LogBinding {
   readonly name: string;
+  /** Whether the caller has named a log that may have further partitions, and not one of them. */
+  readonly meansTopic: boolean;
   readonly #cluster: ClusterBinding;
   readonly #scheduler: Scheduler;
   /** The id that the named log must have, if the caller gave one. */
@@ -28,8 +31,10 @@ export class LogBinding {
   #partitions = 1;
   #onResolved: ((partitions: number) => void) | undefined;
 
-  constructor(cluster: ClusterBinding, scheduler: Scheduler, name: string, expected?: LogId) {
+  constructor(cluster: ClusterBinding, scheduler: Scheduler, given: string, expected?: LogId) {
+    const name = storedName(given);
     this.name = name;
+    this.meansTopic = name !== DEFAULT_LOG.name && !namesOnePartition(given);
     this.#cluster = cluster;
     this.#scheduler = scheduler;
     this.#expected = expected;

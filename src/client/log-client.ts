@@ -118,8 +118,7 @@ function firstContext(
 ): ClientContext {
   const { scheduler, endpoints } = shared;
   const forLog = (name: string, id?: string): ClientContext => {
-    checkLog(name, id);
-    if (name === DEFAULT_LOG_NAME) return first;
+    if (checkLog(name, id) === DEFAULT_LOG_NAME) return first;
     const binding = new LogBinding(cluster, scheduler, name, id);
     return { ...shared, endpoints: endpoints.forLog(), binding, forLog, seenEnd: 0 };
   };
@@ -128,10 +127,10 @@ function firstContext(
   return first;
 }
 
-/** @throws LogError INVALID_ARGUMENT */
-function checkLog(name: string, id: string | undefined): void {
-  checkLogName(name);
-  if (id === undefined || id === null || (isLogId(id) && name !== DEFAULT_LOG_NAME)) return;
+/** Returns the stored name of the log. @throws LogError INVALID_ARGUMENT */
+function checkLog(given: string, id: string | undefined): string {
+  const name = checkLogName(given);
+  if (id === undefined || id === null || (isLogId(id) && name !== DEFAULT_LOG_NAME)) return name;
   throw new LogError("INVALID_ARGUMENT", `the id of "${name}" cannot be ${JSON.stringify(id)}`, {
     hint: "give the `id` of an earlier handle, or leave it out",
   });

@@ -98,6 +98,7 @@ export class LogHandle implements Log {
   }
 
   producer<V = string | Uint8Array>(options: ProducerOptions<V> = {}): Producer<V> {
+    warnOfFurtherPartitions(this.#context, "writes to");
     return this.#producer(options, "append()");
   }
 
@@ -121,20 +122,20 @@ export class LogHandle implements Log {
     this.#check("tail()", options, TAIL_OPTIONS);
     if (lacksItsKey(options))
       this.#context.mistakes?.report("tail()", "empty key", () => WITHOUT_KEY);
-    warnOfFurtherPartitions(this.#context);
+    warnOfFurtherPartitions(this.#context, "reads");
     return new TailIterator<V>(this.#context, options);
   }
 
   view<V = Uint8Array>(options?: ViewOptions<V>): View<V> {
     options ??= {};
     this.#check("view()", options, VIEW_OPTIONS);
-    warnOfFurtherPartitions(this.#context);
     const newProducer = (codec: Codec<V>) => this.#producer({ codec }, CHANGE_CALL);
-    return new KeyValueView<V>(this.#context, options, newProducer);
+    return new KeyValueView<V>(this.#context, options, newProducer, this.#writers.all);
   }
 
   async offsets(options: CallOptions = {}): Promise<LogOffsets> {
     this.#check("offsets()", options, CALL_OPTIONS);
+    warnOfFurtherPartitions(this.#context, "concerns");
     const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
     const answer = await callCluster(this.#context, "read", "Offsets", request, options);
     sawEnd(this.#context, answer.highWatermark);

@@ -96,7 +96,7 @@ export class LogQueue<V> implements Queue<V> {
     this.name = name;
     this.#context = context;
     this.#source = sourceContext(context, options.source);
-    warnOfFurtherPartitions(this.#source);
+    warnOfFurtherPartitions(this.#source, "reads");
     this.#options = { ...options };
     this.#workersOfClient = workersOfClient;
   }
@@ -142,7 +142,8 @@ export class LogQueue<V> implements Queue<V> {
 
   #deadLetterLog(name: string | undefined): ClientContext | undefined {
     if (name === undefined) return undefined;
-    if (name !== this.#source.binding.name) return this.#context.forLog(name);
+    const log = this.#context.forLog(name);
+    if (log.binding.name !== this.#source.binding.name) return log;
     throw invalid(
       `deadLetters is ${name}, the log from which the queue takes its jobs`,
       "give another log: in this one, each dead letter would be a new job",

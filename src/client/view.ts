@@ -13,11 +13,13 @@ import {
 } from "./calls.ts";
 import { CONDITION_OPTIONS, type ConditionOptions } from "./conditions.ts";
 import { DELAY_OPTIONS, type DelayOptions } from "./delays.ts";
+import { type OfTopic, warnOfFurtherPartitions } from "./further-partitions.ts";
 import { LinearizableGets } from "./get-stream.ts";
 import type { Names } from "./mistakes.ts";
 import type { Producer } from "./producer.ts";
 import { type Codec, codecs, decode } from "./record.ts";
 import { type InnerTailOptions, TailIterator } from "./tail.ts";
+import { TopicDeletions } from "./topic-deletions.ts";
 import { refuseOtherLog } from "./log-option.ts";
 import {
   CONSISTENCIES,
@@ -109,7 +111,11 @@ export interface View<V = Uint8Array> extends AsyncDisposable {
   /** Works like {@link get}, but also returns the offset of the value. */
   entry(key: string, options?: GetOptions): Promise<Entry<V> | undefined>;
   put(key: string, value: V, options?: ChangeOptions): Promise<AppendAck>;
-  del(key: string, options?: ChangeOptions): Promise<AppendAck>;
+  /**
+   * Appends a tombstone. In a topic, it also deletes the key in each further partition that has it,
+   * unless the call has a condition.
+   */
+  del(key: string, options?: ChangeOptions): Promise<OfTopic<AppendAck>>;
   /**
    * Yields all existing keys, in the order in which their values were written. A key that changes
    * meanwhile may appear again with its newer value. The log must be compacted.
@@ -140,16 +146,21 @@ export class KeyValueView<V> implements View<V> {
   readonly #prefix: string;
   readonly #linearizable: LinearizableGets;
   readonly #newProducer: () => Producer<V>;
+  readonly #writers: Set<{ close(): Promise<void> }>;
   readonly #closing = new AbortController();
   /** The producer is created on first use, so that reading does not need the right to append. */
   #producer: Producer<V> | undefined;
+  #deletions: TopicDeletions | undefined;
   #position: number | undefined;
 
+  /** @param writers what the client flushes before it closes */
   constructor(
     context: ClientContext,
     { codec = codecs.bytes as unknown as Codec<V>, prefix = "" }: ViewOptions<V>,
     newProducer: (codec: Codec<V>) => Producer<V>,
+    writers = new Set<{ close(): Promise<void> }>(),
   ) {
+    this.#writers = writers;
     this.#context = context;
     this.#codec = codec;
     this.#prefix = prefix;
@@ -178,11 +189,21 @@ export class KeyValueView<V> implements View<V> {
       throw new LogError("INVALID_ARGUMENT", `the value of ${JSON.stringify(key)} is null`, {
         hint: "del deletes a key",
       });
+    warnOfFurtherPartitions(this.#context, "writes to");
     return this.#append(key, value, options);
   }
 
-  async del(key: string, options?: ChangeOptions): Promise<AppendAck> {
-    return this.#append(key, null, options);
+  async del(key: string, options?: ChangeOptions): Promise<OfTopic<AppendAck>> {
+    const first = this.#append(key, null, options);
+    if (!this.#context.binding.meansTopic) return first;
+    const { expect, ifOffset, ...others } = options ?? {};
+    if ([ifOffset, expect?.nextOffset, expect?.lastKeyOffset].some((one) => one !== undefined)) {
+      warnOfFurtherPartitions(this.#context, "writes to");
+      return first;
+    }
+    this.#deletions ??= new TopicDeletions(this.#context, CHANGE_CALL);
+    this.#writers.add(this.#deletions);
+    return this.#deletions.follow(first, key, others);
   }
 
   async *entries(
@@ -253,6 +274,9 @@ export class KeyValueView<V> implements View<V> {
     this.#closing.abort(new LogError("CLOSED", "the view is closed"));
     this.#linearizable.close();
     await this.#producer?.close();
+    if (this.#deletions === undefined) return;
+    await this.#deletions.close();
+    this.#writers.delete(this.#deletions);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -261,6 +285,7 @@ export class KeyValueView<V> implements View<V> {
 
   async #ask(key: string, options: GetOptions): Promise<GetResponse> {
     refuseOtherLog(options, this.#context.binding.name);
+    warnOfFurtherPartitions(this.#context, "reads");
     const { consistency, ...limits } = options;
     const request = {
       key: Buffer.from(key),
@@ -281,6 +306,7 @@ export class KeyValueView<V> implements View<V> {
 
   #tail(prefix: string, options: InnerTailOptions<V>): TailIterator<V> {
     refuseOtherLog(options, this.#context.binding.name);
+    warnOfFurtherPartitions(this.#context, "reads");
     const keyPrefix = this.#own(prefix);
     const codec = this.#codec;
     return new TailIterator<V>(this.#context, { ...options, codec, keyPrefix, textKeysOnly: true });

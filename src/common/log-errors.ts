@@ -55,3 +55,10 @@ export function unknownQueue(name: string, guess?: string): LogError {
     hint: `${meant}\`balsa queue list\` shows the queues`,
   });
 }
+
+export function noOwnSettings(partition: string): LogError {
+  const { topic } = partitionOf(partition);
+  return new LogError("INVALID_ARGUMENT", `the partition ${partition} has no settings of its own`, {
+    hint: `change those of the log ${topic}, which all its partitions follow`,
+  });
+}

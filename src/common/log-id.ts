@@ -1,6 +1,6 @@
 import { LogError } from "./errors.ts";
 import { MAX_EARLY_LOG_NAME_LENGTH, MAX_LOG_NAME_LENGTH } from "./limits.ts";
-import { partitionOf } from "./partition-name.ts";
+import { namesOnePartition, partitionOf, storedName } from "./partition-name.ts";
 import { type Random, randomHex } from "./ports.ts";
 
 /**
@@ -70,9 +70,13 @@ export function isEarlyLogName(name: string): boolean {
   return name.length <= MAX_EARLY_LOG_NAME_LENGTH && EARLY_LOG_NAME.test(name);
 }
 
-/** @throws LogError INVALID_ARGUMENT */
+/**
+ * Returns the stored name of the log that a user means, who may write `orders@0` for `orders`.
+ * @throws LogError INVALID_ARGUMENT
+ */
 export function checkLogName(name: unknown): string {
-  if (isLogName(name)) return name;
+  const stored = typeof name === "string" ? storedName(name) : name;
+  if (isLogName(stored)) return stored;
   if (typeof name !== "string")
     throw new LogError(
       "INVALID_ARGUMENT",
@@ -90,7 +94,7 @@ export function checkLogName(name: unknown): string {
 /** @throws LogError INVALID_ARGUMENT */
 export function checkTopicName(name: unknown): string {
   const { partition, topic } = partitionOf(checkLogName(name));
-  if (partition === 0) return topic;
+  if (!namesOnePartition(String(name))) return topic;
   const message = `partition ${partition} of the log ${topic} cannot be created or deleted alone`;
   throw new LogError("INVALID_ARGUMENT", message, {
     hint: `the name ${topic} stands for all its partitions`,

@@ -12,6 +12,25 @@ export function partitionName(topic: string, partition: number): string {
   return partition === 0 ? topic : `${topic}${SEPARATOR}${partition}`;
 }
 
+/** The name `orders` may stand for a whole topic. With this end, it means partition 0 alone. */
+const FIRST_ALONE = `${SEPARATOR}0`;
+
+/** Returns the name that means only this log, and never its whole topic. */
+export function exactName(logName: string): string {
+  return logName.includes(SEPARATOR) ? logName : `${logName}${FIRST_ALONE}`;
+}
+
+/** Returns the name under which the cluster stores a log: `orders` for `orders@0`. */
+export function storedName(given: string): string {
+  const isFirstAlone = given.indexOf(SEPARATOR) + FIRST_ALONE.length === given.length;
+  return isFirstAlone && given.endsWith(FIRST_ALONE) ? given.slice(0, -FIRST_ALONE.length) : given;
+}
+
+/** Whether a name that a user has given means one partition, as `orders@0` and `orders@2` do. */
+export function namesOnePartition(given: string): boolean {
+  return given.includes(SEPARATOR);
+}
+
 /** Splits a valid log name. */
 export function partitionOf(logName: string): PartitionRef {
   const at = logName.indexOf(SEPARATOR);
@@ -30,12 +49,15 @@ export function partitionsOf<Log extends { readonly name: string }>(
     .sort((one, other) => partitionOf(one.name).partition - partitionOf(other.name).partition);
 }
 
-/** Returns the warning for a reader of partition 0, which follows the name of the log. */
-export function readsOnlyFirst(topic: string, partitions: number): string {
+/** What a call does with a partition. */
+export type PartitionUse = "reads" | "writes to" | "concerns";
+
+/** Returns the warning for a call that uses only partition 0. It follows the name of the log. */
+export function usesOnlyFirst(topic: string, partitions: number, use: PartitionUse): string {
   const last = partitionName(topic, partitions - 1);
   const others = partitions === 2 ? `log ${last}` : `logs ${partitionName(topic, 1)} to ${last}`;
   return (
-    `has ${partitions} partitions, and this reads only the first. ` +
+    `has ${partitions} partitions, and this ${use} only the first (${exactName(topic)}). ` +
     `The other records are in the ${others}.`
   );
 }

@@ -67,5 +67,6 @@ export function settingsOf(given: TransportOptions | undefined): TransportSettin
       `give a number from 0 to ${MAX_FLUSH_TIMEOUT_MS}; pino does not wait much longer at the exit`,
     );
   const client = { endpoints: readEndpoints(options.endpoints), tls, token, clusterId };
-  return { client, log: checkLogName(log), keyField, maxBufferedBytes, flushTimeoutMs };
+  checkLogName(log);
+  return { client, log, keyField, maxBufferedBytes, flushTimeoutMs };
 }

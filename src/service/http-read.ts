@@ -1,7 +1,5 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { LogError } from "../common/errors.ts";
-import { isDefaultLog } from "../common/log-id.ts";
-import { partitionOf, readsOnlyFirst } from "../common/partition-name.ts";
 import { Scope } from "../common/scope.ts";
 import type { Consistency } from "../runtime/replica/reads/read-api.ts";
 import type { ServerCall } from "../wire/call-network.ts";
@@ -11,9 +9,9 @@ import type { ServiceContext } from "./context.ts";
 import { acceptsEvents, ignoredBody, meetsConditions } from "./http-headers.ts";
 import { RecordOutput, SAFE_HEADERS } from "./http-output.ts";
 import { type Query, queryOf } from "./http-query.ts";
+import { otherPartitions } from "./http-url.ts";
 import { getKey } from "./keys.ts";
 import { lastOfKey } from "./last-of-key.ts";
-import { countPartitions } from "./logs.ts";
 import { tailMessages } from "./tail.ts";
 
 /** The bytes of records that are converted to text in one step. */
@@ -33,14 +31,6 @@ export function serveRead(
   response: ServerResponse,
 ): Promise<void> {
   return new HttpRead(context, request, response).serve();
-}
-
-/** Returns a warning for a reader of partition 0, because it may expect the whole topic. */
-async function unreadPartitions({ log, node }: ServiceContext): Promise<string | undefined> {
-  if (isDefaultLog(log) || partitionOf(log.name).partition > 0) return undefined;
-  const partitions = await countPartitions(node, log.name);
-  if (partitions <= 1) return undefined;
-  return `the log ${log.name} ${readsOnlyFirst(log.name, partitions)}`;
 }
 
 /** Where a read begins. It sends the records in `first`, and then those from `from` on. */
@@ -85,7 +75,7 @@ class HttpRead {
   async serve(): Promise<void> {
     const { calls, clock, scheduler } = this.#context;
     const { consistency, isResumed, warning } = this.#query;
-    const unread = await unreadPartitions(this.#context);
+    const unread = await otherPartitions(this.#context, this.#request.url, "reads");
     const ignored = ignoredBody(this.#request.headers);
     const warnings = [ignored, warning, unread].filter(Boolean).join("; ");
     if (warnings !== "") this.#response.setHeader("balsa-warning", warnings);

@@ -37,6 +37,7 @@ import { appendQueryOf, queryOf } from "./http-query.ts";
 import { serveRead } from "./http-read.ts";
 import { Relay, RELAYED } from "./http-relay.ts";
 import { type AppendHandlers, Upload } from "./http-upload.ts";
+import { otherPartitions } from "./http-url.ts";
 import { idOfLog } from "./logs.ts";
 import type { ServedLogs } from "./served-logs.ts";
 
@@ -128,14 +129,6 @@ const HINTS: Partial<Readonly<Record<ErrorCode, string>>> = {
   NOT_LEADER: "`balsa status` shows the leader: send it there",
   NO_QUORUM: "a majority of the nodes must be up: `balsa status`",
 };
-
-const RECORDS_PATH = /^(?:\/logs\/([^/?]*))?\/records(?:\?|$)/;
-
-/** Returns the name of the log in a records URL, or undefined for any other URL. */
-export function logOfUrl(url = ""): string | undefined {
-  const found = RECORDS_PATH.exec(url);
-  return found === null ? undefined : (found[1] ?? DEFAULT_LOG_NAME);
-}
 
 /** Serves `/records` and `/logs/NAME/records`: appends with POST, reads and tails with GET. */
 export class HttpRecords {
@@ -276,6 +269,8 @@ export class HttpRecords {
 
   async #append(exchange: Exchange, context: ServiceContext, upload: Upload): Promise<void> {
     const { request, response } = exchange;
+    const warning = await otherPartitions(context, request.url, "writes to");
+    if (warning !== undefined) response.setHeader("balsa-warning", warning);
     const leaderId = leaderIn(context.log.status());
     if (leaderId !== undefined && leaderId !== context.log.nodeId) {
       const mayRelay = exchange.isRelayable === true && !(RELAYED in request.headers);

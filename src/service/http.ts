@@ -11,7 +11,8 @@ import { Port } from "../wire/ports/port.ts";
 import { type Connection, type ConnectionLimits, Connections } from "../wire/ports/connections.ts";
 import type { TlsCredentials } from "../wire/tls/tls.ts";
 import { TlsServer } from "../wire/tls/tls-server.ts";
-import { HttpRecords, type LogHandlers, logOfUrl } from "./http-records.ts";
+import { HttpRecords, type LogHandlers } from "./http-records.ts";
+import { logOfUrl } from "./http-url.ts";
 import { measureForMetrics } from "./group-lags.ts";
 import { METRICS_CONTENT_TYPE, metricsText } from "./metrics-text.ts";
 

@@ -96,11 +96,12 @@ export async function namedLogs(
  */
 export async function idOfLog(
   node: NodeApi,
-  name: string,
+  given: string,
   consistency: CatalogueConsistency,
   caller: Caller,
 ): Promise<LogId> {
-  if (checkLogName(name) === DEFAULT_LOG.name) return DEFAULT_LOG.id;
+  const name = checkLogName(given);
+  if (name === DEFAULT_LOG.name) return DEFAULT_LOG.id;
   if (!may(caller, "any", name)) throw denied("any", name);
   const logs = await namedLogs(node, consistency).catch((thrown: unknown) => {
     throw unconfirmedLog(name, LogError.from(thrown));

@@ -1,5 +1,6 @@
 /** Changes the settings of a log with all its partitions, for both ports. */
 import { LogError } from "../common/errors.ts";
+import { noOwnSettings } from "../common/log-errors.ts";
 import { partitionOf, partitionsOf } from "../common/partition-name.ts";
 import { sleep } from "../common/scope.ts";
 import type { LogApi, NodeApi } from "../runtime/node-api.ts";
@@ -17,11 +18,7 @@ export async function changeTopicSettings(
   { clock, log, node, scheduler }: ServiceContext,
   changes: Partial<LogSettings>,
 ): Promise<LogSettings> {
-  const { partition, topic } = partitionOf(log.name);
-  if (partition > 0)
-    throw new LogError("INVALID_ARGUMENT", `the partition ${log.name} has no settings of its own`, {
-      hint: `change those of the log ${topic}, which all its partitions follow`,
-    });
+  if (partitionOf(log.name).partition > 0) throw noOwnSettings(log.name);
   const { maintenance, proposals } = log.replica();
   if (proposals.open) checkPartitions(node, log, changes);
   const changed = await maintenance.changeSettings(changes);

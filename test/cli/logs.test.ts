@@ -151,11 +151,13 @@ describe("HTTP", () => {
       const answer = await fetch(urlOf("n2", `/logs/${log}/records`), { method: "HEAD" });
       return answer.ok ? answer.headers.get("balsa-warning") : `status ${answer.status}`;
     };
-    for (const log of ["clicks@2", "web", "default"])
+    for (const log of ["clicks@0", "clicks@2", "clicks%402", "web", "default"])
       await eventually(`a read of ${log}`, async () => (await warningOf(log)) === null);
     await eventually("a warning", async () =>
       /only the first.* clicks@1 to clicks@2/.test((await warningOf("clicks")) ?? ""),
     );
+    const written = await fetch(urlOf("n2", "/logs/clicks/records"), { method: "POST", body: "a" });
+    expect(written.headers.get("balsa-warning")).toContain("writes to only the first");
     expect((await run("log delete clicks --yes")).code).toBe(0);
   });
 

@@ -54,6 +54,31 @@ describe("a log with partitions, whose name begins with a dash", () => {
     expect(await run(advice)).toBe("g continues at offset 1 of -t@2\n");
   });
 
+  it("says when a command uses only partition 0, unless the command names it", async () => {
+    for (const line of ["status", "producer list", "leader prefer --none"])
+      expect(await run(`${line} --log=-t`)).toContain("only the first (-t@0)");
+    expect(await run("tail --log=-t@0 -e")).toBe("a\n");
+    expect(await run("wait --for healthy --log=-t")).toMatch(/^healthy: [^\n]*\n$/);
+  });
+
+  it("names the partitions in which a Kafka group has no position", async () => {
+    const moved = await run("group seek h --kafka --log=-t@0 --to 0");
+    expect(moved).toBe("h continues at offset 0 of -t@0\n");
+    expect(await run("group list --log=-t")).toContain("h has no position in -t@1, -t@2, so");
+  });
+
+  it("loses a deleted key in every partition", async () => {
+    await run("log create people cleanup.policy=compact --partitions 3");
+    await run("kv put --log people@2 u7 secret");
+    expect(await run("kv del --log people u7")).toBe(
+      "offset 0\nalso deleted in people@2, at offset 1\n",
+    );
+    expect(await run("snapshot trigger --log people")).toMatch(
+      /^people@0: took a .*\npeople@1: took no .*\npeople@2: took a /s,
+    );
+    expect(await run("tail --log people@2 -o start -e")).not.toContain("secret");
+  });
+
   it("is deleted only as a whole", async () => {
     expect(await run("log delete --yes -- -t@1", 3)).toContain("alone");
     expect(await run("log delete --yes -- -t")).toContain("deleted all 3 partitions of the log -t");

@@ -1,6 +1,7 @@
 import { LogError } from "../../common/errors.ts";
 import { logSuffix, messageAbout } from "../../common/log-hints.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+import { exactName, storedName } from "../../common/partition-name.ts";
 import { topicOf } from "../../common/topics.ts";
 import type { Flags } from "../command.ts";
 import { EXIT, type FailureReport, invalidValue } from "../failure.ts";
@@ -21,7 +22,18 @@ export interface LogArguments {
  * Returns the log name from `--log`, or else from `BALSA_LOG`. It may name the default log.
  * @throws Failure if the name is not a valid log name
  */
-export function chosenLog({ log }: LogArguments): string | undefined {
+export function chosenLog(args: LogArguments): string | undefined {
+  const name = givenLog(args);
+  return name && storedName(name);
+}
+
+/** Returns the arguments for the calls that a command about a whole topic makes in partition 0. */
+export function inOnePartition<Arguments extends LogArguments>(args: Arguments): Arguments {
+  return { ...args, log: exactName(chosenLog(args) ?? DEFAULT_LOG_NAME) };
+}
+
+/** Works like {@link chosenLog}, but keeps `orders@0`, which means partition 0 alone. */
+export function givenLog({ log }: LogArguments): string | undefined {
   const name = log ?? (process.env["BALSA_LOG"] || undefined);
   return name === undefined ? name : logNameIn(log === undefined ? "BALSA_LOG" : "--log", name);
 }
@@ -29,7 +41,8 @@ export function chosenLog({ log }: LogArguments): string | undefined {
 /** @throws Failure if the name is not a valid log name */
 export function logNameIn(source: string, name: string): string {
   try {
-    return checkLogName(name);
+    checkLogName(name);
+    return name;
   } catch (thrown) {
     const { hint, message } = LogError.from(thrown);
     throw invalidValue(source, message, hint);

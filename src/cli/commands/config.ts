@@ -18,6 +18,7 @@ import {
 } from "../settings/settings-text.ts";
 import { confirm, say } from "../output/terminal.ts";
 import { topicOf } from "../../common/topics.ts";
+import { exactName } from "../../common/partition-name.ts";
 
 export const print = defineCommand({
   details:
@@ -134,7 +135,7 @@ async function confirmDeletions(
   const isOne = partitions.length <= 1;
   const deletions = new Set<string>();
   let offsets = 0;
-  for (const one of isOne ? [log] : partitions.map(({ name }) => client.log(name))) {
+  for (const one of isOne ? [log] : partitions.map(({ name }) => client.log(exactName(name)))) {
     // An interrupted change may have left the partitions with different settings.
     const current = await one.admin.settings();
     const own = deletionsBy(current, { ...current, ...wanted });

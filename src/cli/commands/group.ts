@@ -3,13 +3,19 @@ import { logFlags, partitionsIn, withLog } from "../connection/cluster-logs.ts";
 import { badUsage, defineCommand } from "../command.ts";
 import { mentionOtherLogs } from "../connection/log-readers.ts";
 import { invalidValue } from "../failure.ts";
-import { chosenLog, type LogArguments, logNameIn } from "../arguments/log-flag.ts";
 import {
+  chosenLog,
+  givenLog,
+  inOnePartition,
+  type LogArguments,
+  logNameIn,
+} from "../arguments/log-flag.ts";
+import {
+  askGroups,
   checkOnlyTopic,
   isKafkaGroup,
   joinedPosition,
   type ListedGroup,
-  listGroups,
   onlyTopic,
   positionsMeant,
   topicKeyOf,
@@ -23,6 +29,7 @@ import {
 import { grouped } from "../output/numbers.ts";
 import { type Column, asTable, printJoined, printObject } from "../output/output.ts";
 import { LogError } from "../../common/errors.ts";
+import { exactName } from "../../common/partition-name.ts";
 import { printable } from "../../common/printable.ts";
 import { gatherBy, namesText, type Some, topicOf } from "../../common/topics.ts";
 import { lagAgeText, lagText, membersText, sourceText } from "../../wire/answers/group-position.ts";
@@ -95,8 +102,9 @@ export const list = defineCommand({
   flags: logFlags,
   examples: [["group list", "position, lag and members of every group"]],
   async run(args) {
-    const groups = await withLog(args, listGroups);
+    const { groups, notes } = await askGroups(args);
     await printJoined(args.writeOut, groups, topicKeyOf, columnsFor);
+    for (const note of notes) say(`balsa: ${note}`);
     if (groups.length === 0) await mentionOtherLogs("group", chosenLog(args), args);
     for (const positions of gatherBy(groups, topicKeyOf)) {
       const group = joinedPosition(positions);
@@ -118,7 +126,8 @@ export const describe = defineCommand({
   flags: { ...kafkaFlag, ...logFlags },
   examples: [["group describe billing", "its position, and how much is left"]],
   async run(args) {
-    const named = (await withLog(args, listGroups)).filter(({ name }) => name === args.group);
+    const { groups: named, notes } = await askGroups(args, args.group);
+    for (const note of notes) say(`balsa: ${note}`);
     const own = args.kafka ? undefined : named.find(({ kafka }) => !kafka);
     const positions = own ? ([own] as const) : positionsMeant(named, chosenLog(args));
     if (positions === undefined) {
@@ -167,7 +176,7 @@ export const seek = defineCommand({
     "Its members begin again there. Records may be processed twice, or not at all: that is what\n" +
     "this command is for. A group that is new is made.\n" +
     "A Kafka group moves in all partitions of its only topic, or of --topic. With --log it\n" +
-    "moves in one partition: `orders` is partition 0, and `orders@2` is partition 2.",
+    "moves in one partition: `orders@0` is partition 0, and `orders@2` is partition 2.",
   positionals: groupPositional,
   flags: {
     to: {
@@ -197,16 +206,17 @@ export const seek = defineCommand({
         "--topic means all partitions, but --log and --source mean one",
         "give only one of them",
       );
-    await withLog(args, async (log, client) => {
+    const kafka = args.kafka || args.topic !== undefined;
+    await withLog(kafka ? inOnePartition(args) : args, async (log, client) => {
       // Ask before the seek, so that a failure of these calls cannot hide a successful seek.
       const { group } = args;
-      const kafka = args.kafka || args.topic !== undefined;
       const isOffset = typeof from === "object" && "offset" in from;
       const name = printable(group);
-      for (const source of kafka ? await partitionsToSeek(client, args, isOffset) : [args.source]) {
+      for (const given of kafka ? await partitionsToSeek(client, args, isOffset) : [args.source]) {
+        const source = kafka && given !== undefined ? exactName(given) : given;
         const end = isOffset ? await endOfSource(client, log, { group, source }) : Infinity;
         const nextOffset = await log.admin.seekGroup(group, from, { source, kafka });
-        say(`${name} continues at offset ${nextOffset}${kafka ? ` of ${source}` : ""}`);
+        say(`${name} continues at offset ${nextOffset}${kafka ? ` of ${given}` : ""}`);
         if (nextOffset > end)
           say(
             `warning: the log ends at offset ${end}, so ${name} will skip the next ` +
@@ -231,7 +241,7 @@ async function partitionsToSeek(
   args: SeekArguments,
   isOffset: boolean,
 ): Promise<readonly string[]> {
-  const single = args.topic === undefined ? (args.source ?? chosenLog(args)) : undefined;
+  const single = args.topic === undefined ? (args.source ?? givenLog(args)) : undefined;
   const name = args.topic ?? single ?? (await onlyTopic(client, args.group));
   const all = (await partitionsIn(client, name)).map((log) => log.name);
   if (all.length <= 1 || name !== topicOf(name)) return [name];
@@ -244,7 +254,7 @@ async function partitionsToSeek(
   throw invalidValue(
     "--to",
     `${has}, and an offset belongs to one`,
-    `name it with --log: ${namesText(all)}`,
+    `name it with --log: ${namesText(all.map(exactName))}`,
   );
 }
 
@@ -274,7 +284,7 @@ export const remove = defineCommand({
   async run(args) {
     const { group, kafka } = args;
     await withLog(args, async (log, client) => {
-      if (kafka) await checkOnlyTopic(client, group, log.name);
+      if (kafka) await checkOnlyTopic(client, group, givenLog(args) ?? log.name);
       try {
         await log.admin.forgetName(kafka ? "kafkaGroup" : "group", group);
       } catch (thrown) {

@@ -70,7 +70,9 @@ export const del = defineCommand({
   details:
     "Deleting a key that does not exist is not an error. Its earlier values stay in the log\n" +
     "until a compaction removes them; max.compaction.lag.ms sets a deadline for that. A log\n" +
-    "with key.index is never compacted, so the history of the key stays.",
+    "with key.index is never compacted, so the history of the key stays.\n" +
+    "In a topic, the key is deleted in partition 0 and in each other partition that has it.\n" +
+    "--if-offset, or a name such as orders@0, means one partition.",
   positionals: { key },
   flags: changeFlags,
   examples: [["kv del svc/api", "the key is gone"]],
@@ -80,6 +82,8 @@ export const del = defineCommand({
       await using view = log.view();
       const ack = await view.del(key, onlyIf(ifOffset));
       await printObject(writeOut, ack, offsetText(writeOut, ack.offset));
+      for (const { log: name, offset } of ack.partitions?.slice(1) ?? [])
+        say(`also deleted in ${name}, at offset ${offset}`);
       // The key is deleted, so the command succeeds even if the settings cannot be read.
       const settings = await log.admin.settings().catch(() => undefined);
       if (settings?.keyIndex === true) say(HISTORY_STAYS);

@@ -39,7 +39,7 @@ export const repair = defineCommand({
   ],
   async run({ dir, apply, log, writeOut }) {
     await requireDataDirectory(dir);
-    const only = log === undefined ? undefined : (await logsIn(dir, log))[0]?.path;
+    const only = log === undefined ? undefined : (await logsIn(dir, log)).map(({ path }) => path);
     const all = apply
       ? await repairDataDirectory(nodeFileSystem, dir, { apply, only })
       : await findOnly(dir, only);
@@ -110,7 +110,10 @@ export async function requireDataDirectory(path: string): Promise<void> {
  * Finds corruption without repairing it. It takes the lock, because the unfinished writes of a
  * running node would look like corruption.
  */
-async function findOnly(path: string, only: string | undefined): Promise<readonly RepairFinding[]> {
+async function findOnly(
+  path: string,
+  only: readonly string[] | undefined,
+): Promise<readonly RepairFinding[]> {
   const names = await nodeFileSystem.list(path);
   // `repairDataDirectory` reports a missing directory.
   const lock = names === undefined ? undefined : await nodeFileSystem.lock(path);

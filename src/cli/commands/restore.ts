@@ -1,6 +1,7 @@
 import { DEFAULT_LOG_NAME, isDefaultLog, type NamedLog } from "../../common/log-id.ts";
 import { systemRandom } from "../../common/system-ports.ts";
 import { logsOfTopic, namesText } from "../../common/topics.ts";
+import { storedName } from "../../common/partition-name.ts";
 import { InvalidValue, parseName, parsePath } from "../../runtime/config/quantity.ts";
 import { firstOffsetOf, isCompacted } from "../../runtime/restore/best-copy.ts";
 import { restoreBackup, type Restored } from "../../runtime/restore/restore-backup.ts";
@@ -56,7 +57,8 @@ export const restore = defineCommand({
     ["restore /mnt/backup/orders --data-dir data --to @2026-01-31T12:00:00Z", "as it was then"],
     ["restore /mnt/backup/orders --data-dir data --to '2 hours ago'", "the same from now"],
   ],
-  async run({ folder, dataDir, nodes, backup: id, to, log, keepAll, dryRun, writeOut }) {
+  async run({ folder, dataDir, nodes, backup: id, to, log: given, keepAll, dryRun, writeOut }) {
+    const log = given && storedName(given);
     const { backups: all, corrupt } = await listBackups(nodeFileSystem, folder);
     for (const { path, what } of corrupt) say(`${path}: ${what}; this backup is not used`);
     if (all.length === 0) throw noBackup(folder);

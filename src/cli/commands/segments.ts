@@ -6,7 +6,7 @@ import { invalidValue } from "../failure.ts";
 import { sizeText } from "../../common/event-text.ts";
 import { neededKeys } from "../directories/needed-keys.ts";
 import { counted, grouped } from "../output/numbers.ts";
-import { type Column, printObject, printRows } from "../output/output.ts";
+import { type Column, printObject, printOfTopic, printRows } from "../output/output.ts";
 import {
   deletionText,
   findSegments,
@@ -225,12 +225,15 @@ export const trim = defineCommand({
 });
 
 export const roll = defineCommand({
-  details: "Does nothing while the active segment holds no record.",
+  details:
+    "Does nothing while the active segment holds no record.\n" +
+    "The name of a topic means all its partitions, and orders@0 only the first.",
   flags: logFlags,
   examples: [["segments roll", "the active segment is closed, and sealed soon after"]],
   async run(args) {
-    const { firstIndex } = await withLog(args, ({ admin }) => admin.roll());
-    const text = `the active segment begins at entry ${firstIndex}`;
-    await printObject(args.writeOut, { firstIndex }, text);
+    const rolled = await withLog(args, ({ admin }) => admin.roll());
+    const textOf = ({ firstIndex }: typeof rolled) =>
+      `the active segment begins at entry ${firstIndex}`;
+    await printOfTopic(args.writeOut, rolled, textOf);
   },
 });

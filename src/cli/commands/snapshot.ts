@@ -14,7 +14,7 @@ import { sizeText } from "../../common/event-text.ts";
 import { parsePath } from "../../runtime/config/quantity.ts";
 import { chosenLog, logFlag } from "../arguments/log-flag.ts";
 import { counted, grouped, transferText } from "../output/numbers.ts";
-import { printObject, printRows, printVerdicts } from "../output/output.ts";
+import { printObject, printOfTopic, printRows, printVerdicts } from "../output/output.ts";
 import { isPath, whereFlag } from "../directories/segment-view.ts";
 import { replacedUpTo, stillKeptText, triggeredText } from "../output/snapshot-text.ts";
 import { SETTING_NAMES, valueText } from "../settings/settings-text.ts";
@@ -25,12 +25,15 @@ export const trigger = defineCommand({
     "Starts a new segment if the active one holds records, waits for the seal, and writes an\n" +
     "entry that names the snapshot to the log. Deletes nothing that the policy keeps.\n" +
     "A compacted log is compacted completely, whatever its strategy and dirty ratio are.\n" +
-    "Waits for the leader's compaction, at most for half of --timeout.",
+    "Waits for the leader's compaction, at most for half of --timeout.\n" +
+    "The name of a topic means all its partitions, and orders@0 only the first.",
   flags: logFlags,
   examples: [["snapshot trigger", "prints what it frees, or why it frees nothing"]],
   async run(args) {
     const taken = await withLog(args, ({ admin }) => admin.triggerSnapshot());
-    await printObject(args.writeOut, taken, namingLog(triggeredText(taken), chosenLog(args)));
+    await printOfTopic(args.writeOut, taken, (one, partition) =>
+      namingLog(triggeredText(one), partition ?? chosenLog(args)),
+    );
   },
 });
 

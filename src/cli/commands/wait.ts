@@ -2,15 +2,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterMember } from "../../client/admin.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, idIfNamed } from "../../common/log-id.ts";
+import { namesOnePartition, partitionsOf } from "../../common/partition-name.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { namingLog } from "../../common/log-hints.ts";
-import { leaderOf } from "../connection/cluster-client.ts";
+import { clientWarnings, leaderOf } from "../connection/cluster-client.ts";
 import { type LogCommandArguments, logFlags, logIdOf } from "../connection/cluster-logs.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
-import { chosenLog } from "../arguments/log-flag.ts";
+import { chosenLog, givenLog, inOnePartition } from "../arguments/log-flag.ts";
 import { askLogsOnNodes } from "../connection/log-statuses.ts";
 import { printObject } from "../output/output.ts";
 import { sayWhileWaiting } from "../output/terminal.ts";
@@ -24,6 +25,7 @@ export const wait = defineCommand({
     "offset=N    the high watermark has reached N: the N records before it are committed\n" +
     "voter=n4    n4 is a member that votes\n" +
     "learner=n4  n4 is a member that does not vote, and has the log\n\n" +
+    "With the name of a topic, leader and healthy cover all its partitions.\n" +
     "Exit code 124 when the time runs out first.",
   flags: {
     for: {
@@ -73,6 +75,7 @@ export const wait = defineCommand({
   },
 });
 
+const NO_LEADER = "no node leads";
 const POLL_MS = 100;
 /** The time limit for one answer, so that a paused node does not use up the whole timeout. */
 const QUESTION_MS = 2_000;
@@ -114,24 +117,24 @@ async function look(
 ): Promise<Leading | string> {
   const { timeout: timeoutMs } = args;
   try {
-    const id = idIfNamed(await logIdOf(args));
+    const own = typeof condition === "string" ? inOnePartition(args) : args;
+    const id = idIfNamed(await logIdOf(own));
     const nodes = await args.connection.askStatus(endpoints, timeoutMs, id);
     const leader = leaderOf(nodes);
-    const stopped = whyStopped(condition === "healthy" || leader === undefined ? nodes : [leader]);
-    if (leader === undefined || stopped !== undefined) return stopped ?? "no node leads";
-    const unhealthy = condition === "healthy" ? whyUnhealthy(nodes, leader) : undefined;
-    if (unhealthy !== undefined) return unhealthy;
-    const isOfAll = condition === "healthy" && chosenLog(args) === undefined;
-    const named = isOfAll ? await whyNamedUnhealthy(nodes, args) : undefined;
+    const unmet = whyUnmet(condition, nodes);
+    if (leader === undefined || unmet !== undefined) return unmet ?? NO_LEADER;
+    const named =
+      typeof condition === "string" ? await whyNotInOthers(condition, nodes, args) : undefined;
     if (named !== undefined) return named;
     const { connect } = await import("../../client/index.ts");
     const retry = { maxElapsedMs: timeoutMs };
+    await clientWarnings();
     await using client = await connect({
       endpoints: [leader.clientAddress],
       retry,
       ...args.connection.identity(),
     });
-    const log = client.log(chosenLog(args) ?? DEFAULT_LOG_NAME, { id });
+    const log = client.log(givenLog(own) ?? DEFAULT_LOG_NAME, { id });
     // This is a linearizable read, which only a ready leader with a majority can answer.
     const { highWatermark } = await log.offsets().catch((thrown: unknown) => {
       // A health check needs no right to read, and every node is known to follow this leader.
@@ -171,24 +174,39 @@ function whyNot(
     : noteOn(found) || "no progress is known";
 }
 
+/** Returns why the nodes of one log lack the leader or the health that the condition needs. */
+function whyUnmet(condition: Condition, nodes: readonly WireNodeStatus[]): string | undefined {
+  const leader = leaderOf(nodes);
+  if (leader === undefined) return whyStopped(nodes) ?? NO_LEADER;
+  if (condition !== "healthy") return whyStopped([leader]);
+  return whyStopped(nodes) ?? whyUnhealthy(nodes, leader);
+}
+
 function whyStopped(nodes: readonly WireNodeStatus[]): string | undefined {
   const stopped = nodes.find(({ corruption }) => corruption?.stopsLog === true);
   return stopped && `${stopped.nodeId}: ${stopped.waiting}`;
 }
 
 /**
- * Returns why a named log is unhealthy, if one is. A starting node serves the default log before it
- * has opened the others.
+ * Returns why the condition does not hold in another log that the command means: a further
+ * partition, or for `healthy` without a log any named one. A starting node opens these later.
  */
-async function whyNamedUnhealthy(
-  ofDefault: readonly WireNodeStatus[],
-  { connection, timeout }: LogCommandArguments,
+async function whyNotInOthers(
+  condition: "leader" | "healthy",
+  ofFirst: readonly WireNodeStatus[],
+  args: LogCommandArguments,
 ): Promise<string | undefined> {
-  const { failure, logs } = await askLogsOnNodes(connection, ofDefault, timeout);
-  if (failure !== undefined) return `the logs are not known: ${failure}`;
-  for (const { name, nodes } of logs) {
-    const leader = leaderOf(nodes);
-    const why = whyStopped(nodes) ?? (leader ? whyUnhealthy(nodes, leader) : "no node leads");
+  const topic = givenLog(args);
+  const isAlone =
+    topic === undefined
+      ? condition === "leader"
+      : topic === DEFAULT_LOG_NAME || namesOnePartition(topic);
+  if (isAlone) return undefined;
+  const { failure, logs } = await askLogsOnNodes(args.connection, ofFirst, args.timeout);
+  if (failure !== undefined && (condition === "healthy" || logs.length === 0))
+    return `the logs are not known: ${failure}`;
+  for (const { name, nodes } of topic === undefined ? logs : partitionsOf(logs, topic).slice(1)) {
+    const why = whyUnmet(condition, nodes);
     if (why !== undefined) return `log ${name}: ${why}`;
   }
   return undefined;

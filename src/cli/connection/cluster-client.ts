@@ -1,4 +1,5 @@
 import type { Client } from "../../client/index.ts";
+import type { Mistakes } from "../../client/mistakes.ts";
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { parseAddress, parseDurationMs } from "../../runtime/config/quantity.ts";
@@ -43,6 +44,13 @@ export type ClusterArguments = ArgumentsOf<typeof clusterFlags>;
 /** The time that a failed command spends on finding the cause of its failure. */
 const DIAGNOSIS_TIMEOUT_MS = 2_000;
 
+/** Returns the warnings of the client library, which from now on are printed like all others. */
+export async function clientWarnings(): Promise<Mistakes> {
+  const { processMistakes, redirectWarnings } = await import("../../client/client-warnings.ts");
+  redirectWarnings((text) => say(`warning: ${text}`));
+  return processMistakes;
+}
+
 /** Runs `use` with a client, once at least one node of the cluster accepts connections. */
 export async function withClient<T>(
   args: ClusterArguments,
@@ -53,8 +61,7 @@ export async function withClient<T>(
   await requireReachable(endpoints);
   const { connection } = args;
   const { connect } = await import("../../client/index.ts");
-  const { redirectWarnings } = await import("../../client/client-warnings.ts");
-  redirectWarnings((text) => say(`warning: ${text}`));
+  await clientWarnings();
   try {
     const retry = { maxElapsedMs: args.timeout };
     await using client = await connect(

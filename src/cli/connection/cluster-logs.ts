@@ -2,15 +2,25 @@ import type { Client, Log, LogInfo } from "../../client/index.ts";
 import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
+import { namesOnePartition } from "../../common/partition-name.ts";
 import { logsOfTopic } from "../../common/topics.ts";
 import type { CatalogueConsistency } from "../../runtime/node-api.ts";
 import type { Access } from "../../wire/tls/identity.ts";
-import type { ListLogsResponse, WireConsistency } from "../../wire/messages/log-messages.ts";
+import type {
+  ListLogsResponse,
+  ResolveLogResponse,
+  WireConsistency,
+} from "../../wire/messages/log-messages.ts";
 import type { Method } from "../../wire/method.ts";
-import { type ClusterArguments, clusterFlags, withClient } from "./cluster-client.ts";
+import {
+  clientWarnings,
+  type ClusterArguments,
+  clusterFlags,
+  withClient,
+} from "./cluster-client.ts";
 import type { Flags } from "../command.ts";
 import { resolveEndpoints } from "./endpoints.ts";
-import { chosenLog, type LogArguments, logFlag } from "../arguments/log-flag.ts";
+import { chosenLog, givenLog, type LogArguments, logFlag } from "../arguments/log-flag.ts";
 import { outcomesUntil } from "./outcomes.ts";
 import { requireReachable } from "./reachability.ts";
 
@@ -31,7 +41,7 @@ export function withLog<T>(
   const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
   let log: Log | undefined;
   const useLog = async (client: Client): Promise<T> => {
-    log = client.log(name, { id: logIds.get(name) });
+    log = client.log(givenLog(args) ?? name, { id: logIds.get(name) });
     const result = await use(log, client);
     if (log.id !== undefined) logIds.set(name, log.id);
     return result;
@@ -45,20 +55,26 @@ export async function partitionsIn({ logs }: Client, name: string): Promise<read
 }
 
 /**
- * Returns the id of the log that the command line names.
+ * Returns the id of the log that the command line names, and warns if it has further partitions.
  * @throws LogError LOG_NOT_FOUND
  */
 export async function logIdOf(args: LogCommandArguments): Promise<LogId> {
   const { logIds } = args.connection;
   const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
   if (name === DEFAULT_LOG_NAME) return DEFAULT_LOG.id;
-  const id = logIds.get(name) ?? (await askLogId(args, name));
+  const known = logIds.get(name);
+  if (known !== undefined) return known;
+  const { id, partitions = 1 } = await askLog(args, name);
   logIds.set(name, id);
+  if (partitions > 1 && !namesOnePartition(givenLog(args) ?? name)) {
+    const { reportPartitions } = await import("../../client/further-partitions.ts");
+    reportPartitions(await clientWarnings(), name, partitions, "concerns");
+  }
   return id;
 }
 
 /** @throws LogError LOG_NOT_FOUND only if a majority confirms that the log does not exist */
-export async function askLogId(args: Reach, name: string): Promise<LogId> {
+export async function askLog(args: Reach, name: string): Promise<ResolveLogResponse> {
   const { logService } = await import("../../wire/protos.ts");
   const ask = (wanted?: CatalogueConsistency) =>
     askCatalogue(args, logService().ResolveLog, { name }, wanted);
@@ -68,7 +84,7 @@ export async function askLogId(args: Reach, name: string): Promise<LogId> {
     if (LogError.from(thrown).code === "LOG_NOT_FOUND") return ask("linearizable");
     throw thrown;
   });
-  return answer.id;
+  return answer;
 }
 
 /** Returns the credentials for direct calls about the log that the command line names. */

@@ -2,30 +2,97 @@
 // the default log keeps their positions, one for each partition.
 import type { Client, ConsumerGroup, Log } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
+import { namingLog } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { largest } from "../../common/overview.ts";
-import { partitionOf } from "../../common/partition-name.ts";
+import {
+  exactName,
+  namesOnePartition,
+  partitionOf,
+  partitionsOf,
+  storedName,
+} from "../../common/partition-name.ts";
 import { printable } from "../../common/printable.ts";
 import { gatherBy, type Some, topicOf } from "../../common/topics.ts";
 import { sourceText } from "../../wire/answers/group-position.ts";
 import { invalidValue } from "../failure.ts";
 import { say } from "../output/terminal.ts";
+import { givenLog, inOnePartition } from "../arguments/log-flag.ts";
+import { type LogCommandArguments, withLog } from "./cluster-logs.ts";
+import { askAllReaders } from "./log-readers.ts";
 
 /** How long a command about a named log waits for the default log. */
 const PATIENCE_MS = 2000;
 
 export type ListedGroup = ConsumerGroup & { readonly kafka?: true };
 
+/** The groups that a command line means, and sentences about what their rows leave out. */
+interface GroupsMeant {
+  readonly groups: readonly ListedGroup[];
+  readonly notes: readonly string[];
+}
+
+/** @param only the name of the only group to return */
+export function askGroups(args: LogCommandArguments, only?: string): Promise<GroupsMeant> {
+  const given = givenLog(args) ?? DEFAULT_LOG_NAME;
+  const isMeant = ({ name }: { readonly name?: string | undefined }) =>
+    only === undefined || name === only;
+  return withLog(inOnePartition(args), async (log, client) => {
+    const groups = (await listGroups(log, client, given)).filter(isMeant);
+    const isDefault = log.name === DEFAULT_LOG_NAME;
+    if (namesOnePartition(given) || (isDefault && !groups.some(({ kafka }) => kafka)))
+      return { groups, notes: [] };
+    const logs = await client.logs.list({ timeoutMs: PATIENCE_MS }).catch(() => []);
+    const further = new Set(
+      partitionsOf(logs, given)
+        .slice(1)
+        .map(({ name }) => name),
+    );
+    const readers = further.size === 0 ? [] : await askAllReaders(args);
+    const keepers = readers
+      .filter((one) => one.kind === "group" && further.has(one.log.name) && isMeant(one))
+      .map((one) => one.log.name);
+    const elsewhere = [...new Set(keepers)].map(
+      (name) => `${name} stores groups of its own: ${namingLog("`balsa group list`", name)}`,
+    );
+    return { groups, notes: [...missingPositions(groups, logs), ...elsewhere] };
+  });
+}
+
+/** Names the partitions in which a Kafka group has no position, although it reads their topic. */
+function missingPositions(
+  groups: readonly ListedGroup[],
+  logs: readonly { readonly name: string }[],
+): readonly string[] {
+  return gatherBy(groups, topicKeyOf).flatMap((positions) => {
+    const [{ kafka, name, source }] = positions;
+    if (!kafka || name === undefined || !source) return [];
+    const missing = partitionsOf(logs, topicOf(source))
+      .filter((log) => positions.every((one) => one.source !== log.name))
+      .map((log) => exactName(log.name));
+    if (missing.length === 0) return [];
+    const names =
+      missing.length > 3
+        ? `${missing.length} partitions of ${topicOf(source)}`
+        : missing.join(", ");
+    return `${printable(name)} has no position in ${names}, so its lag leaves out those records`;
+  });
+}
+
 /** Lists the groups of a log and the Kafka groups that read it, or for the default log all. */
-export async function listGroups(log: Log, client: Client): Promise<readonly ListedGroup[]> {
+async function listGroups(
+  log: Log,
+  client: Client,
+  given = log.name,
+): Promise<readonly ListedGroup[]> {
   const { groups, kafkaGroups } = await log.admin.names();
-  const ofKafka = log.name === DEFAULT_LOG_NAME ? kafkaGroups : await kafkaReaders(log, client);
+  const ofKafka = log.name === DEFAULT_LOG_NAME ? kafkaGroups : await kafkaReaders(given, client);
   return [...groups, ...ofKafka.map((group) => ({ ...group, kafka: true }) as const)];
 }
 
 /** Whether the position is in this log, or in a further partition of it. */
 function reads({ source }: ConsumerGroup, log: string): boolean {
-  return source === log || topicOf(source ?? "") === log;
+  return exactName(source ?? "") === log || topicOf(source ?? "") === log;
 }
 
 /** Returns the same key for the positions of one Kafka group in one topic. */
@@ -55,10 +122,10 @@ export function joinedPosition(all: Some<ListedGroup>): ListedGroup {
 }
 
 /** A named log can be used without the default log, and without a right to it. */
-async function kafkaReaders(log: Log, client: Client): Promise<readonly ConsumerGroup[]> {
+async function kafkaReaders(log: string, client: Client): Promise<readonly ConsumerGroup[]> {
   try {
     const { kafkaGroups } = await client.admin.names({ timeoutMs: PATIENCE_MS });
-    return kafkaGroups.filter((group) => reads(group, log.name));
+    return kafkaGroups.filter((group) => reads(group, log));
   } catch (thrown) {
     const { code, message } = LogError.from(thrown);
     if (code !== "PERMISSION_DENIED")
@@ -100,7 +167,7 @@ export async function onlyTopic(client: Client, group: string): Promise<string> 
 
 /** @throws Failure if a command about a named log would delete positions in other logs */
 export async function checkOnlyTopic(client: Client, group: string, log: string): Promise<void> {
-  if (log === DEFAULT_LOG_NAME) return;
+  if (storedName(log) === DEFAULT_LOG_NAME) return;
   if ((await positionsOf(client, group)).every((one) => reads(one, log))) return;
   const others = topicOf(log) === log ? "topics" : "logs";
   throw invalidValue(

@@ -1,6 +1,6 @@
 import { dirname } from "node:path";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
-import { partitionsOf } from "../../common/partition-name.ts";
+import { partitionsOf, storedName } from "../../common/partition-name.ts";
 import { namesText } from "../../common/topics.ts";
 import { nameOf } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
@@ -8,7 +8,7 @@ import { losesEntries } from "../../storage/recovery/finding.ts";
 import type { Journals } from "../../storage/recovery/journal-scan.ts";
 import { storedIdentity, storedLogs } from "../../storage/recovery/stored-logs.ts";
 import { invalidValue } from "../failure.ts";
-import { chosenLog, type LogArguments } from "../arguments/log-flag.ts";
+import { givenLog, type LogArguments } from "../arguments/log-flag.ts";
 import { shellWord } from "../output/shell-path.ts";
 import { say } from "../output/terminal.ts";
 
@@ -27,7 +27,7 @@ export const onlyLogFlag = {
 /**
  * Returns the logs of a data directory, the default log first. Any other path is returned as one
  * log.
- * @param only the name of the only log to return. Its further partitions follow it.
+ * @param only the name of the only log to return. The name of a topic means all partitions.
  * @throws Failure if there is no log of that name
  */
 export async function logsIn(path: string, only?: string): Promise<readonly LogPlace[]> {
@@ -37,7 +37,8 @@ export async function logsIn(path: string, only?: string): Promise<readonly LogP
   for (const log of ready)
     all.push({ name: log.identity?.log?.name ?? nameOf(log.path), path: log.path });
   if (only === undefined) return all;
-  if (all.some(({ name }) => name === only)) return partitionsOf(all, only);
+  const named = all.filter(({ name }) => name === storedName(only));
+  if (named.length > 0) return storedName(only) === only ? partitionsOf(all, only) : named;
   const hint = `it has ${namesText(all.map(({ name }) => name))}`;
   throw invalidValue("--log", `${path} has no log ${only}`, hint);
 }
@@ -49,7 +50,7 @@ export async function pathOfLog(path: string, args: LogArguments): Promise<strin
   const identity = await storedIdentity(nodeFileSystem, path);
   const isDataDirectory = identity !== undefined && identity.log === undefined;
   // `BALSA_LOG` says nothing about a file, or about the directory of a log.
-  const name = isDataDirectory ? chosenLog(args) : args.log;
+  const name = isDataDirectory ? givenLog(args) : args.log;
   const [first, ...others] = await logsIn(path, name);
   if (others.length > 0) {
     const names = namesText(others.map((log) => log.name));

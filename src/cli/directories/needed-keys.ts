@@ -1,4 +1,5 @@
 import { DEFAULT_LOG } from "../../common/log-id.ts";
+import { exactName } from "../../common/partition-name.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { Journals } from "../../storage/recovery/journal-scan.ts";
 import { type ClusterArguments, withClient } from "../connection/cluster-client.ts";
@@ -40,7 +41,7 @@ function allOn(member: string | undefined, args: ClusterArguments): Promise<Segm
   return withClient(args, async (client) => {
     const all: Segments = new Map();
     for (const { id, name } of await askEveryLog(args)) {
-      const { admin } = id === DEFAULT_LOG.id ? client : client.log(name, { id });
+      const { admin } = id === DEFAULT_LOG.id ? client : client.log(exactName(name), { id });
       all.set(name, (await admin.segments({ member })).segments);
     }
     return all;

@@ -3,6 +3,7 @@ import type { Admin, ClusterMember } from "../../client/admin.ts";
 import type { Client } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { printable } from "../../common/printable.ts";
+import { exactName } from "../../common/partition-name.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { logsText } from "../health/named-logs.ts";
 import { say } from "../output/terminal.ts";
@@ -32,7 +33,8 @@ export async function untilVoter(client: Client, nodeId: string, timeoutMs: numb
     address = found?.peerAddress || address;
     // The node becomes a voter in the default log first, and then copies the other logs.
     const [log, ...more] = found?.awaitedBy ?? [];
-    const copying = log === undefined ? found : await memberNow(client.log(log).admin, nodeId);
+    const copying =
+      log === undefined ? found : await memberNow(client.log(exactName(log)).admin, nodeId);
     const catchUp = copying?.catchUp;
     const where = log === undefined ? "" : `${logsText([log, ...more])}: `;
     if (found !== undefined) last = `${where}${catchUp ? catchUpText(catchUp) : found.role}`;

@@ -1,6 +1,8 @@
 import { once } from "node:events";
+import type { OfTopic } from "../../client/index.ts";
 import { printable, printableLines } from "../../common/printable.ts";
 import { gatherBy, type Some } from "../../common/topics.ts";
+import { exactName } from "../../common/partition-name.ts";
 
 export const OUTPUT_FORMATS = ["table", "json", "ndjson", "simple"] as const;
 export type OutputFormat = (typeof OUTPUT_FORMATS)[number];
@@ -144,6 +146,23 @@ export async function printObject(
   if (format === "json") return write(`${JSON.stringify(object, undefined, 2)}\n`);
   if (format === "ndjson") return write(`${JSON.stringify(object)}\n`);
   return writeText(text.endsWith("\n") ? text : `${text}\n`);
+}
+
+/**
+ * Prints the result of a change. For a topic, the text has the name of each partition before its
+ * lines.
+ * @param textOf also gets the name of the partition, if there are several
+ */
+export function printOfTopic<Result extends object>(
+  format: OutputFormat,
+  result: OfTopic<Result>,
+  textOf: (result: Result, partition?: string) => string,
+): Promise<void> {
+  const texts = result.partitions?.map((one) => {
+    const name = exactName(one.log);
+    return `${name}: ${textOf(one, name).replaceAll("\n", "\n  ")}`;
+  });
+  return printObject(format, result, texts?.join("\n") ?? textOf(result));
 }
 
 /** Prints lines for people. */

@@ -7,7 +7,7 @@ import type { LiveNode } from "../../view/live-cluster.ts";
 import type { ViewSource } from "../../view/server.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import type { ClusterConnection } from "../connection/cluster-connection.ts";
-import { askLogId } from "../connection/cluster-logs.ts";
+import { askLog } from "../connection/cluster-logs.ts";
 import { observe, type Observed, stoppingCorruptions } from "../health/observed.ts";
 import { connectPage, LiveSource, type LocalProcesses } from "./live-page.ts";
 import { askLogsOnNodes } from "../connection/log-statuses.ts";
@@ -107,10 +107,11 @@ export class LiveLogs implements ViewSource {
   async #lookUp(name: string): Promise<LogId> {
     try {
       const endpoints = (await this.#findNodes()).map(({ address }) => address).join(",");
-      return await askLogId(
+      const { id } = await askLog(
         { connection: this.#connection, endpoints, timeout: ASK_TIMEOUT_MS },
         name,
       );
+      return id;
     } catch (thrown) {
       throw requestErrorOf(thrown);
     }

@@ -5,6 +5,7 @@ import type { Client, Producer } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
 import type { AppendRecord, Query, StructurePicture, Subject } from "../../common/scene.ts";
+import { exactName } from "../../common/partition-name.ts";
 import type { ClusterConnection, IdentityArguments } from "../connection/cluster-connection.ts";
 import { packagePath } from "../../server/package-files.ts";
 import { namedLogPath } from "../../storage/disk/layout.ts";
@@ -204,7 +205,7 @@ export class LiveSource implements ViewSource {
 
   async #connect(nodes: readonly LiveNode[]): Promise<PageClient> {
     const client = await connectPage(this.#connection, nodes, this.#processes);
-    const log = client.log(this.#log?.name ?? DEFAULT_LOG_NAME, { id: this.#log?.id });
+    const log = client.log(exactName(this.#log?.name ?? DEFAULT_LOG_NAME), { id: this.#log?.id });
     log.on("leader", ({ id }) => (this.#leader = id));
     // Each record gets its own entry, so that the user sees them arrive one by one.
     return { client, producer: log.producer({ batchRecords: 1 }) };

@@ -9,6 +9,7 @@ import type {
   ShownQueue,
 } from "../../common/queue-page.ts";
 import { systemClock } from "../../common/system-ports.ts";
+import { exactName } from "../../common/partition-name.ts";
 import { type QueueSource, RequestError } from "../../view/server.ts";
 import { requestErrorOf } from "./request-error.ts";
 
@@ -58,7 +59,7 @@ export class LiveQueues implements QueueSource {
     let client: Client | undefined;
     try {
       client = await this.#client;
-      return await use(client.log(log).admin);
+      return await use(client.log(exactName(log)).admin);
     } catch (thrown) {
       if (client === undefined) this.#client = undefined;
       // The hint may say that a change was perhaps made, and the page shows only messages.

@@ -3,7 +3,7 @@ import { messageAbout } from "../../common/log-hints.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import type { ClusterConnection } from "../connection/cluster-connection.ts";
-import { askLogId } from "../connection/cluster-logs.ts";
+import { askLog } from "../connection/cluster-logs.ts";
 import { connectError } from "../connection/reachability.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { logsText } from "../health/named-logs.ts";
@@ -363,15 +363,19 @@ export class NodeActions {
     return false;
   }
 
+  /** Asks the nodes for the id of a log, and for the number of partitions in its topic. */
+  resolve(log: string): ReturnType<typeof askLog> {
+    const { connection } = this.#supervisor;
+    const endpoints = this.#supervisor.endpoints().join(",");
+    return askLog({ connection, endpoints, timeout: LEADER_PATIENCE_MS }, log);
+  }
+
   /**
    * Returns the leader of a named log, or else of the default log. It waits a while for an election
    * that is in progress.
    */
   async leader(log?: string): Promise<Leader> {
-    const { connection } = this.#supervisor;
-    const endpoints = this.#supervisor.endpoints().join(",");
-    const reach = { connection, endpoints, timeout: LEADER_PATIENCE_MS };
-    const logId = log === undefined ? undefined : await askLogId(reach, log);
+    const logId = log === undefined ? undefined : (await this.resolve(log)).id;
     const deadline = Date.now() + LEADER_PATIENCE_MS;
     while (Date.now() < deadline && !this.#supervisor.isStopping()) {
       const leader = await (logId === undefined ? this.#defaultLeader() : this.#askLeader(logId));

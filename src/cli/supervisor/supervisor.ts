@@ -1,4 +1,5 @@
 import { randomBytes } from "node:crypto";
+import { exactName } from "../../common/partition-name.ts";
 import { deferred } from "../../common/promises.ts";
 import { identify } from "../../storage/node-process-identity.ts";
 import type { ClusterConnection } from "../connection/cluster-connection.ts";
@@ -209,10 +210,12 @@ export class Supervisor {
       return this.#answer([`${name} leads term ${term}`]);
     }
     if (log === undefined) return this.#act(request, requester);
+    const { partitions = 1 } = await this.#actions.resolve(log);
+    const which = partitions > 1 ? `${exactName(log)}, one of ${partitions} partitions` : log;
     const leader = (await this.#actions.select(["leader"], log)).map(({ name }) => name);
     const nodes = request.nodes.flatMap((name) => (name === "leader" ? leader : name));
     const { lines } = await this.#act({ ...request, nodes }, requester);
-    return this.#answer([`found the leader of log ${log}: ${leader.join()}`, ...lines]);
+    return this.#answer([`found the leader of log ${which}: ${leader.join()}`, ...lines]);
   }
 
   /** Serves the requests that act on nodes. */

@@ -29,15 +29,15 @@ export type { RepairFinding, RepairKind } from "./finding.ts";
  * of a pair from the other, rebuilds index entries and footers from frames, and removes files that
  * interrupted work left behind. It never cuts off anything that was acknowledged or is corrupt.
  *
- * Without `apply` it writes nothing and reports what it would do. `only` is the directory of the
- * one log to repair, which may be `path`. If it is omitted, all logs are repaired.
+ * Without `apply` it writes nothing and reports what it would do. `only` has the directories of the
+ * logs to repair, which may include `path`. If it is omitted, all logs are repaired.
  * @returns Each problem and what can repair it. The list is empty if nothing is wrong.
  * @throws FatalError("io") if the path cannot be read, or if `apply` is set while a node uses it
  */
 export async function repairDataDirectory(
   fileSystem: FileSystem,
   path: string,
-  { apply, only }: { readonly apply: boolean; readonly only?: string | undefined },
+  { apply, only }: { readonly apply: boolean; readonly only?: readonly string[] | undefined },
 ): Promise<readonly RepairFinding[]> {
   if ((await fileSystem.list(path)) === undefined) throw ioError("repair", path, "ENOENT");
   const lock = apply ? await fileSystem.lock(path) : undefined;
@@ -47,8 +47,7 @@ export async function repairDataDirectory(
     if (only === undefined) await repairList(repair, logs);
     const all = [path, ...logs.ready.map((log) => log.path)];
     const journals = new Journals(fileSystem);
-    for (const directory of only === undefined ? all : [only])
-      await repairAll(repair, directory, journals);
+    for (const directory of only ?? all) await repairAll(repair, directory, journals);
     return repair.found;
   } finally {
     await lock?.release();

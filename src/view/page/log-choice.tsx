@@ -1,5 +1,7 @@
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+import { exactName, namesOnePartition } from "../../common/partition-name.ts";
 import type { LogSummary } from "../../common/scene.ts";
+import { topicOf } from "../../common/topics.ts";
 import { addressOf, type WideViewName } from "./address.ts";
 import type { Viewer } from "./viewer.ts";
 
@@ -11,6 +13,10 @@ export function LogChoice({ viewer }: { readonly viewer: Viewer }) {
   const logs = source?.logs ?? [];
   if (shown.source !== "live" || (logs.length < 2 && shown.log === undefined)) return null;
   const { log: chosen = DEFAULT_LOG_NAME } = shown;
+  // A view shows one partition, so the menu must not offer the name of a whole topic.
+  const divided = new Set(
+    logs.filter(({ name }) => namesOnePartition(name)).map(({ name }) => topicOf(name)),
+  );
   // The overview is about all logs, so it would not show that another one was chosen.
   const show = (name: string): void =>
     showLog(viewer, name, shown.view === "overview" ? undefined : shown.view);
@@ -21,7 +27,7 @@ export function LogChoice({ viewer }: { readonly viewer: Viewer }) {
         {!logs.some(({ name }) => name === chosen) && <option selected>{chosen}</option>}
         {logs.map((log) => (
           <option key={log.name} value={log.name} selected={log.name === chosen}>
-            {shortened(log.name)}: {stateOf(log)}
+            {shortened(divided.has(log.name) ? exactName(log.name) : log.name)}: {stateOf(log)}
           </option>
         ))}
       </select>

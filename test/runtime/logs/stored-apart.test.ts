@@ -94,7 +94,7 @@ describe("verify and repair", () => {
     cluster.stop();
     const disk = gathered(cluster.simulation.hosts);
     const found = async () => (await verify(disk, "n1")).map(({ kind, file }) => `${kind} ${file}`);
-    const repair = async (only?: string) =>
+    const repair = async (only?: readonly string[]) =>
       (await repairDataDirectory(disk.mount(), "n1", { apply: true, only })).map(
         ({ kind }) => kind,
       );
@@ -111,7 +111,7 @@ describe("verify and repair", () => {
       ...left,
       `damaged n1/logs/${orders.id}/hard-state.1`,
     ]);
-    expect(await repair("n1")).toEqual([]);
+    expect(await repair(["n1"])).toEqual([]);
     expect(await repair()).toEqual(["mend", "peers", "unused", "mend"]);
     expect(await found()).toEqual(left);
   });

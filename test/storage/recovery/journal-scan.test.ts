@@ -93,7 +93,7 @@ describe("the offline tools, on named logs with entries in the shared journal", 
     const absent = { kind: "absent", file: JOURNAL, next: expect.stringContaining("balsa rescue") };
     expect(await verify(disk, orders)).toMatchObject([absent]);
     expect(await verify(disk, "n1")).toMatchObject([absent, ...paths.map(() => absent)]);
-    for (const only of [undefined, orders])
+    for (const only of [undefined, [orders]])
       expect(await repairDataDirectory(disk.mount(), "n1", { apply: false, only })).toMatchObject([
         { kind: "stuck", file: JOURNAL },
       ]);

@@ -1,0 +1,116 @@
+import { copyError, LogError } from "../common/errors.ts";
+import type { AppendAck } from "./append-buffer.ts";
+import { callCluster, type CallOptions, type ClientContext } from "./calls.ts";
+import type { DelayOptions } from "./delays.ts";
+import { allOrFirstError, furtherPartitions, type OfTopic } from "./further-partitions.ts";
+import { LogProducer } from "./producer.ts";
+
+interface Partition {
+  readonly context: ClientContext;
+  readonly producer: LogProducer<Uint8Array>;
+}
+
+/**
+ * Deletes keys in the further partitions of a topic. It looks for a key in each of them, because
+ * Kafka's clients hash keys in different ways, and an extension moves most keys.
+ */
+export class TopicDeletions {
+  readonly #context: ClientContext;
+  readonly #call: string;
+  readonly #partitions = new Map<string, Partition>();
+  readonly #running = new Set<Promise<unknown>>();
+  #lastLookup: Promise<unknown> = Promise.resolve();
+  #nextLookup: Promise<readonly string[]> | undefined;
+
+  /** @param call the name that warnings use for the appends */
+  constructor(context: ClientContext, call: string) {
+    this.#context = context;
+    this.#call = call;
+  }
+
+  /** @param first the deletion in partition 0. If it fails, nothing else is deleted. */
+  follow(
+    first: Promise<AppendAck>,
+    key: string,
+    options: CallOptions & DelayOptions,
+  ): Promise<OfTopic<AppendAck>> {
+    const deletion = this.#follow(first, key, options);
+    const forget = () => this.#running.delete(ended);
+    const ended: Promise<unknown> = deletion.then(forget, forget);
+    this.#running.add(ended);
+    return deletion;
+  }
+
+  /** Waits for the deletions that have begun. */
+  async close(): Promise<void> {
+    await Promise.all(this.#running);
+    await Promise.all([...this.#partitions.values()].map(({ producer }) => producer.close()));
+  }
+
+  async #follow(
+    first: Promise<AppendAck>,
+    key: string,
+    options: CallOptions & DelayOptions,
+  ): Promise<OfTopic<AppendAck>> {
+    const lookup = this.#lookUp();
+    const ack = await first;
+    try {
+      const further = await lookup;
+      if (further.length === 0) return ack;
+      const acks = await allOrFirstError(further.map((log) => this.#deleteIn(log, key, options)));
+      return { ...ack, partitions: [{ log: this.#context.binding.name, ...ack }, ...acks.flat()] };
+    } catch (thrown) {
+      throw copyError(LogError.from(thrown), {
+        outcome: "unknown",
+        hint: "the key is deleted in partition 0, but may remain in others: delete it again",
+      });
+    }
+  }
+
+  /** Deletions share a lookup, but only one that begins after them. */
+  #lookUp(): Promise<readonly string[]> {
+    if (this.#nextLookup !== undefined) return this.#nextLookup;
+    const lookup = this.#lastLookup.then(() => {
+      this.#nextLookup = undefined;
+      return furtherPartitions(this.#context);
+    });
+    this.#lastLookup = lookup.catch(() => undefined);
+    return (this.#nextLookup = lookup);
+  }
+
+  async #deleteIn(
+    log: string,
+    key: string,
+    options: CallOptions & DelayOptions,
+  ): Promise<readonly (AppendAck & { readonly log: string })[]> {
+    const { context, producer } = this.#partition(log);
+    if (!(await mayHave(context, key, options))) return [];
+    return [{ log, ...(await producer.append({ key, value: null }, options)) }];
+  }
+
+  #partition(log: string): Partition {
+    const known = this.#partitions.get(log);
+    if (known !== undefined) return known;
+    const context = this.#context.forLog(log);
+    const producer = new LogProducer<Uint8Array>(context, {}, this.#call, () => undefined);
+    this.#partitions.set(log, { context, producer });
+    return { context, producer };
+  }
+}
+
+async function mayHave(
+  context: ClientContext,
+  key: string,
+  { signal, timeoutMs }: CallOptions,
+): Promise<boolean> {
+  const request = { key: Buffer.from(key), consistency: "CONSISTENCY_LINEARIZABLE" } as const;
+  try {
+    const { record } = await callCluster(context, "read", "Get", request, { signal, timeoutMs });
+    return record?.value !== undefined;
+  } catch (thrown) {
+    // A deletion needs neither the right to read, nor a log that can look up keys.
+    const { code } = LogError.from(thrown);
+    if (code === "PERMISSION_DENIED" || code === "INVALID_ARGUMENT") return true;
+    throw thrown;
+  }
+}

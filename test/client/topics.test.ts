@@ -1,0 +1,113 @@
+import { describe, expect, it, vi } from "vitest";
+import { processMistakes } from "../../src/client/client-warnings.ts";
+import type { Log } from "../../src/client/index.ts";
+import { createTestCluster } from "../../src/embedding/test-cluster.ts";
+import { codecs } from "../../src/index.ts";
+
+const ALL = ["people@0", "people@1", "people@2"];
+
+async function started(partitions = 3, nodes = 1) {
+  const cluster = await createTestCluster(nodes, { seed: 1 });
+  const client = await cluster.connect();
+  const people = await client.logs.create("people", { cleanupPolicy: "compact" }, { partitions });
+  const viewOf = (log: string) => client.log(log).view({ codec: codecs.text });
+  const valuesIn = async (log: string) => (await cluster.read({ log })).map(({ value }) => value);
+  return { cluster, client, people, viewOf, valuesIn };
+}
+
+describe("The handle of a topic", () => {
+  it("compacts deleted values away in all partitions, and its first alone does not", async () => {
+    const { client, cluster, people, valuesIn, viewOf } = await started(3, 3);
+    for (const [at, log] of ALL.entries()) {
+      const view = viewOf(log);
+      for (let key = 0; key < 10; key++) await view.put(`${at}-${key}`, "secret");
+      for (let key = 0; key < 10; key++) await view.del(`${at}-${key}`);
+    }
+    const readable = async () => {
+      await cluster.sleep(3000);
+      return (await Promise.all(ALL.map(valuesIn))).flat().filter((one) => one === "secret").length;
+    };
+    expect(await client.log("people@0").admin.triggerSnapshot()).not.toHaveProperty("partitions");
+    expect(await readable()).toBe(20);
+    const { partitions } = await people.admin.triggerSnapshot();
+    expect(partitions?.map(({ log }) => log)).toEqual(["people", "people@1", "people@2"]);
+    expect(await readable()).toBe(0);
+  });
+
+  it("deletes a key wherever it is, also in a partition that is newer than the view", async () => {
+    const { client, people, valuesIn, viewOf } = await started(1);
+    const view = people.view();
+    expect(await view.del("u7")).not.toHaveProperty("partitions");
+    await client.logs.extend("people", 4);
+    for (const log of ["people@1", "people@3"]) await viewOf(log).put("u7", "secret");
+    expect(await view.del("u7")).toMatchObject({
+      offset: 1,
+      partitions: [{ log: "people" }, { log: "people@1", offset: 1 }, { log: "people@3" }],
+    });
+    expect(await viewOf("people@3").get("u7")).toBeUndefined();
+    expect(await valuesIn("people@2")).toEqual([]);
+  });
+
+  it("deletes in one partition with a condition, or under the name of that one", async () => {
+    const { people, viewOf } = await started(2);
+    await viewOf("people@1").put("u7", "secret");
+    const { offset } = await viewOf("people@0").put("u7", "secret");
+    await people.view().del("u7", { ifOffset: offset });
+    await viewOf("people@0").del("u7");
+    expect(await viewOf("people@1").get("u7")).toBe("secret");
+  });
+
+  it("finishes its deletions before the client closes", async () => {
+    const { client, cluster, people, viewOf } = await started(2);
+    await viewOf("people@1").put("u7", "secret");
+    await Promise.all([people.view().del("u7"), client.close()]);
+    expect(await (await cluster.connect()).log("people@1").view().get("u7")).toBeUndefined();
+  });
+
+  it("writes the tombstone to all partitions if they cannot look up keys", async () => {
+    const { client } = await started(1);
+    const plain = await client.logs.create("plain", {}, { partitions: 2 });
+    expect((await plain.view().del("u7")).partitions).toHaveLength(2);
+  });
+
+  it("warns in each call that uses only partition 0, unless that was named", async () => {
+    const { client } = await started(2);
+    using report = vi.spyOn(processMistakes, "report").mockReturnValue();
+    const warns = async (log: string, call: (handle: Log) => Promise<unknown>) => {
+      report.mockClear();
+      await call(client.log(log));
+      return report.mock.calls.some(([, mistake]) => mistake === "partitions");
+    };
+    const ofOne: readonly ((log: Log) => Promise<unknown>)[] = [
+      (log) => log.producer().append({ key: "k", value: "v" }),
+      (log) => log.view().put("k", Buffer.from("v")),
+      (log) => log.view().get("k"),
+      (log) => log.view().del("none", { ifOffset: null }),
+      (log) => log.offsets(),
+      (log) => log.admin.segments(),
+      (log) => log.admin.preferLeaders([]),
+      (log) => log.admin.seekGroup("g", "start", { kafka: true }),
+    ];
+    for (const call of ofOne)
+      expect([await warns("people", call), await warns("people@0", call)], `${call}`).toEqual([
+        true,
+        false,
+      ]);
+    const ofAll: typeof ofOne = [
+      (log) => log.view().del("k"),
+      (log) => log.admin.roll(),
+      (log) => log.admin.changeSettings({ segmentMs: 60_000 }),
+    ];
+    for (const call of ofAll) expect(await warns("people", call), `${call}`).toBe(false);
+  });
+
+  it("is the only name by which the topic is changed or deleted", async () => {
+    const { client } = await started(2);
+    const { admin } = client.log("people@0");
+    await expect(admin.changeSettings({ segmentMs: 60_000 })).rejects.toThrow("of its own");
+    await expect(client.logs.delete("people@0")).rejects.toThrow("alone");
+    await expect(client.logs.create("other@0")).rejects.toThrow("alone");
+    for (const name of ["@0", "people@00", "people@1@0"])
+      expect(() => client.log(name)).toThrow("not a valid log name");
+  });
+});

@@ -48,8 +48,7 @@ export async function furtherPartitions(
     signal,
     timeoutMs: Math.min(timeoutMs ?? Infinity, MAJORITY_PATIENCE_MS),
   }).catch(async (thrown: unknown) => {
-    const { code, retryable } = LogError.from(thrown);
-    if (!retryable && code !== "TIMEOUT") throw thrown;
+    if (LogError.from(thrown).code === "LOG_NOT_FOUND") throw thrown;
     const local = await ask("CONSISTENCY_LOCAL", { signal, timeoutMs });
     // A node that is behind may still have an earlier log of this name.
     if (local.id === (binding.id ?? local.id)) return local;

@@ -89,16 +89,15 @@ describe("The handle of a topic", () => {
       (log) => log.admin.seekGroup("g", "start", { kafka: true }),
     ];
     for (const call of ofOne)
-      expect([await warns("people", call), await warns("people@0", call)], `${call}`).toEqual([
-        true,
-        false,
-      ]);
+      expect([await warns("people", call), await warns("people@0", call)], call.toString()).toEqual(
+        [true, false],
+      );
     const ofAll: typeof ofOne = [
       (log) => log.view().del("k"),
       (log) => log.admin.roll(),
       (log) => log.admin.changeSettings({ segmentMs: 60_000 }),
     ];
-    for (const call of ofAll) expect(await warns("people", call), `${call}`).toBe(false);
+    for (const call of ofAll) expect(await warns("people", call), call.toString()).toBe(false);
   });
 
   it("is the only name by which the topic is changed or deleted", async () => {

@@ -50,7 +50,8 @@ spec:
   podManagementPolicy: Parallel
   # With Parallel, a rolling update would replace a pod while another is not ready. So a change of
   # the template restarts nothing: run deploy/kubernetes/rollout.sh after `kubectl apply`.
-  updateStrategy: { type: OnDelete }
+  # The null removes the defaults that Kubernetes has added to the manifest of an earlier release.
+  updateStrategy: { type: OnDelete, rollingUpdate: null }
   template:
     metadata:
       labels: { app: balsa }

@@ -112,6 +112,12 @@ describe("the Kubernetes manifest", () => {
     expect(broken("containerPort: 7101", "containerPort: client")).toThrow("containerPort");
   });
 
+  it("removes the rolling update of earlier releases, or Kubernetes would refuse it", () => {
+    expect(resources.at(-1)).toMatchObject({
+      spec: { updateStrategy: { type: "OnDelete", rollingUpdate: null } },
+    });
+  });
+
   it("starts as many nodes as there are voters, which find each other by name", () => {
     const environments = kubernetesEnvironments();
     const nodes = [...environments.values()].map(configOf);

@@ -1,6 +1,7 @@
 import { Writable } from "node:stream";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
 import { messageAbout } from "../common/log-hints.ts";
+import type { Cancel } from "../common/ports.ts";
 import { JsonObjects } from "../wire/records/json-objects.ts";
 import { LineSplitter } from "../wire/records/line-splitter.ts";
 import { recordSize } from "../wire/records/record-batch.ts";
@@ -9,17 +10,28 @@ import { LineSender } from "./line-sender.ts";
 import { type NoticePorts, Notices } from "./notices.ts";
 import type { TransportSettings } from "./options.ts";
 
-/**
- * How long a burst that overfills the buffer may wait for room. Meanwhile pino keeps the further
- * lines in memory, without a limit of its own.
- */
+/** How long a burst that overfills the buffer may wait for room. Only this limits its memory. */
 const BURST_PATIENCE_MS = 30_000;
-/** How long one write may wait for room. At the exit, pino throws if one takes nine seconds. */
-const WRITE_PATIENCE_MS = 5000;
+/** A burst stops waiting if the log acknowledges nothing for this long. */
+const ROOM_PATIENCE_MS = 5000;
+/**
+ * How long one write may hold pino up. At the exit, pino waits for up to two writes in a row, and
+ * throws if they take nine seconds.
+ */
+const WRITE_PATIENCE_MS = 3000;
 
 export interface StreamPorts extends NoticePorts {
   /** Resolves when all messages have been written, or cannot be. Never rejects. */
   readonly allSaid: () => Promise<void>;
+  /** Reports each call of `logger.flush()` at once, even if pino does not pass it on yet. */
+  readonly onFlushCall: (listener: () => void) => Cancel;
+}
+
+/** The lines of one write. */
+interface Chunk {
+  readonly texts: Iterable<Buffer>;
+  /** Set when all lines are in the buffer or dropped. Returns whether they have left it again. */
+  isRemoved?: () => boolean;
 }
 
 /**
@@ -36,6 +48,12 @@ export class LineStream extends Writable {
   readonly #objects: JsonObjects | undefined;
   /** Each of these functions ends its wait if its condition has come true. */
   readonly #waits = new Set<() => void>();
+  /** The chunks whose lines are not all in the buffer yet, oldest first. */
+  readonly #backlog: Chunk[] = [];
+  /** The ends of the flushes that the program has called, and that pino has not passed on yet. */
+  readonly #heldFlushes: Promise<void>[] = [];
+  /** Resolves when the backlog is empty. */
+  #adding: Promise<void> | undefined;
   #hasReportedKey = false;
   /** The time at which the current burst stops waiting for room. */
   #burstEndMs: number | undefined;
@@ -44,7 +62,8 @@ export class LineStream extends Writable {
 
   /** @throws LogError INVALID_ARGUMENT */
   constructor(settings: TransportSettings, ports: StreamPorts) {
-    super();
+    // pino then waits for each write, so that their times do not add up.
+    super({ highWaterMark: 1 });
     const { keyField, log, maxBufferedBytes } = settings;
     this.#settings = settings;
     this.#ports = { ...ports, say: (text) => ports.say(messageAbout(log, text)) };
@@ -52,79 +71,123 @@ export class LineStream extends Writable {
     this.#buffer = new LineBuffer(maxBufferedBytes);
     this.#sender = new LineSender(settings, this.#buffer, (isAcknowledged) => {
       if (isAcknowledged) this.#notices.acknowledged();
-      if (this.#buffer.isEmpty) this.#burstEndMs = undefined;
+      if (this.#isEmpty) this.#burstEndMs = undefined;
       this.#notices.update();
-      for (const check of this.#waits) check();
+      this.#checkWaits();
     });
     this.#notices = new Notices(this.#ports, this.#buffer, () => this.#sender.failure);
   }
 
-  override _write(chunk: Buffer, _encoding: string, done: () => void): void {
-    void this.#addAll(this.#splitter.split(chunk)).then(done);
+  override _write(bytes: Buffer, _encoding: string, done: () => void): void {
+    const chunk = this.#enqueue(this.#splitter.split(bytes));
+    const endMs = this.#ports.clock.nowMs() + WRITE_PATIENCE_MS;
+    void this.#waitFor(() => chunk.isRemoved !== undefined, endMs).then(done);
   }
 
-  /** Implements `logger.flush()`. It waits for the earlier lines, up to `flushTimeoutMs`. */
+  /**
+   * Implements `logger.flush()`. pino passes on one flush at a time, so the stream begins the later
+   * ones by itself. Otherwise their times would add up.
+   */
   flush(done: () => void): void {
-    const endMs = this.#ports.clock.nowMs() + this.#settings.flushTimeoutMs;
-    const wait = () => void this.#waitFor(this.#buffer.allRemoved(), endMs).then(done);
-    // The callback of an empty write comes after all earlier lines are in the buffer.
-    if (this.writable) this.write("", wait);
-    else wait();
+    void this.#holdFlushesUntil(this.#heldFlushes.shift() ?? this.#beginFlush()).then(done);
   }
 
   /** The time limit of the exit begins here, because `_final` follows only the last write. */
   override end(...args: unknown[]): this {
     this.#exitMs = this.#ports.clock.nowMs() + this.#settings.flushTimeoutMs;
-    for (const check of this.#waits) check();
+    this.#checkWaits();
     return super.end(...(args as Parameters<Writable["end"]>));
   }
 
   override _final(done: () => void): void {
-    const last = this.#splitter.rest();
-    void this.#addAll(last === undefined ? [] : [last])
-      .then(() => this.#waitFor(() => this.#buffer.isEmpty || this.#sender.isRefused, this.#exitMs))
-      .then(done);
+    this.#enqueue(this.#lastLine());
+    void this.#waitFor(() => this.#isEmpty || this.#sender.isRefused, this.#exitMs).then(done);
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     void this.#close().then(() => done(error));
   }
 
+  get #isEmpty(): boolean {
+    return this.#buffer.isEmpty && this.#backlog.length === 0;
+  }
+
   async #close(): Promise<void> {
+    this.#exitMs = this.#ports.clock.nowMs();
+    this.#checkWaits();
+    await this.#adding;
     await this.#sender.stop();
     while (!this.#buffer.isEmpty) this.#buffer.removeOldest("unsent");
     this.#notices.close();
     await this.#ports.allSaid();
   }
 
-  async #addAll(texts: Iterable<Buffer>): Promise<void> {
-    const endMs = this.#ports.clock.nowMs() + WRITE_PATIENCE_MS;
-    for (const text of texts) {
-      const line = this.#lineOf(text);
-      if (recordSize({ ...line, headers: [] }) > MAX_RECORD_BYTES) {
-        this.#buffer.drop("tooLarge");
-        continue;
-      }
-      const isDecided = () => this.#buffer.hasRoomFor(line) || !this.#mayWaitForRoom(endMs);
-      if (!isDecided()) {
-        this.#send();
-        await this.#waitFor(isDecided, endMs);
-      }
-      this.#buffer.add(line);
-    }
-    this.#send();
+  /** Resolves when the earlier lines have left the buffer, or after `flushTimeoutMs`. */
+  #beginFlush(): Promise<void> {
+    const endMs = this.#ports.clock.nowMs() + this.#settings.flushTimeoutMs;
+    const last = this.#backlog.at(-1) ?? { isRemoved: this.#buffer.allRemoved() };
+    return this.#waitFor(() => last.isRemoved?.() === true, endMs);
   }
 
-  #send(): void {
-    this.#sender.wake();
-    this.#notices.update();
+  async #holdFlushesUntil(flushed: Promise<void>): Promise<void> {
+    // The call of the current flush may still be on its way to the listeners.
+    await Promise.resolve();
+    const cancel = this.#ports.onFlushCall(() => this.#heldFlushes.push(this.#beginFlush()));
+    await flushed;
+    cancel();
+  }
+
+  /** It is a generator, so that it looks at the splitter only after all earlier chunks. */
+  *#lastLine(): Generator<Buffer> {
+    const last = this.#splitter.rest();
+    if (last !== undefined) yield last;
+  }
+
+  #enqueue(texts: Iterable<Buffer>): Chunk {
+    const chunk = { texts };
+    if (this.#backlog.push(chunk) === 1) this.#adding = this.#addBacklog();
+    return chunk;
+  }
+
+  async #addBacklog(): Promise<void> {
+    for (let chunk = this.#backlog[0]; chunk !== undefined; chunk = this.#backlog[0]) {
+      for (const text of chunk.texts) {
+        const line = this.#lineOf(text);
+        if (recordSize({ ...line, headers: [] }) > MAX_RECORD_BYTES) {
+          this.#buffer.drop("tooLarge");
+          continue;
+        }
+        const hasRoom = () => this.#buffer.hasRoomFor(line);
+        if (!hasRoom()) {
+          this.#sender.wake();
+          this.#notices.watchWait();
+          const endMs = this.#endOfPatience();
+          if (!this.#isPast(endMs)) await this.#waitFor(hasRoom, endMs);
+        }
+        if (hasRoom() || !this.#isPast(this.#exitMs)) this.#buffer.add(line);
+        else this.#buffer.drop("unsent");
+      }
+      chunk.isRemoved = this.#buffer.allRemoved();
+      this.#backlog.shift();
+      this.#sender.wake();
+      this.#notices.update();
+      this.#checkWaits();
+    }
   }
 
   /** A burst is worth a wait, because the cluster catches up. In an outage, a wait is useless. */
-  #mayWaitForRoom(endMs: number): boolean {
+  #endOfPatience(): number {
     const nowMs = this.#ports.clock.nowMs();
     this.#burstEndMs ??= nowMs + BURST_PATIENCE_MS;
-    return !this.#notices.isOutage && nowMs < Math.min(endMs, this.#burstEndMs, this.#exitMs);
+    return Math.min(this.#burstEndMs, (this.#notices.waitsSinceMs ?? nowMs) + ROOM_PATIENCE_MS);
+  }
+
+  #isPast(endMs: number): boolean {
+    return this.#ports.clock.nowMs() >= Math.min(endMs, this.#exitMs);
+  }
+
+  #checkWaits(): void {
+    for (const check of this.#waits) check();
   }
 
   #lineOf(text: Buffer): Line {

@@ -22,6 +22,7 @@ export class Notices {
   /** The time since which lines have waited without an acknowledgement. */
   #waitsSinceMs: number | undefined;
   #isOutageReported = false;
+  #outageReportedMs = Number.NEGATIVE_INFINITY;
   #reportedLosses = "";
   #cancelOutage: Cancel | undefined;
   /** Set while the next report of losses must wait. */
@@ -34,18 +35,24 @@ export class Notices {
     this.#failure = failure;
   }
 
-  /** True if lines have waited for longer than an election takes. */
-  get isOutage(): boolean {
-    return this.#isOutageReported;
+  get waitsSinceMs(): number | undefined {
+    return this.#waitsSinceMs;
   }
 
   /** Called after each change of the buffer. */
   update(): void {
     if (this.#cancelLosses === undefined) this.#reportLosses();
+    this.watchWait();
+  }
+
+  /** Starts or ends the wait for an acknowledgement, and reports no losses. */
+  watchWait(): void {
     if (this.#buffer.isEmpty) return this.#endWait();
     if (this.#waitsSinceMs !== undefined) return;
     this.#waitsSinceMs = this.#ports.clock.nowMs();
-    this.#reportOutageAfter(FIRST_NOTICE_MS);
+    // On a slow link, every batch waits that long.
+    const pauseMs = this.#outageReportedMs + NEXT_NOTICE_MS - this.#waitsSinceMs;
+    this.#reportOutageAfter(Math.max(FIRST_NOTICE_MS, pauseMs));
   }
 
   /** Called when the log has acknowledged a batch. */
@@ -80,6 +87,7 @@ export class Notices {
   #reportOutageAfter(delayMs: number): void {
     this.#cancelOutage = this.#ports.scheduler.after(delayMs, () => {
       this.#isOutageReported = true;
+      this.#outageReportedMs = this.#ports.clock.nowMs();
       this.#reportOutageAfter(NEXT_NOTICE_MS);
       const kept = lines(this.#buffer.lineCount);
       this.#ports.say(`has waited for ${this.#seconds} s, and keeps ${kept}: ${this.#cause}`);

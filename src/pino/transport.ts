@@ -1,7 +1,9 @@
 /** The entry of `balsa/pino`. pino runs it in a thread of its own. */
 import { write } from "node:fs";
 import type { Writable } from "node:stream";
+import { parentPort } from "node:worker_threads";
 import { copyError, LogError } from "../common/errors.ts";
+import type { Cancel } from "../common/ports.ts";
 import { sleep } from "../common/scope.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";
 import { LineStream } from "./line-stream.ts";
@@ -24,6 +26,7 @@ export default async function transport(options: TransportOptions): Promise<Writ
       scheduler: systemScheduler,
       say: (text) => stderr.say(text),
       allSaid: () => stderr.allSaid(),
+      onFlushCall,
     });
   } catch (thrown) {
     const error = LogError.from(thrown);
@@ -34,6 +37,19 @@ export default async function transport(options: TransportOptions): Promise<Writ
     // Only the message of an error reaches the main thread.
     throw copyError(error, { message: `balsa/pino: ${text}`, cause: undefined });
   }
+}
+
+/**
+ * Listens for the message with which pino's library thread-stream requests a flush. The message is
+ * not public. If it changes, flushes still work, but wait for each other.
+ */
+function onFlushCall(listener: () => void): Cancel {
+  const receive = (message: unknown): void => {
+    const { code, context } = Object(message) as { code?: unknown; context?: unknown };
+    if (code === "FLUSH" && context === "thread-stream") listener();
+  };
+  parentPort?.on("message", receive);
+  return () => void parentPort?.off("message", receive);
 }
 
 /**

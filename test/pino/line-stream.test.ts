@@ -12,6 +12,7 @@ let cluster: FakeCluster;
 let stream: LineStream;
 let said: string[];
 let nowMs: number;
+let onFlushCall: (() => void) | undefined;
 const timers = new Map<() => void, number>();
 
 beforeEach(async () => {
@@ -37,6 +38,10 @@ function open(options: Partial<TransportOptions> = {}): void {
     scheduler: { after },
     say: (text) => said.push(text),
     allSaid: async () => undefined,
+    onFlushCall: (listener) => {
+      onFlushCall = listener;
+      return () => (onFlushCall = undefined);
+    },
   });
 }
 
@@ -101,11 +106,71 @@ describe("The stream of the pino transport", () => {
     expect(said).toEqual([]);
   });
 
+  it("loses nothing of a burst on a slow link, and reports the wait once", async () => {
+    const node = cluster.node("n1");
+    node.autoCommit = false;
+    open({ maxBufferedBytes: 4096 });
+    const written = write(textOf(numbered(0, 20)));
+    for (let sent = 4; sent <= 20; sent += 4) {
+      await until(() => node.nextOffset === sent);
+      await pass(4000);
+      // pino throws at the exit if a write takes long.
+      await written;
+      node.commitAll();
+    }
+    await finished(stream.end());
+    expect(await values()).toEqual(numbered(0, 20));
+    expect(said).toEqual([expect.stringContaining("has waited"), "appends again after 4 s"]);
+  });
+
+  it("drops a burst after 30 seconds, although each append empties the buffer", async () => {
+    const node = cluster.node("n1");
+    node.autoCommit = false;
+    open({ maxBufferedBytes: 4096 });
+    void write(textOf(numbered(0, 100)));
+    for (let sent = 4; sent <= 32; sent += 4) {
+      await until(() => node.nextOffset === sent);
+      await pass(4000);
+      node.autoCommit = sent === 32;
+      node.commitAll();
+    }
+    await finished(stream.end());
+    expect(await values()).toEqual([...numbered(0, 32), expect.stringContaining('"dropped":68')]);
+  });
+
+  it("counts the rest of a burst that is left at the exit", async () => {
+    cluster.node("n1").autoCommit = false;
+    open({ maxBufferedBytes: 4096, flushTimeoutMs: 1000 });
+    void write(textOf(numbered(0, 20)));
+    await until(() => cluster.node("n1").nextOffset === 4);
+    await Promise.all([finished(stream.end()), pass(1000)]);
+    expect(said.at(-1)).toMatch(/dropped 16 lines that the cluster had not .* for 4 lines/);
+  });
+
+  it("counts the time of each flush from its call, while pino holds it back", async () => {
+    cluster.node("n1").autoCommit = false;
+    open({ flushTimeoutMs: 1000 });
+    await write("a\n");
+    let ended = 0;
+    const flushes = (async () => {
+      for (; ended < 11; ended++) await flush();
+    })();
+    await turns(2);
+    for (let call = 1; call < 10; call++) onFlushCall?.();
+    await pass(500);
+    onFlushCall?.();
+    await pass(500);
+    await turns(2);
+    expect(ended).toBe(10);
+    await Promise.all([flushes, pass(500)]);
+  });
+
   it("keeps what fits during an outage, and counts the rest", async () => {
     cluster.node("n1").refuseAppends = new LogError("NO_QUORUM", "no majority answers");
     open({ maxBufferedBytes: 4096 });
     await write(textOf(numbered(0, 1)));
     await pass(3000);
+    await pass(2000);
     await write(textOf(numbered(1, 6)));
     await write(textOf(numbered(6, 10)));
     cluster.node("n1").refuseAppends = undefined;
@@ -116,7 +181,7 @@ describe("The stream of the pino transport", () => {
     expect(said).toEqual([
       expect.stringContaining("has waited for 3 s, and keeps 1 line: "),
       expect.stringContaining("dropped 2 lines that did not fit into the buffer"),
-      "appends again after 3 s",
+      "appends again after 5 s",
       expect.stringContaining("dropped 6 lines that did not fit into the buffer"),
     ]);
   });

@@ -49,6 +49,16 @@ describe("A program that logs through balsa/pino", () => {
     expect(code).toBe(7);
   });
 
+  it("lets flushes wait at the same time while the cluster is down", async () => {
+    // One after the other, these flushes would take a quarter of an hour.
+    const options = { endpoints: "127.0.0.1:1", flushTimeoutMs: 500 };
+    const program = `logger.info("a"); logger.flush(() => {
+      for (let i = 0; i < 2000; i++) logger.flush();
+      logger.flush(() => process.exit(7));
+    });`;
+    expect((await run({ target: "balsa/pino", options }, program)).code).toBe(7);
+  });
+
   it("fails at its start if an option is misspelt", async () => {
     const options = { endpoints: "127.0.0.1:1", logs: "app" };
     const { code, stderr } = await run({ target: "balsa/pino", options }, "");

@@ -1,11 +1,11 @@
 import { copyError, LogError } from "../common/errors.ts";
-import type { ClientContext } from "./calls.ts";
+import { type ClientContext, logIdOf } from "./calls.ts";
 import type { HeldJob } from "./job.ts";
 import { LogProducer } from "./producer.ts";
 import type { AppendInput } from "./record.ts";
 import { mayPass, Retries } from "./retries.ts";
 
-const AFTER_DELETION = "restart the workers once it exists again";
+const AFTER_DELETION = "create it again, and retry the parked jobs";
 
 /** The log and the queue from which dead jobs come. */
 interface Origin {
@@ -13,15 +13,21 @@ interface Origin {
   readonly queue: string;
 }
 
-/** Appends the dead jobs of one worker to a log. */
+/**
+ * Appends the dead jobs of one worker to a log. It keeps no offset of that log, so it can continue
+ * in a new log of the same name.
+ */
 export class DeadLetters {
-  readonly #context: ClientContext;
   readonly #origin: Origin;
+  readonly #onNewLog: (id: string) => void;
+  #context: ClientContext;
   #producer: LogProducer<string | Uint8Array> | undefined;
 
-  constructor(context: ClientContext, origin: Origin) {
+  /** @param onNewLog called before the first letter goes to a log that was created again */
+  constructor(context: ClientContext, origin: Origin, onNewLog: (id: string) => void) {
     this.#context = context;
     this.#origin = origin;
+    this.#onNewLog = onNewLog;
   }
 
   /**
@@ -32,10 +38,10 @@ export class DeadLetters {
   async append(job: HeldJob): Promise<number> {
     const { signal } = job;
     const retries = new Retries(this.#context, "member");
-    this.#producer ??= new LogProducer(this.#context, {}, "work()", () => undefined);
     for (;;) {
       try {
-        return (await this.#producer.append(letterOf(job, this.#origin), { signal })).offset;
+        const offset = await this.#attempt(job);
+        if (offset !== undefined) return offset;
       } catch (cause) {
         const error = LogError.from(cause);
         const message = `the dead letter cannot be written: ${error.message}`;
@@ -51,6 +57,32 @@ export class DeadLetters {
 
   [Symbol.dispose](): void {
     void this.#producer?.close();
+  }
+
+  /** Resolves with undefined if a new log has replaced the one that it has tried. */
+  async #attempt(job: HeldJob): Promise<number | undefined> {
+    const { signal } = job;
+    const context = this.#context;
+    this.#producer ??= new LogProducer(context, {}, "work()", () => undefined);
+    try {
+      const { offset } = await this.#producer.append(letterOf(job, this.#origin), { signal });
+      return context === this.#context ? offset : undefined;
+    } catch (thrown) {
+      if (context !== this.#context) return undefined;
+      if (LogError.from(thrown).code !== "LOG_NOT_FOUND") throw thrown;
+      const newLog = context.forLog(context.binding.name);
+      const id = await logIdOf(newLog, { signal });
+      if (id === context.binding.id) throw thrown;
+      if (context === this.#context) this.#moveTo(newLog, id);
+      return undefined;
+    }
+  }
+
+  #moveTo(log: ClientContext, id: string): void {
+    void this.#producer?.close();
+    this.#producer = undefined;
+    this.#context = log;
+    this.#onNewLog(id);
   }
 }
 

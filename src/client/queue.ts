@@ -127,7 +127,8 @@ export class LogQueue<V> implements Queue<V> {
     });
     if (settings === undefined) return;
     const origin = { log: this.#source.binding.name, queue: this.name };
-    using deadLetters = deadLog && new DeadLetters(deadLog, origin);
+    using deadLetters =
+      deadLog && new DeadLetters(deadLog, origin, (id) => worker.useDeadLetters(id));
     const runner = new JobRunner(this.#context, {
       queue: this.name,
       handler,
@@ -137,7 +138,8 @@ export class LogQueue<V> implements Queue<V> {
       onFailure: options.onFailure,
       onNotice: options.onNotice,
     });
-    await new Worker(this.#context, settings, runner, options.maxOutageMs).run(stop);
+    const worker: Worker<V> = new Worker(this.#context, settings, runner, options.maxOutageMs);
+    await worker.run(stop);
   }
 
   #deadLetterLog(name: string | undefined): ClientContext | undefined {

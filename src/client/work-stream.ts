@@ -21,6 +21,7 @@ const HEARTBEAT: WorkRequest = { join: null, outcomes: [], stop: false };
 /** One `Work` call. It sends a worker's heartbeats, and gathers its outcomes into messages. */
 export class WorkStream {
   readonly address: string;
+  readonly join: JoinQueue;
   /** The time of the last message from the node, or of the start of the call. */
   heardMs: number;
   /** True if the node has said nothing since the worker's last message. */
@@ -42,6 +43,7 @@ export class WorkStream {
     receive: (response: WorkResponse) => void,
   ) {
     this.address = address;
+    this.join = first.join;
     this.heardMs = context.clock.nowMs();
     this.#context = context;
     const listener: ClientListener<WorkResponse> = {
@@ -80,6 +82,15 @@ export class WorkStream {
     if (this.#isOver) return;
     this.#end(reason);
     this.#call.cancel();
+  }
+
+  /**
+   * Ends the stream, but leaves its call open until the returned function is called. A cancelled
+   * call would leave the worker only a moment to join again before it loses its jobs.
+   */
+  abandon(reason: LogError): Cancel {
+    this.#end(reason);
+    return () => this.#call.cancel();
   }
 
   #flush(): void {

@@ -1,6 +1,6 @@
 import { copyError, LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
-import { randomInteger } from "../common/ports.ts";
+import { type Cancel, randomInteger } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
 import { Scope } from "../common/scope.ts";
 import type {
@@ -22,13 +22,16 @@ import { WorkStream } from "./work-stream.ts";
 /** The part of a worker's first message that is the same on all its streams. */
 export type WorkerSettings = Omit<JoinQueue, "queueId" | "workerId" | "held">;
 
+/** The reason with which a worker leaves a stream that works. It is no failure. */
+const NEW_SETTINGS = new LogError("ABORTED", "the worker joins again with new settings");
+
 /**
  * One call of `work`. The worker keeps its jobs when a stream ends: it opens another one, names the
  * jobs, and repeats their outcomes. So an election or a lost connection runs no job twice.
  */
 export class Worker<V> {
   readonly #context: ClientContext;
-  readonly #settings: WorkerSettings;
+  #settings: WorkerSettings;
   readonly #runner: JobRunner<V>;
   readonly #retries: Retries;
   /** How long the worker waits for a leader, from its first join until it is stopped. */
@@ -47,6 +50,8 @@ export class Worker<V> {
   #lastWait: Scope | undefined;
   #isStopping = false;
   #stream: WorkStream | undefined;
+  /** Cancels the call of a stream that the worker has left in order to join again. */
+  #cancelAbandoned: Cancel | undefined;
   #joined = { queueId: 0, workerId: 0 };
   #hasOldLeader = false;
   /** The warnings that the worker has given about a leader of an earlier release. */
@@ -78,6 +83,7 @@ export class Worker<V> {
     void this.#startJobs();
     const reason = await this.#stayJoined();
     life.end(reason);
+    this.#cancelAbandoned?.();
     this.#outage?.[Symbol.dispose]();
     this.#lastWait?.[Symbol.dispose]();
     this.#arrival?.resolve();
@@ -88,6 +94,26 @@ export class Worker<V> {
     for (const job of jobs) job.take(error);
     const isUnsure = jobs.some(({ outcome }) => outcome !== undefined);
     throw isUnsure ? copyError(error, { outcome: "unknown" }) : error;
+  }
+
+  /** Names a new log of dead letters to the leader, which records where the letters are. */
+  useDeadLetters(deadLettersId: string): void {
+    this.#settings = { ...this.#settings, deadLettersId };
+    // These letters were deleted with the old log, and their offsets mean nothing in the new one.
+    for (const job of this.#held.values()) {
+      if (job.outcome?.letterOffset === undefined) continue;
+      job.outcome = undefined;
+      this.#arrived.push(job);
+    }
+    this.#arrival?.resolve();
+    this.#leaveOutdatedStream();
+  }
+
+  /** Waits for the leader's answer first, so that the older join cannot overtake the newer one. */
+  #leaveOutdatedStream(): void {
+    const stream = this.#stream;
+    if (stream?.isJoined === true && stream.join.deadLettersId !== this.#settings.deadLettersId)
+      this.#cancelAbandoned = stream.abandon(NEW_SETTINGS);
   }
 
   get #isDone(): boolean {
@@ -130,6 +156,7 @@ export class Worker<V> {
       this.#stream = undefined;
       if (this.#life.signal.aborted) break;
       if (this.#isDone) return ended;
+      if (ended === NEW_SETTINGS) continue;
       const reason = (this.#lastFailure = binding.failed(address, ended));
       if (wasJoined && clock.nowMs() - startedMs > SETTLED_MS) retries.reset();
       else if (wasJoined) retries.renewPatience();
@@ -168,6 +195,9 @@ export class Worker<V> {
     for (const id of taken) this.#release(id, true);
     if (joined !== null) {
       this.#accepted(joined);
+      this.#cancelAbandoned?.();
+      this.#cancelAbandoned = undefined;
+      this.#leaveOutdatedStream();
       for (const { outcome } of this.#held.values()) if (outcome) stream.report(outcome);
     }
     for (const { id, lastError, record } of jobs) {

@@ -117,7 +117,7 @@ class RoundPlanner {
     const { error, results } = outcome;
     this.#outcomes.add(outcome);
     if (error !== undefined) return this.#fail(job, this.#situation.seal(error), worker, outcome);
-    if (job.step === "bury") return this.#bury(job, outcome);
+    if (job.step === "bury") return this.#bury(job, outcome, worker);
     this.#situation.blame.finished(worker.holder.id, job);
     if (results === undefined) this.#closeAs("finished", job);
     else {
@@ -141,9 +141,10 @@ class RoundPlanner {
     this.#release(isKept ? release : { ...release, error: UNKEPT_ERROR });
   }
 
-  #bury(job: OpenJob, { letterOffset = 0 }: Outcome): void {
+  #bury(job: OpenJob, { letterOffset = 0 }: Outcome, { holder }: JoinedWorker): void {
     this.#closeAs("deadLetters", job);
-    const log = job.holder?.deadLetters;
+    // The worker may have joined with a new log since it got the job.
+    const log = holder.deadLetters;
     if (log !== undefined)
       this.#letterEnds.set(log, Math.max(this.#letterEnds.get(log) ?? 0, letterOffset + 1));
   }

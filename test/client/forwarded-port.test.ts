@@ -1,4 +1,5 @@
 import { afterEach, describe, expect, it, vi } from "vitest";
+import { requireReachable } from "../../src/cli/connection/reachability.ts";
 import { reportOf } from "../../src/cli/failure.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { connect } from "../../src/index.ts";
@@ -55,9 +56,21 @@ describe("A proxy in the environment", () => {
         await using client = await connect(cluster.addressOf("n1").replace("127.0.0.1", host));
         expect(await client.offsets()).toMatchObject({ highWatermark: 0 });
       }
+      await requireReachable([cluster.addressOf("n1")]);
       expect(proxy.connections).toBe(0);
     },
   );
+
+  it("takes the place of the node in the first check of a command", async () => {
+    await using proxy = await TcpProxy.start(await closedPort());
+    vi.stubEnv("grpc_proxy", `http://${proxy.address}`);
+    await requireReachable(["n1.invalid:7101"]);
+    const closed = await closedPort();
+    vi.stubEnv("grpc_proxy", `http://${closed}`);
+    await expect(requireReachable(["n1.invalid:7101"])).rejects.toThrow(
+      `cannot connect to n1.invalid:7101 through the proxy ${closed}: connection refused`,
+    );
+  });
 });
 
 describe("The hint that asks whether the cluster is up", () => {

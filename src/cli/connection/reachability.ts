@@ -1,21 +1,24 @@
-import { createConnection } from "node:net";
+import { createConnection, type LookupFunction } from "node:net";
 import { hostOf, portOf } from "../../common/address.ts";
 import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
+import { lookUp } from "../../wire/name-lookup.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { localNodeNames } from "./endpoints.ts";
 
 const CONNECT_TIMEOUT_MS = 2_000;
 
 /**
- * Checks that a node listens. Without this check a wrong port is reported only after all retries of
- * the client.
+ * Checks that a node listens, or the proxy in front of it. Without this check a wrong port is
+ * reported only after all retries of the client.
  * @throws Failure when nothing listens at any endpoint
  */
 export async function requireReachable(endpoints: readonly string[]): Promise<void> {
   const attempts = endpoints.map(async (endpoint) => {
-    const reason = await connectError(endpoint);
-    if (reason !== undefined) throw new Error(`${endpoint}: ${reason}`);
+    const proxy = await proxyOf(endpoint);
+    const reason = await connectError(proxy ?? endpoint);
+    const place = proxy === undefined ? endpoint : `${endpoint} through the proxy ${proxy}`;
+    if (reason !== undefined) throw new Error(`${place}: ${reason}`);
   });
   try {
     await Promise.any(attempts);
@@ -32,12 +35,34 @@ export async function requireReachable(endpoints: readonly string[]): Promise<vo
   }
 }
 
+/** Loading gRPC takes time, so it is loaded only if the environment may name a proxy. */
+async function proxyOf(endpoint: string): Promise<string | undefined> {
+  if (!Object.keys(process.env).some((name) => name.endsWith("_proxy"))) return undefined;
+  return (await import("../../wire/grpc/calls.ts")).proxyOf(endpoint);
+}
+
+/** Returns a lookup that `signal` withdraws, so that it does not delay the end of the command. */
+function lookupUntil(signal: AbortSignal): LookupFunction {
+  return (host, _options, done) =>
+    void lookUp(host, signal).then(
+      (addresses) => done(null, addresses),
+      (error: Error) => done(error, []),
+    );
+}
+
 /** Returns why a connection to the address fails, or undefined if something listens there. */
 export function connectError(endpoint: string): Promise<string | undefined> {
   return new Promise((resolve) => {
-    const socket = createConnection({ host: hostOf(endpoint), port: portOf(endpoint) });
+    const ended = new AbortController();
+    const socket = createConnection({
+      host: hostOf(endpoint),
+      port: portOf(endpoint),
+      lookup: lookupUntil(ended.signal),
+      autoSelectFamily: true,
+    });
     const settle = (reason: string | undefined) => {
       socket.destroy();
+      ended.abort();
       resolve(reason);
     };
     socket.setTimeout(CONNECT_TIMEOUT_MS, () => settle("no answer"));
@@ -87,6 +112,7 @@ export async function inPlainWords(
 }
 
 async function usesTls(endpoint: string): Promise<boolean> {
+  if ((await proxyOf(endpoint)) !== undefined) return false;
   const { connect: connectTls } = await import("node:tls");
   return new Promise((resolve) => {
     const [host, port] = [hostOf(endpoint), portOf(endpoint)];

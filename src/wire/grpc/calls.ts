@@ -6,7 +6,7 @@ import { afterCongestion } from "../../common/ports.ts";
 import { backgroundScheduler } from "../../common/system-ports.ts";
 import type { CallName, CallNetwork, Channel } from "../call-network.ts";
 import { callUnary, grpcChannel } from "./grpc-channel.ts";
-import { credentialsOf, onPing, sessionOf } from "./grpc-internals.ts";
+import { credentialsOf, onPing, proxyFor, sessionOf } from "./grpc-internals.ts";
 import type { Access } from "../tls/identity.ts";
 import { Congestion, keepAlive, type KeepaliveTimes } from "../ports/keepalive.ts";
 import { MEMBERS_PING } from "./members-ping.ts";
@@ -126,11 +126,20 @@ export class NodeConnections implements CallNetwork {
     const client = clientFollowingName(address, channel, {
       ...OPTIONS,
       interceptors,
-      // A proxy's loopback is another machine, and a token would travel there in plain text.
-      "grpc.enable_http_proxy": isLoopback(address) ? 0 : 1,
+      ...proxyOptions(address),
     });
     return client;
   }
+}
+
+/** A proxy's loopback is another machine, and a token would travel there in plain text. */
+function proxyOptions(address: string): ClientOptions {
+  return { "grpc.enable_http_proxy": isLoopback(address) ? 0 : 1 };
+}
+
+/** Returns the address of the proxy through which calls reach `address`, if there is one. */
+export function proxyOf(address: string): string | undefined {
+  return proxyFor(address, proxyOptions(address));
 }
 
 function sendingToken(token: () => string): Interceptor {

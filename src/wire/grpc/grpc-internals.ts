@@ -15,7 +15,14 @@ import {
 } from "node:http2";
 import type { Socket } from "node:net";
 import { Duplex, type Readable } from "node:stream";
-import { type ChannelCredentials, type Client, credentials, type Server } from "@grpc/grpc-js";
+import {
+  type ChannelCredentials,
+  type ChannelOptions,
+  type Client,
+  credentials,
+  type Server,
+} from "@grpc/grpc-js";
+import { mapProxyName } from "@grpc/grpc-js/build/src/http_proxy.js";
 import { assert } from "../../common/assert.ts";
 import { systemScheduler } from "../../common/system-ports.ts";
 
@@ -217,3 +224,12 @@ export const STATUS_WORDING = {
   /** Matches the PERMISSION_DENIED status of a stream that was reset with INADEQUATE_SECURITY. */
   rightEnded: /^Protocol not secure enough$/,
 } as const;
+
+/**
+ * Returns the address of the proxy that the environment names for `address`, if there is one. The
+ * library does not publish its rules for the variables.
+ */
+export function proxyFor(address: string, options: ChannelOptions): string | undefined {
+  const { target } = mapProxyName({ path: address }, options);
+  return target.path === address ? undefined : target.path;
+}

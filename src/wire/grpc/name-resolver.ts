@@ -1,3 +1,4 @@
+import { isIP } from "node:net";
 import {
   type ChannelCredentials,
   type ChannelOptions,
@@ -5,9 +6,13 @@ import {
   type ClientOptions,
   connectivityState,
   experimental,
+  Metadata,
+  status,
 } from "@grpc/grpc-js";
+import { hostOf, portOf } from "../../common/address.ts";
 import type { Cancel } from "../../common/ports.ts";
 import { backgroundScheduler } from "../../common/system-ports.ts";
+import { lookUp } from "../name-lookup.ts";
 
 const SCHEME = "balsa-dns";
 /** The channel option through which a resolver learns the state of its channel. */
@@ -31,14 +36,13 @@ export function clientFollowingName(
   experimental.registerResolver(SCHEME, NameResolver);
   const client: Client = new Client(`${SCHEME}:${address}`, credentials, {
     ...options,
-    "grpc.dns_min_time_between_resolutions_ms": LOOKUP_MS,
     [STATE_OPTION]: () => client.getChannel().getConnectivityState(false),
   });
   return client;
 }
 
 /**
- * Repeats the lookups of the library's resolver. That one asks again only when a connection has
+ * Repeats the lookups of a name. The library's resolver asks again only when a connection has
  * failed, which takes two minutes if the packets to the old address are dropped.
  */
 class NameResolver implements experimental.Resolver {
@@ -54,7 +58,10 @@ class NameResolver implements experimental.Resolver {
     // An address that arrives late would make a closed channel connect again, for ever.
     const unlessClosed: experimental.ResolverListener = (...result) =>
       this.#state() === connectivityState.SHUTDOWN || listener(...result);
-    this.#dns = experimental.createResolver({ ...target, scheme: "dns" }, unlessClosed, options);
+    this.#dns =
+      isIP(hostOf(target.path)) === 0
+        ? new SystemResolver(target.path, unlessClosed)
+        : experimental.createResolver({ ...target, scheme: "dns" }, unlessClosed, options);
     this.#state = options[STATE_OPTION] as () => connectivityState;
   }
 
@@ -81,5 +88,45 @@ class NameResolver implements experimental.Resolver {
       this.#dns.updateResolution();
       if (rechecks > 0) this.#lookUpAfter(RECHECK_MS, rechecks - 1);
     });
+  }
+}
+
+/** Asks the system for a name. Unlike the library's resolver, it withdraws a waiting lookup. */
+class SystemResolver implements experimental.Resolver {
+  readonly #address: string;
+  readonly #listener: experimental.ResolverListener;
+  /** Set during a lookup, and during the pause that limits their rate. */
+  #busy: AbortController | undefined;
+  #isWanted = false;
+
+  constructor(address: string, listener: experimental.ResolverListener) {
+    this.#address = address;
+    this.#listener = listener;
+  }
+
+  updateResolution(): void {
+    this.#isWanted = this.#busy !== undefined;
+    if (!this.#isWanted) void this.#resolve((this.#busy = new AbortController()).signal);
+  }
+
+  /** The library also calls this when the channel becomes idle, and uses the resolver again. */
+  destroy(): void {
+    this.#busy?.abort();
+    this.#busy = undefined;
+  }
+
+  async #resolve(signal: AbortSignal): Promise<void> {
+    const pause = new Promise<void>((resolve) => backgroundScheduler.after(LOOKUP_MS, resolve));
+    const found = await lookUp(hostOf(this.#address), signal).catch(() => undefined);
+    if (signal.aborted) return;
+    const port = portOf(this.#address);
+    const value = found?.map(({ address: host }) => ({ addresses: [{ host, port }] }));
+    const details = `Name resolution failed for target dns:${this.#address}`;
+    const error = { code: status.UNAVAILABLE, details, metadata: new Metadata() };
+    this.#listener(value === undefined ? { ok: false, error } : { ok: true, value }, {}, null, "");
+    await pause;
+    if (signal.aborted) return;
+    this.#busy = undefined;
+    if (this.#isWanted) this.updateResolution();
   }
 }

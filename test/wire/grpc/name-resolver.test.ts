@@ -3,12 +3,13 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import { credentials } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { deferred } from "../../../src/common/promises.ts";
 import { startService } from "../../../src/service/server.ts";
 import { callUnary } from "../../../src/wire/grpc/grpc-channel.ts";
 import { clientFollowingName } from "../../../src/wire/grpc/name-resolver.ts";
 import { logService } from "../../../src/wire/protos.ts";
 import { FakeNode } from "../../support/fake-node.ts";
-import { eventually } from "../../support/until.ts";
+import { eventually, turns, until } from "../../support/until.ts";
 
 const OLD_IP = "127.0.0.2";
 const NEW_IP = "127.0.0.1";
@@ -39,6 +40,23 @@ function connectByName(port: number) {
     );
   return { whoAnswers, move: () => (address = NEW_IP) };
 }
+
+describe("A closed client", () => {
+  it("withdraws the lookups that wait behind hanging ones", async () => {
+    const hanging = deferred<never[]>();
+    const lookup = vi.spyOn(dns, "lookup").mockImplementation(() => hanging.promise as never);
+    const options = { "grpc.enable_http_proxy": 0 };
+    const clients = Array.from({ length: 40 }, (_, at) =>
+      clientFollowingName(`n${at}.test:1`, credentials.createInsecure(), options),
+    );
+    for (const client of clients) client.getChannel().getConnectivityState(true);
+    await until(() => lookup.mock.calls.length > 0);
+    for (const client of clients) client.close();
+    hanging.resolve([]);
+    await turns(5);
+    expect(lookup.mock.calls.length).toBeLessThan(clients.length);
+  });
+});
 
 describe.skipIf(hasOneLoopback)("A client follows the name of a node", () => {
   it("from an address that refuses connections", async () => {

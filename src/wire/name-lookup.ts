@@ -1,0 +1,19 @@
+import { promises as dns, type LookupAddress } from "node:dns";
+import { Semaphore } from "../common/semaphore.ts";
+
+/** Node runs lookups on half of the threads of its pool, and queues the others. */
+const THREADS = Math.ceil((Number(process.env["UV_THREADPOOL_SIZE"]) || 4) / 2);
+const running = new Semaphore(THREADS);
+
+/**
+ * Returns the IP addresses of a name. A lookup that Node has accepted cannot be cancelled, and
+ * keeps the process from ending. So lookups wait for their turn here, where `signal` can end them.
+ */
+export async function lookUp(host: string, signal: AbortSignal): Promise<LookupAddress[]> {
+  await running.acquire(signal);
+  try {
+    return await dns.lookup(host, { all: true });
+  } finally {
+    running.release();
+  }
+}

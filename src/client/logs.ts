@@ -1,6 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import { MAX_LOGS } from "../common/limits.ts";
 import { deletedLog } from "../common/log-errors.ts";
+import { logAsLastWord } from "../common/log-hints.ts";
 import { checkTopicName, DEFAULT_LOG, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { randomHex } from "../common/ports.ts";
 import type { WireListedLog } from "../wire/messages/log-messages.ts";
@@ -98,7 +99,8 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
       try {
         const created = await callCluster(cluster, "change", "CreateLog", request, options);
         log.binding.resolved(created.id, created.partitions);
-        if (partitions > 1 && created.partitions === undefined) throw partitionsIgnored(name);
+        if (partitions > 1 && created.partitions === undefined)
+          throw partitionsIgnored(name, partitions);
         if (changes?.keyIndex && created.knowsKeyIndex !== true)
           throw settingIgnored("key.index", `it has created the log ${name} without an index`);
         if (changes?.retentionKeepUnprocessed && created.knowsKeepUnprocessed !== true)
@@ -163,13 +165,13 @@ export function idIn(options: LogOptions | undefined): string | undefined {
   });
 }
 
-function partitionsIgnored(name: string): LogError {
+function partitionsIgnored(name: string, partitions: number): LogError {
   const message = `the leader is too old for partitions: it has created the log ${name} with one`;
   return new LogError("INVALID_ARGUMENT", message, {
     outcome: "unknown",
     hint:
       "run this version on every node, then `balsa upgrade`, which cannot be undone, " +
-      "and then `balsa log extend NAME --partitions COUNT`",
+      `and then \`balsa log extend --partitions ${partitions} ${logAsLastWord(name)}\``,
   });
 }
 

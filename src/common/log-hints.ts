@@ -75,3 +75,12 @@ export function errorAbout(log: string | undefined, error: LogError): LogError {
   if (message === error.message && hint === error.hint) return error;
   return withReason(reasonOf(error), copyError(error, { message, hint, cause }));
 }
+
+/** Returns the words that end the advice to delete old records of a log with these settings. */
+export function costToHistories(settings: { readonly keyIndex: boolean } | undefined): string {
+  if (settings?.keyIndex !== true) return "";
+  return (
+    "; after that, reading the history of any key, even a new one, fails without " +
+    '--on-trimmed skip-to-start (onTrimmed: "skip-to-start" in a program)'
+  );
+}

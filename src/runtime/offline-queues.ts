@@ -3,7 +3,7 @@
 import { hasDeleted } from "../statemachine/catalogue.ts";
 import { type Queue, trimmedCount } from "../statemachine/queues.ts";
 import type { NewLog } from "./offline-entries.ts";
-import { logSuffix } from "../common/log-hints.ts";
+import { logSuffix, nameInCommand } from "../common/log-hints.ts";
 
 /**
  * Returns a warning with the next step for each queue that cannot continue, or whose dead letters
@@ -22,15 +22,18 @@ export function queueWarnings(logs: readonly NewLog[]): readonly string[] {
 }
 
 function sourceFaults(queue: Queue, log: NewLog, logs: readonly NewLog[]): readonly string[] {
+  const { name: stored } = queue.definition;
+  const queueName = nameInCommand(typeof stored === "string" ? stored : undefined);
   const source = logs.find(({ id }) => id === (queue.definition.source ?? log.id));
   if (source === undefined)
     return [
       "cannot continue, because the new cluster does not have its source: " +
-        `\`balsa queue delete NAME${logSuffix(log.name)}\` deletes the queue`,
+        `\`balsa queue delete ${queueName}${logSuffix(log.name)}\` deletes the queue`,
     ];
   const { firstOffset, name, nextOffset } = source;
   const next =
-    `\`balsa queue drop NAME --lost${logSuffix(log.name)}\` ` + "accepts the loss and continues";
+    `\`balsa queue drop ${queueName} --lost${logSuffix(log.name)}\` ` +
+    "accepts the loss and continues";
   if (queue.next > nextOffset)
     return [
       `is stopped, because it had reached offset ${queue.next} of the log ${name}, ` +

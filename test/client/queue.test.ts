@@ -261,6 +261,9 @@ describe("A dead job", () => {
       job.offset === 0 && job.attempt === 1 ? Promise.reject("no") : bill(job);
     start(handler, { maxAttempts: 1 }, { order: "key" });
     await cluster.sleep(2000);
+    await expect(bills.admin.retryJobs("billing", [7])).rejects.toMatchObject({
+      hint: expect.stringContaining("`balsa queue describe billing --log bills`"),
+    });
     await bills.admin.retryJobs("billing", "parked");
     expect([await written(2), attemptsOf(0)]).toEqual([billsOf(2), [1, 2]]);
   });
@@ -289,9 +292,29 @@ describe("A dead job", () => {
     expect((await bills.admin.describeQueue("billing")).jobs).toMatchObject([
       {
         state: "parked",
-        lastError: expect.stringMatching(/^no; the dead .* deleted; restart the/),
+        lastError: expect.stringMatching(/^no; the dead .*; create it again/),
       },
     ]);
+  });
+
+  it("goes to a log of dead letters that was created again, while other jobs run on", async () => {
+    const { attemptsOf, bills, client, cluster, failures, order, start, written } = await startRig({
+      nodes: 1,
+    });
+    const handler = (job: Job<string>) =>
+      job.offset === 0 ? cluster.sleep(20_000).then(() => bill(job)) : Promise.reject("no");
+    start(handler, { maxAttempts: 1, deadLetters: "dead", concurrency: 3 });
+    await order(numbered(2));
+    await written(1, "dead");
+    await client.logs.delete("dead");
+    await client.logs.create("dead");
+    await order(["2", "3"]);
+    expect((await written(2, "dead")).toSorted()).toEqual(["2", "3"]);
+    expect([await written(1), attemptsOf(0)]).toEqual([["bill 0"], [1]]);
+    expect(failures.map(({ offset }) => offset)).toEqual([1, 2, 3]);
+    const { deadLetterLogIds, jobs } = await bills.admin.describeQueue("billing");
+    const { id } = await client.logs.describe("dead");
+    expect([deadLetterLogIds.at(-1), jobs]).toEqual([id, []]);
   });
 
   it("is parked if its dead letter is too large", async () => {

@@ -81,7 +81,7 @@ describe("The backup of a queue", () => {
   it("refuses old workers, and continues beyond a lost source only when told to", async () => {
     rmSync(join(directory, "n1"), { recursive: true });
     const { code, stderr } = await restore("--log", "orders", "--to", "2");
-    expect([code, stderr]).toEqual([0, expect.stringContaining("queue drop NAME --lost")]);
+    expect([code, stderr]).toEqual([0, expect.stringMatching(/queue drop \w+ --lost/)]);
     await cluster.startAll();
     await using client = await connect({ endpoints: cluster.endpoints });
     using old = new StockWorker(cluster.endpoints.join());

@@ -1,4 +1,4 @@
-import { namingLog } from "../../common/log-hints.ts";
+import { costToHistories, namingLog } from "../../common/log-hints.ts";
 import { chosenLog } from "../arguments/log-flag.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
@@ -207,12 +207,15 @@ export const trim = defineCommand({
       if (beforeOffset > highWatermark)
         throw invalidValue("--before-offset", `${beforeOffset}: the log ends at ${highWatermark}`);
       const of = log.id === undefined ? "" : ` of ${log.name}`;
-      if (beforeOffset > start && !yes)
+      if (beforeOffset > start && !yes) {
+        const cost = costToHistories(await log.admin.settings());
+        if (cost !== "") say(`balsa: this deletes records of a log with key.index${cost}`);
         await confirm(
           `delete offsets ${start} to ${beforeOffset - 1}${of} on every node, for good?`,
           "nothing was deleted",
           "--yes deletes them without a question",
         );
+      }
       const { logStartOffset } = await log.admin.trim(beforeOffset);
       const dropped = Math.max(0, logStartOffset - start);
       const text =

@@ -135,7 +135,8 @@ export class NodeActions {
     if (elsewhere !== undefined)
       throw refusal(
         `${elsewhere.nodeId} was started elsewhere, so its links cannot be cut`,
-        "stop it there, give it a line in the Procfile, and run `balsa cluster restart NODE`",
+        "stop it there, give it a line in the Procfile, and run " +
+          `\`balsa cluster restart ${elsewhere.nodeId}\``,
       );
     if (this.#nodes.length === 1) throw refusal("a single node has no links to cut");
     const chosen = await this.select(selectors);

@@ -1,7 +1,7 @@
 import type { LogIndex, NodeId, Offset } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import { listed } from "../../common/event-text.ts";
-import { namingLog } from "../../common/log-hints.ts";
+import { costToHistories, namingLog } from "../../common/log-hints.ts";
 import type { LogRef } from "../../common/log-id.ts";
 import { majorityOf } from "../../common/membership.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
@@ -218,7 +218,8 @@ export class Unrepaired {
     const fix =
       `read from offset ${readFrom} on; or stop a node and replace ${file} by its copy in a ` +
       `backup; or delete all older records: \`balsa segments trim --before-offset ${trimBefore}\``;
-    return namingLog(fix, this.#parts.logRef.name);
+    const { logRef, state } = this.#parts;
+    return namingLog(fix, logRef.name) + costToHistories(state.settings);
   }
 
   /** Returns the path of one of this log's folders within the data directory. */

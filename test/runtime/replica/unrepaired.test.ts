@@ -121,6 +121,16 @@ describe("an entry of a sealed segment that no node has intact", () => {
     },
   );
 
+  it("has advice that says what a trim costs the histories of a log with a key index", async () => {
+    const bench = await withSealedEntry(1);
+    await bench.startAll();
+    await bench.lost();
+    const { defaultLog } = await bench.leader();
+    expect(defaultLog.status().corruption?.fix).not.toContain("--on-trimmed");
+    await bench.result(defaultLog.replica().maintenance.changeSettings({ keyIndex: true }));
+    expect(defaultLog.status().corruption?.fix).toMatch(/even a new one, .* --on-trimmed/);
+  });
+
   it("is repaired everywhere when one node gets its copy back", async () => {
     const bench = await withSealedEntry(3);
     await bench.startAll();

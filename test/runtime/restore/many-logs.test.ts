@@ -336,7 +336,7 @@ describe("a restore of a queue", () => {
     const { cluster, notes } = await restored(disk, await backUpAll(old, disk), to);
     expect(notes).toEqual([
       'the queue "billing" of the log bills is stopped, because it had reached offset 20 of the ' +
-        "log orders, which ends at 12: `balsa queue drop NAME --lost --log bills` accepts the " +
+        "log orders, which ends at 12: `balsa queue drop billing --lost --log bills` accepts the " +
         "loss and continues",
     ]);
     const stopped = { next: 12, stopped: true, totals: { lost: 1 } };

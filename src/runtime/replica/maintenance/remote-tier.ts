@@ -2,7 +2,7 @@ import type { LogIndex } from "../../../common/brand.ts";
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import { eventText } from "../../../common/event-text.ts";
-import { namingLog } from "../../../common/log-hints.ts";
+import { costToHistories, namingLog } from "../../../common/log-hints.ts";
 import { randomHex } from "../../../common/ports.ts";
 import {
   isObjectOf,
@@ -292,7 +292,7 @@ export class RemoteTier {
         `entries ${last + 1} to ${next.firstIndex - 1} are neither here nor in the remote ` +
           "storage, so nothing after them is copied; next: " +
           namingLog(`\`balsa segments trim --before-offset ${next.baseOffset}\``, logRef.name) +
-          " deletes the records before them, too",
+          ` deletes the records before them, too${costToHistories(state.settings)}`,
       );
     await this.#upload(store, next);
     return true;

@@ -1,5 +1,6 @@
 // This file turns the commands of an operator into entries.
 import { LogError } from "../../../common/errors.ts";
+import { nameInCommand } from "../../../common/log-hints.ts";
 import type { OpenJob } from "../../../statemachine/open-jobs.ts";
 import type { Deal, QueueControl } from "../../../statemachine/queue-controls.ts";
 import { isDelayed, type Queue, stateOf } from "../../../statemachine/queues.ts";
@@ -17,6 +18,8 @@ export interface CommandEntry {
 }
 
 export interface CommandLimits {
+  /** The name of the queue, for hints. The queue itself may have it only encrypted. */
+  readonly name: string;
   /** The time of the log when the command was given. */
   readonly logMs: number;
   /** An entry changes the named jobs, and at most this many others. */
@@ -42,10 +45,10 @@ export function* planCommand(queue: Queue, command: QueueCommand, limits: Comman
   }
 }
 
-function* retry(queue: Queue, command: Retry, { logMs, roundJobs }: CommandLimits): Entries {
+function* retry(queue: Queue, command: Retry, { logMs, name, roundJobs }: CommandLimits): Entries {
   const { delayed, failed, logStartOffset, parked } = command;
-  const named = namedJobs(queue, command);
-  for (const job of named) checkRetry(job, logStartOffset);
+  const named = namedJobs(queue, command, name);
+  for (const job of named) checkRetry(job, logStartOffset, name);
   const isMeant = (job: OpenJob): boolean =>
     stateOf(job) === "parked"
       ? parked
@@ -56,7 +59,8 @@ function* retry(queue: Queue, command: Retry, { logMs, roundJobs }: CommandLimit
   for (const { isLast, jobs } of pagesOf(queue, named, select, roundJobs)) {
     // A job without its record stays as it is. It fails the call only if no other job can run.
     if (isFirst && jobs.length === 0)
-      for (const job of queue.jobs.values()) if (isMeant(job)) checkRetry(job, logStartOffset);
+      for (const job of queue.jobs.values())
+        if (isMeant(job)) checkRetry(job, logStartOffset, name);
     isFirst = false;
     yield {
       control: { ...emptyDeal(queue), release: jobs.map(afterRetry) },
@@ -66,7 +70,7 @@ function* retry(queue: Queue, command: Retry, { logMs, roundJobs }: CommandLimit
   }
 }
 
-function checkRetry(job: OpenJob, logStartOffset: number): void {
+function checkRetry(job: OpenJob, logStartOffset: number, name: string): void {
   const { delayMs, offset } = job;
   if (stateOf(job) !== "parked" && delayMs === 0) {
     const message = `the job ${offset} is ${stateOf(job)}, not parked or delayed`;
@@ -75,11 +79,13 @@ function checkRetry(job: OpenJob, logStartOffset: number): void {
   if (offset < logStartOffset)
     throw new LogError("OFFSET_TRIMMED", `the record of the job ${offset} is deleted`, {
       logStartOffset,
-      hint: "`balsa queue drop NAME --lost` gives up all jobs whose records are deleted",
+      hint:
+        `\`balsa queue drop ${nameInCommand(name)} --lost\` ` +
+        "gives up all jobs whose records are deleted",
     });
 }
 
-function* drop(queue: Queue, command: Drop, { roundJobs }: CommandLimits): Entries {
+function* drop(queue: Queue, command: Drop, { name, roundJobs }: CommandLimits): Entries {
   const { logStartOffset, lost, parked } = command;
   const named = new Set(command.offsets);
   const isDropped = (job: OpenJob): boolean =>
@@ -87,7 +93,12 @@ function* drop(queue: Queue, command: Drop, { roundJobs }: CommandLimits): Entri
   const isMeant = (job: OpenJob): boolean =>
     isDropped(job) || (lost && job.offset < logStartOffset && job.holder === undefined);
   const select = parked || lost ? isMeant : undefined;
-  for (const { isLast, jobs } of pagesOf(queue, namedJobs(queue, command), select, roundJobs)) {
+  for (const { isLast, jobs } of pagesOf(
+    queue,
+    namedJobs(queue, command, name),
+    select,
+    roundJobs,
+  )) {
     const close = {
       dropped: jobs.filter(isDropped).map(({ offset }) => offset),
       ...(lost && { lost: jobs.filter((job) => !isDropped(job)).map(({ offset }) => offset) }),
@@ -127,12 +138,14 @@ function* pagesOf(
   } while (from < end);
 }
 
-function namedJobs({ jobs }: Queue, { offsets }: Retry | Drop): OpenJob[] {
+function namedJobs({ jobs }: Queue, { offsets }: Retry | Drop, name: string): OpenJob[] {
   return [...new Set(offsets)].map((offset) => {
     const job = jobs.get(offset);
     if (job !== undefined) return job;
     throw new LogError("INVALID_ARGUMENT", `there is no open job with the offset ${offset}`, {
-      hint: "it is closed or has not begun: `balsa queue describe NAME` shows the open jobs",
+      hint:
+        "it is closed or has not begun: " +
+        `\`balsa queue describe ${nameInCommand(name)}\` shows the open jobs`,
     });
   });
 }

@@ -117,7 +117,7 @@ export class Dealer {
 
   command(command: QueueCommand): Promise<number> {
     const done = deferred<number>();
-    const limits = { logMs: this.#logMs, roundJobs: this.#roundJobs };
+    const limits = { name: this.#name, logMs: this.#logMs, roundJobs: this.#roundJobs };
     this.#commands.push({ entries: planCommand(this.#queue, command, limits), count: 0, done });
     this.#wake();
     return done.promise;

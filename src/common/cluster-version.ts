@@ -27,6 +27,7 @@
  * - 9: the members of Kafka groups, the metadata of their commits, and more positions.
  * - 9: partitions, Kafka's topic names, and more than 100 logs.
  * - 10: the setting `compaction.keep.last.record`.
+ * - 10: `retention.bytes` below `segment.bytes`.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
@@ -61,4 +62,5 @@ export const SINCE_VERSION = {
   kafkaMembers: 9,
   partitions: 9,
   keepLastRecord: 10,
+  fittedSegments: 10,
 } as const;

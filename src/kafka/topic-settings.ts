@@ -18,6 +18,7 @@ import {
   type LogSettings,
   MAX_KAFKA_MESSAGE_BYTES,
   MAX_SETTING_MS,
+  MIN_FITTED_SEGMENT_BYTES,
   MIN_PURGE_MS,
 } from "../runtime/settings-api.ts";
 import { votersOf } from "./admin-requests.ts";
@@ -51,9 +52,6 @@ export const BROKER_KEYS: ReadonlyMap<SettingName, string> = new Map([
   ["messageTimestampType", "log.message.timestamp.type"],
   ["maxMessageBytes", "message.max.bytes"],
 ]);
-
-/** Kafka has no smaller segments either, so its retention is not more exact than this. */
-const MIN_FITTED_SEGMENT_BYTES = 1 << 20;
 
 /** An answer repeats only this much of an unknown key. */
 const MAX_SHOWN_KEY = 100;
@@ -138,7 +136,7 @@ export function changesOf(
       throw new KafkaError("INVALID_CONFIG", `${key.slice(0, MAX_SHOWN_KEY)}: ${thrown.message}`);
     }
   }
-  return { ...changes, ...impliedBy({ ...current, ...changes }) };
+  return { ...changes, ...impliedBy({ ...current, ...changes }, knownClusterVersion(node)) };
 }
 
 function unknownSetting(key: string, fixedKeys: readonly string[]): InvalidValue {
@@ -177,7 +175,7 @@ function valueOf(name: SettingName, text: string): LogSettings[SettingName] {
 }
 
 /** Resolves the combinations that Kafka takes and a log does not. No limit becomes stricter. */
-function impliedBy(settings: LogSettings): Changes {
+function impliedBy(settings: LogSettings, clusterVersion: number): Changes {
   const { maxCompactionLagMs, minCompactionLagMs, retentionBytes = Infinity } = settings;
   const implied: Changes = {};
   // Kafka ignores the limits that the topic's policy does not use.
@@ -186,8 +184,9 @@ function impliedBy(settings: LogSettings): Changes {
     implied.retentionBytes = undefined;
   } else if (retentionBytes < settings.segmentBytes) {
     const bytes = Math.max(retentionBytes, MIN_FITTED_SEGMENT_BYTES);
-    implied.segmentBytes = Math.min(bytes, settings.segmentBytes);
-    implied.retentionBytes = implied.segmentBytes;
+    implied.retentionBytes = Math.min(bytes, settings.segmentBytes);
+    if (clusterVersion < SINCE_VERSION.fittedSegments)
+      implied.segmentBytes = implied.retentionBytes;
   }
   if (maxCompactionLagMs === undefined) return implied;
   const leastLagMs = minCompactionLagMs + MIN_PURGE_MS;

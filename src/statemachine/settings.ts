@@ -1,3 +1,4 @@
+import { FIRST_CLUSTER_VERSION, SINCE_VERSION } from "../common/cluster-version.ts";
 import {
   COMPACTION_STRATEGIES,
   type CompactionStrategy,
@@ -116,6 +117,17 @@ export function deletes({ cleanupPolicy }: Pick<LogSettings, "cleanupPolicy">): 
   return cleanupPolicy !== "compact";
 }
 
+/** A smaller `retention.bytes` probably lacks its unit. Kafka has no smaller segments either. */
+export const MIN_FITTED_SEGMENT_BYTES = 1 << 20;
+
+/**
+ * Returns the size at which a segment ends. Retention deletes whole segments, so they are not
+ * larger than what it keeps.
+ */
+export function segmentLimit({ retentionBytes, segmentBytes }: LogSettings): number {
+  return Math.min(segmentBytes, retentionBytes ?? segmentBytes);
+}
+
 /** The longest duration of a setting is ten years. An unlimited setting is undefined instead. */
 export const MAX_SETTING_MS = 3650 * 86_400_000;
 export const MIN_SNAPSHOT_RECORD_BYTES = 1024;
@@ -191,7 +203,7 @@ export function areSameSettings(a: LogSettings, b: LogSettings): boolean {
 }
 
 /** Returns one line that says why these settings cannot be proposed, or undefined if they can. */
-export function settingsProblem(settings: LogSettings): string | undefined {
+export function settingsProblem(settings: LogSettings, clusterVersion: number): string | undefined {
   if ((settings.maxMessageBytes ?? 0) > MAX_KAFKA_MESSAGE_BYTES)
     return `a record has at most 1 MiB, so max.message.bytes is at most ${MAX_KAFKA_MESSAGE_BYTES}`;
   for (const key of KEYS) {
@@ -199,12 +211,16 @@ export function settingsProblem(settings: LogSettings): string | undefined {
     if (value === undefined && OPTIONAL.has(key)) continue;
     if (!BOUNDS[key](value)) return `${key} cannot be ${JSON.stringify(value)}`;
   }
-  return badCombination(settings)?.message;
+  return badCombination(settings, clusterVersion)?.message;
 }
 
-/** Finds settings whose values are valid alone but not together. */
+/**
+ * Finds settings whose values are valid alone but not together.
+ * @param clusterVersion by default the first, because a configuration must suit every version
+ */
 export function badCombination(
   settings: LogSettings,
+  clusterVersion: number = FIRST_CLUSTER_VERSION,
 ): { readonly key: Key; readonly message: string } | undefined {
   const { cleanupPolicy, segmentBytes, retentionBytes, retentionMs } = settings;
   const { localRetentionBytes, localRetentionMs, remoteStorageEnable } = settings;
@@ -214,7 +230,9 @@ export function badCombination(
       key: unused,
       message: "cleanup.policy compact keeps every key; use compact,delete to delete old keys too",
     };
-  if (retentionBytes !== undefined && retentionBytes < segmentBytes)
+  const fitsSegments = clusterVersion >= SINCE_VERSION.fittedSegments;
+  const leastBytes = Math.min(segmentBytes, fitsSegments ? MIN_FITTED_SEGMENT_BYTES : segmentBytes);
+  if (retentionBytes !== undefined && retentionBytes < leastBytes)
     return {
       key: "retentionBytes",
       message: `retention.bytes ${retentionBytes} is less than one segment.bytes ${segmentBytes}`,

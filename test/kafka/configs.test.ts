@@ -99,11 +99,11 @@ describe("the settings of a new topic", () => {
       ["cleanup.policy=compact retention.ms=1000 retention.bytes=1", "cleanup.policy=compact"],
       [
         "segment.bytes=2147483647 retention.bytes=10485760",
-        "segment.bytes=10485760 retention.bytes=10485760",
+        "segment.bytes=1073741824 retention.bytes=10485760",
       ],
       [
         "segment.bytes=52428800 retention.ms=0 retention.bytes=0",
-        "segment.bytes=1048576 retention.ms=1 retention.bytes=1048576",
+        "segment.bytes=52428800 retention.ms=1 retention.bytes=1048576",
       ],
       [
         "cleanup.policy=compact min.cleanable.dirty.ratio=1.0E-4 max.compaction.lag.ms=100",
@@ -119,6 +119,15 @@ describe("the settings of a new topic", () => {
 });
 
 describe("a change of settings", () => {
+  it("leaves segment.bytes as it was when retention.bytes comes and goes", async () => {
+    const { admin } = await started();
+    expect(await admin.alter("segment.bytes=8388608")).toBe("NONE");
+    const before = await admin.own();
+    expect(await admin.alter("retention.bytes=2097152")).toBe("NONE");
+    expect(await admin.alter("retention.bytes=-1")).toBe("NONE");
+    expect(await admin.own()).toBe(before);
+  });
+
   it("works through a node that does not lead the topic, and shows at once on all", async () => {
     const { admin, cluster } = await started();
     expect(await admin.alter("retention.ms=-1 message.timestamp.type=LogAppendTime")).toBe("NONE");

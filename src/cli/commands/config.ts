@@ -1,10 +1,16 @@
 import type { Client, Log, LogSettings } from "../../client/index.ts";
+import { LogError } from "../../common/errors.ts";
 import type { ResolvedSetting } from "../../runtime/config/config.ts";
 import { settingText } from "../../runtime/config/quantity.ts";
 import { logFlags, partitionsIn, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { configFlags, configFlagsIn } from "../arguments/config-flags.ts";
-import { deletionsBy, retentionNote, withImpliedLimits } from "../settings/deleting-settings.ts";
+import {
+  deletionsBy,
+  retentionNote,
+  withImpliedLimits,
+  withSmallerSegments,
+} from "../settings/deleting-settings.ts";
 import { loadConfig } from "../../server/node-config.ts";
 import { counted } from "../output/numbers.ts";
 import { type Column, type OutputFormat, printObject, printRows } from "../output/output.ts";
@@ -116,7 +122,17 @@ export const set = defineCommand({
       // Ask only on a terminal. A script is not asked, even if it redirects only stderr.
       if (!args.yes && process.stdin.isTTY && process.stderr.isTTY)
         await confirmDeletions(client, log, wanted);
-      return { before: current, after: await log.admin.changeSettings(wanted), changes: wanted };
+      const change = async (sent: Partial<LogSettings>) => ({
+        before: current,
+        after: await log.admin.changeSettings(sent),
+        changes: sent,
+      });
+      return change(wanted).catch((thrown: unknown) => {
+        const smaller = withSmallerSegments(current, wanted);
+        if (smaller === undefined || LogError.from(thrown).code !== "INVALID_ARGUMENT")
+          throw thrown;
+        return change(smaller);
+      });
     });
     const names = [...SETTING_NAMES.values()].filter((name) => name in changes);
     await printSettings(args.writeOut, rowsOf(names, after), rowsOf(names, before));

@@ -1,6 +1,7 @@
 import type { LogSettings } from "../../client/index.ts";
+import { costToHistories } from "../../common/log-hints.ts";
 import { formatDuration } from "../../runtime/config/quantity.ts";
-import { compacts, deletes } from "../../statemachine/settings.ts";
+import { compacts, deletes, MIN_FITTED_SEGMENT_BYTES } from "../../statemachine/settings.ts";
 import { valueText } from "./settings-text.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -15,8 +16,9 @@ export function deletionsBy(before: LogSettings, after: LogSettings): readonly s
       (applies(settings) ? settings[name] : null) ?? Number.POSITIVE_INFINITY;
     if (limitIn(after) < limitIn(before)) found.push(records(valueText(name, after[name])));
   };
-  lowered("retentionMs", deletes, (age) => `records that are older than ${age}`);
-  lowered("retentionBytes", deletes, (size) => `the oldest records, down to ${size}`);
+  const cost = costToHistories(after);
+  lowered("retentionMs", deletes, (age) => `records that are older than ${age}${cost}`);
+  lowered("retentionBytes", deletes, (size) => `the oldest records, down to ${size}${cost}`);
   const hasLimit = (after.retentionMs ?? after.retentionBytes) !== null;
   if (hasLimit && before.retentionKeepUnprocessed && !after.retentionKeepUnprocessed)
     found.push("unprocessed records that are beyond the retention limits");
@@ -62,9 +64,6 @@ export function changesAge(given: Partial<LogSettings>): boolean {
   return "retentionMs" in given || "segmentMs" in given;
 }
 
-/** A smaller retention is probably a size without its unit, so the nodes should refuse it. */
-const MIN_IMPLIED_SEGMENT_BYTES = 1 << 20;
-
 /**
  * Adds the settings that must fall with a lower retention, because the nodes would refuse it
  * otherwise. A value that the user has given stays.
@@ -75,11 +74,22 @@ export function withImpliedLimits(
 ): Partial<LogSettings> {
   const bytes = wanted.retentionBytes ?? Number.POSITIVE_INFINITY;
   const ms = wanted.retentionMs ?? Number.POSITIVE_INFINITY;
-  const needsSmallerSegments = bytes < current.segmentBytes && bytes >= MIN_IMPLIED_SEGMENT_BYTES;
   return {
-    ...(needsSmallerSegments && { segmentBytes: bytes }),
     ...(bytes < (current.localRetentionBytes ?? 0) && { localRetentionBytes: bytes }),
     ...(ms < (current.localRetentionMs ?? 0) && { localRetentionMs: ms }),
     ...wanted,
   };
+}
+
+/**
+ * Adds the smaller segments that a lower retention needs below cluster version 10. Returns
+ * undefined if that would not help.
+ */
+export function withSmallerSegments(
+  current: LogSettings,
+  wanted: Partial<LogSettings>,
+): Partial<LogSettings> | undefined {
+  const bytes = wanted.retentionBytes ?? Number.POSITIVE_INFINITY;
+  const helps = bytes < current.segmentBytes && bytes >= MIN_FITTED_SEGMENT_BYTES;
+  return helps && !("segmentBytes" in wanted) ? { ...wanted, segmentBytes: bytes } : undefined;
 }

@@ -205,23 +205,27 @@ export class CatalogueChanges implements CatalogueApi {
       throw new LogError("INVALID_ARGUMENT", `a log has at least 1 partition, not ${partitions}`);
     if (partitions > 1 || !isEarlyLogName(name)) requireFeature(replica, "partitions");
     checkRoom(replica, partitions);
-    const settings = this.#settingsWith(changes);
+    const settings = this.#settingsWith(changes, replica.state.clusterVersion);
     requireFeaturesOf(replica, settings);
     return settings;
   }
 
-  #settingsWith(changes: Partial<LogSettings>): LogSettings {
+  #settingsWith(changes: Partial<LogSettings>, clusterVersion: number): LogSettings {
     const { remoteStore } = this.#defaultLog.context;
     const settings = { ...this.defaultSettings(), ...changes };
     const problem =
       settings.remoteStorageEnable && remoteStore === undefined
         ? "this node has no remote storage: set remote.storage.location on every node first"
-        : settingsProblem(settings);
+        : settingsProblem(settings, clusterVersion);
     if (problem === undefined) return settings;
     const hint =
       "settings that you do not give come from the nodes' configuration; " +
       "retention.ms=unlimited, key.index=false or remote.storage.enable=false overrides them";
-    throw new LogError("INVALID_ARGUMENT", problem, badCombination(settings) && { hint });
+    throw new LogError(
+      "INVALID_ARGUMENT",
+      problem,
+      badCombination(settings, clusterVersion) && { hint },
+    );
   }
 }
 

@@ -3,6 +3,7 @@ import {
   deletionsBy,
   retentionNote,
   withImpliedLimits,
+  withSmallerSegments,
 } from "../../../src/cli/settings/deleting-settings.ts";
 import { assignment } from "../../../src/cli/settings/settings-text.ts";
 import type { LogSettings } from "../../../src/client/index.ts";
@@ -48,6 +49,7 @@ describe("a change of settings", () => {
   it.each([
     ["", "retention.ms=7d", /older than 7d/],
     ["retention.bytes=2GiB", "retention.bytes=1GiB", /down to 1GiB/],
+    ["key.index=true", "key.index=true retention.ms=1d", /older than 1d; .* --on-trimmed/],
     ["", COMPACT, /all records of a key but the newest/],
     [`${COMPACT} min.compaction.lag.ms=1h`, COMPACT, /all records of a key but the newest/],
     [COMPACT, `${COMPACT} delete.retention.ms=1s`, /^tombstones/],
@@ -67,14 +69,21 @@ describe("a change of settings", () => {
   });
 
   it.each([
-    ["segment.bytes=8MiB", "retention.bytes=2MiB", "segment.bytes=2MiB"],
+    ["segment.bytes=8MiB", "retention.bytes=2MiB", ""],
     ["local.retention.bytes=2GiB", "retention.bytes=1GiB", "local.retention.bytes=1GiB"],
     ["local.retention.ms=7d", "retention.ms=1d", "local.retention.ms=1d"],
-    ["segment.bytes=8MiB", "retention.bytes=2MiB segment.bytes=4MiB", ""],
-    ["segment.bytes=8MiB", "retention.bytes=5000", ""],
     ["local.retention.ms=7d", "retention.bytes=unlimited retention.ms=unlimited", ""],
   ])("from '%s' to '%s' also sets '%s'", (before, given, implied) => {
     const all = withImpliedLimits(settings(before), changes(given));
     expect(all).toEqual(changes(`${given} ${implied}`));
+  });
+
+  it.each([
+    ["retention.bytes=2MiB", 2 << 20],
+    ["retention.bytes=2MiB segment.bytes=4MiB", undefined],
+    ["retention.bytes=5000", undefined],
+  ])("to '%s' offers an older cluster segments of %s bytes", (given, bytes) => {
+    const smaller = withSmallerSegments(settings("segment.bytes=8MiB"), changes(given));
+    expect(smaller?.segmentBytes).toBe(bytes);
   });
 });

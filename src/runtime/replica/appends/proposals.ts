@@ -137,7 +137,7 @@ export class ProposalQueue {
   changeSettings(changes: Partial<LogSettings>): Promise<LogSettings> {
     if (!this.#open) return Promise.reject(this.#context.leader.refusal());
     const settings = { ...(this.#changing ?? this.settings), ...changes };
-    const problem = settingsProblem(settings);
+    const problem = settingsProblem(settings, this.#context.state.clusterVersion);
     if (problem !== undefined) return Promise.reject(new LogError("INVALID_ARGUMENT", problem));
     const changed = deferred<LogSettings>();
     const settle: Settle = (result) => {

@@ -11,6 +11,7 @@ import {
   viewOf,
 } from "../../../common/frame.ts";
 import { within } from "../../../common/scope.ts";
+import { segmentLimit } from "../../../statemachine/settings.ts";
 import { FileCorruption } from "../../../storage/compaction/types.ts";
 import { IoError } from "../../../storage/disk/file-system.ts";
 import type { KeyFile, LastEntry } from "../../../storage/keys/key-file.ts";
@@ -65,7 +66,8 @@ export class IndexBuilder {
 
   get isSaveDue(): boolean {
     const { keys, replica } = this.#context;
-    const limit = Math.min(TABLE_LOG_BYTES, replica.state.settings?.segmentBytes ?? 0);
+    const { settings } = replica.state;
+    const limit = Math.min(TABLE_LOG_BYTES, settings ? segmentLimit(settings) : 0);
     const isDue = this.#isSaveWanted || this.isFull || this.#tableLogBytes >= limit;
     return isDue && keys.end > keys.tableFrom;
   }

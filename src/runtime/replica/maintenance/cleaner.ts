@@ -1,7 +1,7 @@
 import type { LogIndex, Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { LogState } from "../../../statemachine/log-state.ts";
-import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
+import { compacts, type LogSettings, segmentLimit } from "../../../statemachine/settings.ts";
 import type { CompactionOrder } from "../../../storage/compaction/index.ts";
 import { isIntact } from "../../../storage/snapshots/checkpoints.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
@@ -197,7 +197,7 @@ export class Cleaner {
 
   #isHeldTooMuch(): boolean {
     const { settings } = this.#context.state;
-    return bytesOf(this.#deletable()) > this.#patience * (settings?.segmentBytes ?? 0);
+    return bytesOf(this.#deletable()) > this.#patience * (settings ? segmentLimit(settings) : 0);
   }
 
   /**
@@ -383,7 +383,8 @@ export class Cleaner {
 function orderOf(state: LogState, settings: LogSettings, compactedTo: LogIndex): CompactionOrder {
   const { snapshot, logStartOffset, purge } = state;
   const { deleteRetentionMs, minCompactionLagMs, minCleanableDirtyRatio } = settings;
-  const { compactionStrategy: strategy, segmentBytes } = settings;
+  const { compactionStrategy: strategy } = settings;
+  const segmentBytes = segmentLimit(settings);
   return {
     index: snapshot.index,
     snapshotTimestamp: snapshot.timestamp,

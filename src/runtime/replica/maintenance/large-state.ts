@@ -1,7 +1,7 @@
 // Each segment ends with a checkpoint, and each remote object has one. So a log with a large state
 // gets longer segments, and its checkpoints stay proportional to its entries.
 import type { LogState } from "../../../statemachine/log-state.ts";
-import type { LogSettings } from "../../../statemachine/settings.ts";
+import { type LogSettings, segmentLimit } from "../../../statemachine/settings.ts";
 import type { CheckpointStore } from "../../../storage/snapshots/checkpoints.ts";
 import type { RollSettings, SegmentStatus } from "../../../storage/types.ts";
 
@@ -24,8 +24,10 @@ export function withLongerSegments(
   state: State,
 ): LogSettings & RollSettings {
   const minBytes = largeBytes(state);
-  if (minBytes === 0) return settings;
-  const { segmentBytes, segmentMs } = settings;
+  const segmentBytes = segmentLimit(settings);
+  if (minBytes === 0)
+    return segmentBytes === settings.segmentBytes ? settings : { ...settings, segmentBytes };
+  const { segmentMs } = settings;
   return {
     ...settings,
     minBytes,

@@ -251,7 +251,10 @@ export class LogMaintenance implements MaintenanceApi {
     this.#checkFeatures(changes);
     const problem =
       remoteStorageProblem(this.#context, changes) ??
-      settingsProblem({ ...this.#proposals.settings, ...changes });
+      settingsProblem(
+        { ...this.#proposals.settings, ...changes },
+        this.#context.state.clusterVersion,
+      );
     if (problem !== undefined) throw new LogError("INVALID_ARGUMENT", problem);
   }
 

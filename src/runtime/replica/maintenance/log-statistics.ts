@@ -1,4 +1,4 @@
-import { compacts } from "../../../statemachine/settings.ts";
+import { compacts, segmentLimit } from "../../../statemachine/settings.ts";
 import type { CompactedLog } from "../../../storage/compaction/index.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { readersOf } from "../../metrics/computed-metrics.ts";
@@ -97,6 +97,6 @@ function backlog({ settings, segments, compactedTo }: RetentionInput): number {
 function fragmentation({ input }: LogStatistics): number {
   const whole = retained(input).filter(({ state }) => state === "sealed");
   if (whole.length === 0) return 0;
-  const small = whole.filter(({ bytes }) => bytes * 2 < input.settings.segmentBytes);
+  const small = whole.filter(({ bytes }) => bytes * 2 < segmentLimit(input.settings));
   return small.length / whole.length;
 }

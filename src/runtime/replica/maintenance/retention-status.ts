@@ -1,5 +1,5 @@
 import type { LogIndex } from "../../../common/brand.ts";
-import { compacts, deletes } from "../../../statemachine/settings.ts";
+import { compacts, deletes, segmentLimit } from "../../../statemachine/settings.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { ageText, bytesText } from "../../config/quantity.ts";
 import { type MaySee, type Unprocessed, unprocessedText } from "../holds/consumers.ts";
@@ -97,7 +97,7 @@ function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus
   const { compactedTo, snapshot, logStartOffset, settings, pinnedFrom } = input;
   const { lastIndex, nextOffset, bytes } = segment;
   if (segment.state === "active")
-    return ["active", `takes appends; ${bytesText(bytes)} of ${bytesText(settings.segmentBytes)}`];
+    return ["active", `takes appends; ${bytesText(bytes)} of ${bytesText(segmentLimit(settings))}`];
   const compacted = survey.compacted.has(segment);
   const remote = segment.state === "remote";
   if (!compacted && !remote && !isSealed(input, segment))
@@ -122,7 +122,7 @@ function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus
 }
 
 function heldBack({ settings }: RetentionStatusInput, { heldFor }: RetentionDecision): Why {
-  const limit = bytesText(MAX_HELD_BACK_SEGMENTS * settings.segmentBytes);
+  const limit = bytesText(MAX_HELD_BACK_SEGMENTS * segmentLimit(settings));
   return ["held back for a follower", `${heldFor} does not have it yet; ${limit} wait at most`];
 }
 

@@ -1,7 +1,12 @@
 import { LogIndex, type NodeId, type Offset } from "../../../common/brand.ts";
 import { type TimePeriod, writtenMs } from "../../../common/time-period.ts";
 import type { SnapshotMark } from "../../../statemachine/log-state.ts";
-import { compacts, deletes, type LogSettings } from "../../../statemachine/settings.ts";
+import {
+  compacts,
+  deletes,
+  type LogSettings,
+  segmentLimit,
+} from "../../../statemachine/settings.ts";
 import { MIN_BYTES_WITHOUT_RECORDS } from "../../../storage/log/log-tail.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import type { Unprocessed } from "../holds/consumers.ts";
@@ -225,7 +230,7 @@ function heldBack(
     going,
     live.map(({ matchIndex }) => matchIndex),
   );
-  const limit = MAX_HELD_BACK_SEGMENTS * settings.segmentBytes;
+  const limit = MAX_HELD_BACK_SEGMENTS * segmentLimit(settings);
   let bytes = bytesOf(going.slice(needed));
   let goes = needed;
   for (const segment of going.slice(needed)) {

@@ -44,6 +44,22 @@ describe("an operator", () => {
     });
   });
 
+  it("gets smaller segments only while retention.bytes is below segment.bytes", async () => {
+    const cluster = await SmallCluster.started(16, {}, { segmentBytes: 8 << 20 });
+    const { defaultLog } = await cluster.leader();
+    const { maintenance } = defaultLog.replica();
+    const before = maintenance.settings();
+    const largestAfterAppends = async (): Promise<number> => {
+      for (const key of "abc") await cluster.append(key, "x".repeat(600_000));
+      return Math.max(...defaultLog.status().segments.map(({ bytes }) => bytes));
+    };
+    await cluster.result(maintenance.changeSettings({ retentionBytes: 1 << 20 }));
+    expect(await largestAfterAppends()).toBeLessThan(1 << 20);
+    await cluster.result(maintenance.changeSettings({ retentionBytes: undefined }));
+    expect(maintenance.settings()).toEqual(before);
+    expect(await largestAfterAppends()).toBeGreaterThan(2 << 20);
+  });
+
   it("can read the metrics", async () => {
     const cluster = await SmallCluster.started(17, { retentionBytes: 6000 });
     await cluster.fill(80);

@@ -1,17 +1,16 @@
 import { listed } from "../../common/event-text.ts";
+import { namingLog } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { bytesText } from "../../runtime/config/quantity.ts";
+import type { MetricSample } from "../../runtime/metrics/metrics.ts";
 import { critical, type Finding, warning } from "./finding.ts";
 import { type MetricsPage, valueIn } from "./metrics-page.ts";
 
 const MIN_FREE_SHARE = 0.1;
 const LOGS_SHOWN = 3;
 
-const FIX =
-  "free some space, or delete the oldest segments of a large log for good: " +
-  "`balsa config set --log NAME retention.bytes=…`";
-const FIX_WHEN_FULL =
-  `${FIX}; that frees nothing on this node while a majority has room, ` +
+const WHEN_FULL =
+  "that frees nothing on this node while a majority has room, " +
   "once it has less than 64 MiB left and so gets no entries";
 
 /** Reports a node's disk if it is filling up, with the logs that take the most of it. */
@@ -22,18 +21,36 @@ export function diskFindings(nodeId: string, page: MetricsPage): readonly Findin
   if (free === undefined) return [];
   const room = `${nodeId} has ${bytesText(free)} left of ${bytesText(total)}`;
   if (valueIn(page, "balsa_disk_low") === 1)
-    return [critical(`${room}, too little to take appends${largestLogs(page)}`, FIX_WHEN_FULL)];
-  return free < total * MIN_FREE_SHARE ? [warning(`${room}${largestLogs(page)}`, FIX)] : [];
+    return [
+      critical(
+        `${room}, too little to take appends${largestLogs(page)}`,
+        `${fixOf(page)}; ${WHEN_FULL}`,
+      ),
+    ];
+  return free < total * MIN_FREE_SHARE ? [warning(`${room}${largestLogs(page)}`, fixOf(page))] : [];
+}
+
+function fixOf(page: MetricsPage): string {
+  const largest = sizesIn(page)[0]?.labels["log"] ?? DEFAULT_LOG_NAME;
+  return (
+    "free some space, or delete the oldest segments of a large log for good, as with " +
+    namingLog("`balsa config set retention.bytes=…`", largest)
+  );
+}
+
+/** Returns the sizes of the logs, the largest first. */
+function sizesIn(page: MetricsPage): readonly MetricSample[] {
+  // An older node reports only the size with its remote segments, and before compression.
+  const sizes = page.get("balsa_log_disk_bytes") ?? page.get("balsa_log_size_bytes") ?? [];
+  return sizes.toSorted((one, other) => other.value - one.value);
 }
 
 function largestLogs(page: MetricsPage): string {
-  // An older node reports only the size with its remote segments, and before compression.
-  const sizes = page.get("balsa_log_disk_bytes") ?? page.get("balsa_log_size_bytes") ?? [];
+  const sizes = sizesIn(page);
   if (sizes.length === 0) return "";
   const all = bytesText(sizes.reduce((sum, { value }) => sum + value, 0));
   if (sizes.length === 1) return `; its log takes ${all}`;
   const largest = sizes
-    .toSorted((one, other) => other.value - one.value)
     .slice(0, LOGS_SHOWN)
     .map(({ labels, value }) => `${labels["log"] ?? DEFAULT_LOG_NAME} (${bytesText(value)})`);
   return `; its logs take ${all}, and the largest are ${listed(largest)}`;

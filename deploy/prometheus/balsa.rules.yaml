@@ -109,14 +109,14 @@ groups:
             {{ $labels.instance }} receives one snapshot after the other for {{ $value }} log(s):
             {{- range query (printf "topk(5, balsa:snapshot_loop{instance=%q})" $labels.instance) }}
             {{ or .Labels.log "default" }}{{ end }}
-          fix: Raise retention.bytes of these logs, so that it can catch up with entries
+          fix: Give it a faster link or disk, or append less; `balsa check` says more
 
       - alert: BalsaDiskLow
         expr: max without (log) (balsa_disk_low) == 1
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has too little space to take appends"
-          fix: Free some space; a lower retention.bytes does so by deleting old records for good
+          summary: "{{ $labels.instance }} has too little space or too few inodes to take appends"
+          fix: Free some space or inodes; a lower retention.bytes does so by deleting old records for good
       - alert: BalsaDiskFills
         expr: >-
           predict_linear(balsa_disk_free_bytes[6h], 24 * 3600) < 0
@@ -126,6 +126,15 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} will be full within a day
           fix: Give it a larger disk, or lower retention.bytes, which deletes old records for good
+      - alert: BalsaInodesRunOut
+        expr: >-
+          balsa_disk_free_inodes < balsa_disk_total_inodes / 10
+          and on(instance) max by (instance) (balsa_disk_low) == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of {{ $labels.instance }} has less than a tenth of its inodes left
+          fix: Delete files on that file system; with a larger segment.bytes, a log needs fewer
 
       - record: balsa:segments_not_reclaimed
         expr: max by (log) (balsa_retention_pressure_ratio) > 1.5

@@ -85,8 +85,8 @@ export type ProducerLimits = {
 
 /** A call of `append` or `appendBatch` whose promise is not settled yet. */
 export interface PendingAppend {
-  /** The encoded records. */
-  readonly payload: Uint8Array;
+  /** The encoded records. They do not change once the append has left the queue. */
+  payload: Uint8Array;
   readonly recordCount: number;
   /** The number of bytes that this append adds to `bufferedBytes`. */
   readonly bytes: number;
@@ -264,6 +264,13 @@ export class AppendBuffer {
     this.#queuedBytes += append.payload.length;
     this.#queuedRecords += append.recordCount;
     if (append.expect !== undefined) this.#queuedConditions++;
+  }
+
+  /** Replaces the bytes of an append that is still queued with those of the same records. */
+  rewrite(append: PendingAppend, payload: Uint8Array): void {
+    if (append.state !== "queued") return;
+    this.#queuedBytes += payload.length - append.payload.length;
+    append.payload = payload;
   }
 
   /**

@@ -1,9 +1,11 @@
 // This file has the options that make the records of an append jobs for later.
 import { LogError } from "../common/errors.ts";
+import { elapsedText } from "../common/event-text.ts";
 import { MAX_JOB_DELAY_MS } from "../common/limits.ts";
 import { errorAbout } from "../common/log-hints.ts";
 import type { Clock } from "../common/ports.ts";
 import { beyondRetention, runAtOf } from "../common/run-at.ts";
+import { decodeRecordBatch, encodeRecordBatch, withRunAt } from "../wire/records/record-batch.ts";
 import { classOf, invalid, kindOf } from "./append-arguments.ts";
 import { callCluster, type ClientContext } from "./calls.ts";
 import type { Names } from "./mistakes.ts";
@@ -64,12 +66,21 @@ function checkedTime(runAt: unknown, clock: Clock): number {
 
 /** A change of the log's retention reaches a busy producer within this time. */
 const TRUSTED_MS = 10_000;
+/** A clock that is behind the log's time by less than this counts as right. */
+const TOLERATED_SKEW_MS = 1000;
+/** The program is warned of a clock that is wrong by this much. */
+const REPORTED_SKEW_MS = 10_000;
 
-/** Knows how far a log can put jobs off. Appends that wait for the answer share one call. */
+/**
+ * Knows how far a log can put jobs off, and what time it has. Appends that wait for the answer
+ * share one call.
+ */
 export class DelayLimit {
   readonly #context: ClientContext;
   readonly #closing: AbortSignal | undefined;
   #known: { readonly keptMs: number; readonly untilMs: number } | undefined;
+  /** The log's time when the monotonic clock shows 0, less the time that its answer took. */
+  #originMs: number | undefined;
   #asking: Promise<number> | undefined;
 
   /** @param closing ends a call that is under way */
@@ -108,10 +119,43 @@ export class DelayLimit {
     if (delayMs >= keptMs) throw errorAbout(binding.name, beyondRetention(delayMs, keptMs));
   }
 
+  /**
+   * Returns the batch with a later time if the program's clock is behind the log's, so that the
+   * delay is not cut short. A clock that is ahead is only reported, because it may be right.
+   * @param runAtMs the time that the program's clock has given for a `delayMs`
+   */
+  corrected(batch: Uint8Array, runAtMs: number): Uint8Array {
+    const { clock } = this.#context;
+    if (this.#originMs === undefined || clock.nowMs() >= (this.#known?.untilMs ?? 0)) return batch;
+    const behindMs = Math.ceil(this.#originMs + clock.nowMs() - clock.wallMs());
+    if (behindMs < TOLERATED_SKEW_MS) return batch;
+    const records = decodeRecordBatch(batch);
+    return encodeRecordBatch(records.map((record) => withRunAt(record, runAtMs + behindMs)));
+  }
+
+  #compareClocks(logMs: number, askedMs: number): void {
+    const { clock, mistakes } = this.#context;
+    this.#originMs = logMs - clock.nowMs();
+    const behindMs = logMs - clock.wallMs();
+    // The log's time was read at some moment of the call.
+    const aheadMs = -behindMs - (clock.nowMs() - askedMs);
+    if (Math.max(behindMs, aheadMs) < REPORTED_SKEW_MS) return;
+    const apart = elapsedText(Math.round(Math.max(behindMs, aheadMs) / 1000) * 1000);
+    const effect =
+      behindMs > 0
+        ? `${apart} behind the cluster's. delayMs is corrected, but runAt is taken as it is.`
+        : `${apart} ahead of the cluster's, so jobs with delayMs run that much later.`;
+    const text = () => `is ${effect} Synchronize the clocks.`;
+    mistakes?.report("the clock of this machine", behindMs > 0 ? "behind" : "ahead", text);
+  }
+
   async #ask(): Promise<number> {
     const options = { signal: this.#closing };
+    const askedMs = this.#context.clock.nowMs();
     const answer = await callCluster(this.#context, "read", "DelayLimit", {}, options);
-    const { keptMs = Number.POSITIVE_INFINITY } = answer;
+    const { keptMs = Number.POSITIVE_INFINITY, nowMs } = answer;
+    this.#originMs = undefined;
+    if (nowMs !== undefined) this.#compareClocks(nowMs, askedMs);
     this.#known = { keptMs, untilMs: this.#context.clock.nowMs() + TRUSTED_MS };
     return keptMs;
   }

@@ -334,7 +334,8 @@ export class LogGroup<V> implements GroupConsumer<V> {
       return [];
     }
     const results = { batch, recordCount: length, expect };
-    const append = () => this.#append(turn, span, results, runAtMs, scope.signal);
+    const delay = { runAtMs, isRelative: options.delayMs !== undefined };
+    const append = () => this.#append(turn, span, results, delay, scope.signal);
     const { duplicate, index, offset, term } = await this.#inOrder(append);
     return Array.from({ length }, (_, at) => ({ offset: offset + at, term, index, duplicate }));
   }
@@ -518,8 +519,8 @@ export class LogGroup<V> implements GroupConsumer<V> {
   async #append(
     turn: Turn<V>,
     span: Span,
-    results: Results,
-    runAtMs: number | undefined,
+    given: Results,
+    { isRelative, runAtMs }: { readonly runAtMs: number | undefined; readonly isRelative: boolean },
     signal: AbortSignal,
   ): Promise<AppendAck> {
     checkAppendable(turn, span);
@@ -531,6 +532,9 @@ export class LogGroup<V> implements GroupConsumer<V> {
           signal,
           this.#delayLimit.check(runAtMs, () => !signal.aborted),
         );
+      const isCorrected = isRelative && runAtMs !== undefined;
+      const batch = isCorrected ? this.#delayLimit.corrected(given.batch, runAtMs) : given.batch;
+      const results = { ...given, batch };
       return await this.#untilAnswered(signal, async (stream) => {
         try {
           const ack = await stream.append(results, next, signal);

@@ -279,18 +279,24 @@ export class LogProducer<V> implements Producer<V> {
     };
     if (signal !== undefined) this.#followSignal(append, signal);
     this.#buffer.push(append);
-    if (runAtMs !== undefined && !this.#delayLimit.allows(runAtMs))
-      void this.#holdUntilChecked(append, runAtMs);
+    if (runAtMs !== undefined)
+      void this.#holdUntilChecked(append, runAtMs, options.delayMs !== undefined);
     this.#setTimer(append.deadlineMs);
     this.#session.wake();
     this.#sender.schedule();
   }
 
   /** Keeps an append in its place in the queue until the log has allowed its delay. */
-  async #holdUntilChecked(append: PendingAppend, runAtMs: number): Promise<void> {
+  async #holdUntilChecked(
+    append: PendingAppend,
+    runAtMs: number,
+    isRelative: boolean,
+  ): Promise<void> {
+    const limit = this.#delayLimit;
     append.isHeld = true;
     try {
-      await this.#delayLimit.check(runAtMs, () => append.state !== "settled");
+      if (!limit.allows(runAtMs)) await limit.check(runAtMs, () => append.state !== "settled");
+      if (isRelative) this.#buffer.rewrite(append, limit.corrected(append.payload, runAtMs));
       append.isHeld = false;
     } catch (thrown) {
       this.#buffer.giveUp(append, copyError(LogError.from(thrown), { outcome: "failed" }));

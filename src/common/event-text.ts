@@ -108,8 +108,10 @@ export const EVENT_TEXTS: EventTexts = {
     `${text(peer)} lost entries that it acknowledged, up to index ${text(matchIndex)}: it does ` +
     "not count until it has them again",
   "disk.forgot": ({ reason }) => `does not vote any more: ${text(reason)}`,
-  "disk.low": ({ freeBytes }) =>
-    `the disk is almost full (${sizeText(amount(freeBytes))} free): appends are refused`,
+  "disk.low": ({ freeBytes, freeInodes }) =>
+    freeInodes === undefined
+      ? `the disk is almost full (${sizeText(amount(freeBytes))} free): appends are refused`
+      : `the disk has almost no inodes left (${amount(freeInodes)} free): appends are refused`,
   "disk.recovered": ({ freeBytes }) =>
     `the disk has space again (${sizeText(amount(freeBytes))} free)`,
   "disk.stalled": ({ syncedIndex, lastIndex }) =>

@@ -2,10 +2,12 @@
 import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
 import { sleep } from "../common/scope.ts";
-import { leaderIn, type LogApi } from "../runtime/node-api.ts";
+import { leaderIn, type LogApi, type NodeApi } from "../runtime/node-api.ts";
+import { refuseDuringUpgrade } from "../runtime/replica/features.ts";
 import { changeTopicSettings, checkTopicSettings, requestOf } from "../service/settings.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import { administer, type Outcome, RequestScope, textOf, tooMany } from "./admin-requests.ts";
+import { knownClusterVersion } from "./cluster-version.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
 import { kafkaCodeOf, KafkaError } from "./errors.ts";
 import { logOfTopic } from "./partitions.ts";
@@ -94,7 +96,7 @@ async function alter(
   for (;;) {
     try {
       const log = await logOfTopic(context, name, "admin", call);
-      const changes = changesOf(settings, await committedSettings(log), node);
+      const changes = changesOf(settings, await committedSettings(log, node), node);
       checkTopicSettings(node, log, changes);
       scope.signal.throwIfAborted();
       if (!validateOnly) await changeAtLeader(context, log, changes, scope);
@@ -108,16 +110,18 @@ async function alter(
   }
 }
 
-async function committedSettings(log: LogApi): Promise<LogSettings> {
+async function committedSettings(log: LogApi, node: NodeApi): Promise<LogSettings> {
   const { maintenance, reader } = log.replica();
   await reader.offsets("linearizable");
   // An older leader would ignore the settings that it does not know.
-  if (maintenance.clusterVersion() < SINCE_VERSION.topicSettings)
+  if (maintenance.clusterVersion() < SINCE_VERSION.topicSettings) {
+    refuseDuringUpgrade(knownClusterVersion(node), "topicSettings");
     throw new KafkaError(
       "POLICY_VIOLATION",
       `this call needs cluster version ${SINCE_VERSION.topicSettings}; ` +
         "use Balsa's command line, or run `balsa upgrade`, which cannot be undone",
     );
+  }
   const settings = maintenance.settings();
   if (settings !== undefined) return settings;
   throw new LogError("UNAVAILABLE", `the log ${log.name} has no settings yet`);

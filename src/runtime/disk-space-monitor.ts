@@ -1,5 +1,11 @@
 import type { Cancel } from "../common/ports.ts";
-import type { DirectorySpace } from "../storage/disk/reserve.ts";
+import type { FreeSpace } from "../storage/disk/file-system.ts";
+import {
+  type DirectorySpace,
+  lacksInodes,
+  lowInodes,
+  usableBytes,
+} from "../storage/disk/reserve.ts";
 import { DEFAULT_SPACE_MARKS } from "../storage/index.ts";
 import type { NodeContext } from "./context.ts";
 
@@ -18,7 +24,7 @@ const NEAR = 8;
 export class DiskSpaceMonitor {
   readonly #context: NodeContext;
   readonly #space: Pick<DirectorySpace, "check" | "claimedBytes">;
-  #freeBytes: number | undefined;
+  #free: FreeSpace | undefined;
   #stopped = false;
   /** Cancels the timer of the next check. It is undefined while a check runs. */
   #cancel: Cancel | undefined;
@@ -39,8 +45,8 @@ export class DiskSpaceMonitor {
   }
 
   /** The free space at the last check, or undefined before the first check. */
-  get freeBytes(): number | undefined {
-    return this.#freeBytes;
+  get free(): FreeSpace | undefined {
+    return this.#free;
   }
 
   start(): void {
@@ -57,14 +63,18 @@ export class DiskSpaceMonitor {
   async #check(): Promise<void> {
     const { budgets, options, scheduler, tracer } = this.#context;
     const { lowBytes } = options.space ?? DEFAULT_SPACE_MARKS;
-    const { low, freeBytes } = await this.#space.check();
+    const space = await this.#space.check();
     if (this.#stopped) return;
-    this.#freeBytes = freeBytes;
-    if (low !== budgets.lowDisk.isLow)
-      tracer.trace(low ? "disk.low" : "disk.recovered", { freeBytes });
+    this.#free = space;
+    const { freeBytes, inodes, low } = space;
+    if (low !== budgets.lowDisk.isLow) {
+      const ofInodes = lacksInodes(space) && { freeInodes: inodes?.free };
+      tracer.trace(low ? "disk.low" : "disk.recovered", { freeBytes, ...ofInodes });
+    }
     const unclaimedBytes = Math.max(0, freeBytes - this.#space.claimedBytes());
-    budgets.lowDisk.measured(low, unclaimedBytes);
-    const near = !low && unclaimedBytes < NEAR * lowBytes;
+    budgets.lowDisk.measured(low, usableBytes({ freeBytes: unclaimedBytes, inodes }, lowBytes));
+    const hasFewInodes = inodes !== undefined && inodes.free < NEAR * lowInodes(inodes.total);
+    const near = !low && (unclaimedBytes < NEAR * lowBytes || hasFewInodes);
     this.#cancel = scheduler.after(near ? CHECK_NEAR_EVERY_MS : CHECK_EVERY_MS, () => this.start());
   }
 }

@@ -129,7 +129,7 @@ export class LogNode implements NodeApi {
     addNodeGauges(
       registry,
       () => this.#default.status(),
-      () => this.#space.freeBytes,
+      () => this.#space.free,
     );
     registry.counted(
       "balsa_wal_journal_full_total",

@@ -26,6 +26,12 @@ export const PROBLEM_KINDS = {
   diskSlow: { severity: "warning", fix: "see what else uses this disk, or replace it" },
   diskStalled: { severity: "critical", fix: "repair or replace this disk" },
   fileCorrupt: { severity: "warning", fix: "start the other nodes: one of them may have the file" },
+  followerBehind: {
+    severity: "warning",
+    fix:
+      "give that follower a faster link or disk, or the room that it lacks, or append less: " +
+      "until it has caught up, it cannot stand in for another node",
+  },
   keyAwaited: { severity: "warning", fix: "start every member with the same encryption keys" },
   keyIndex: {
     severity: "warning",
@@ -74,9 +80,21 @@ export const PROBLEM_KINDS = {
       "`balsa config set retention.keep.unprocessed=true --log default` together with the " +
       "limits, which delete processed records; or stop configuring them",
   },
+  settingsBlocked: {
+    severity: "warning",
+    fix:
+      "remove that cause, or give the topic its earlier settings: " +
+      "until then, retention and compaction by size or age pause in this partition",
+  },
   sourceUnreadable: {
     severity: "warning",
     fix: "remove that cause: until then this node leaves the leadership of this log to the others",
+  },
+  tooManyKeys: {
+    severity: "warning",
+    fix:
+      "delete keys, or a compacted log that nobody needs: until a compaction has dropped " +
+      "enough of them, this node refuses reads and conditions by key in this log",
   },
   unexpectedError: {
     severity: "warning",

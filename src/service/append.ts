@@ -45,7 +45,9 @@ export async function append(
 
 /** Handles `DelayLimit`, on any node. */
 export async function delayLimit({ log }: ServiceContext): Promise<DelayLimitResponse> {
-  return { keptMs: await log.replica().proposals.delayLimitMs() };
+  const { proposals } = log.replica();
+  const keptMs = await proposals.delayLimitMs();
+  return { keptMs, nowMs: proposals.logTimeMs() };
 }
 
 /** Appends the batch. If the replica is not ready, `settle` receives the error like any other. */

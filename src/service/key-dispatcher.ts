@@ -15,6 +15,11 @@ import { PositionPacer } from "./position-pacer.ts";
 
 type Interest = Pick<TailRequest, "key" | "keyPrefix" | "toOffset">;
 
+interface Dispatched {
+  readonly reader: ReadApi;
+  readonly unexpected: (thrown: unknown) => void;
+}
+
 /** The offsets from `from` up to, but not including, `to`. */
 interface Range {
   readonly from: Offset;
@@ -37,10 +42,11 @@ export class KeyDispatchers {
   }
 
   /** Subscribes a tail to the commits that concern it, until the result is disposed of. */
-  subscribe(reader: ReadApi, interest: Interest, signal: AbortSignal): KeySubscription {
+  subscribe(log: Dispatched, interest: Interest, signal: AbortSignal): KeySubscription {
+    const { reader } = log;
     const dispatcher =
       this.#running.get(reader) ??
-      new KeyDispatcher(reader, this.#pacer, () => this.#running.delete(reader));
+      new KeyDispatcher(log, this.#pacer, () => this.#running.delete(reader));
     this.#running.set(reader, dispatcher);
     return new KeySubscription(dispatcher, interest, signal);
   }
@@ -53,6 +59,7 @@ class KeyDispatcher {
   /** The reason why this node gets no further commits. */
   error: LogError | undefined;
   readonly #reader: ReadApi;
+  readonly #unexpected: Dispatched["unexpected"];
   readonly #pacer: PositionPacer;
   readonly #stopping = new AbortController();
   readonly #subscribers = new KeySubscribers<KeySubscription>();
@@ -62,9 +69,10 @@ class KeyDispatcher {
   readonly #ending = new Set<KeySubscription>();
   #firstEnd = Number.POSITIVE_INFINITY;
 
-  constructor(reader: ReadApi, pacer: PositionPacer, stopped: () => void) {
+  constructor({ reader, unexpected }: Dispatched, pacer: PositionPacer, stopped: () => void) {
     this.position = reader.highWatermark;
     this.#reader = reader;
+    this.#unexpected = unexpected;
     this.#pacer = pacer;
     const stopWatching = reader.onTrim(() => this.#trimmed());
     this.#stopping.signal.addEventListener("abort", () => {
@@ -109,7 +117,8 @@ class KeyDispatcher {
       signal.throwIfAborted();
       try {
         await this.#dispatchNext(signal);
-      } catch {
+      } catch (thrown) {
+        this.#unexpected(thrown);
         // Each tail that needs these records meets the error itself.
         this.#dispatchToAll(this.#reader.highWatermark);
       }

@@ -101,7 +101,11 @@ export async function* tailMessages(
     for (;;) {
       reader.nextOffset = position;
       if (selection !== undefined && position >= highWatermark)
-        subscription ??= context.keyDispatchers.subscribe(replica.reader, request, signal);
+        subscription ??= context.keyDispatchers.subscribe(
+          { reader: replica.reader, unexpected: context.log.unexpected },
+          request,
+          signal,
+        );
       // The tail waits while its position is at or past the end that this node knows.
       await (subscription?.wait(position) ?? replica.reader.waitBeyond(position, { signal }));
       const from = subscription?.position ?? position;

@@ -33,6 +33,8 @@ import type { ClusterIdentity, DiskIdentity, NamedIdentity } from "./types.ts";
  * first segment.
  */
 const NEW_LOG_BYTES = 20 << 10;
+/** The files and directories of a new log. */
+const NEW_LOG_INODES = 10;
 
 /** The identity that is written into the directory of a new named log. */
 export interface LogFounding {
@@ -123,7 +125,7 @@ export class NamedDirectories {
   /** Whether the disk has room for `count` new logs, and for the list if it does not exist yet. */
   hasRoomFor(count: number): Promise<boolean> {
     const listBytes = this.#list === undefined ? 2 * LOG_LIST_FORMAT.fileBytes : 0;
-    return this.#root.space.hasRoomFor(listBytes + count * NEW_LOG_BYTES);
+    return this.#root.space.hasRoomFor(listBytes + count * NEW_LOG_BYTES, count * NEW_LOG_INODES);
   }
 
   /** Adds new logs to the list. {@link open} creates their directories. */

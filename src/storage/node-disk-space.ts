@@ -2,16 +2,18 @@ import { execFile } from "node:child_process";
 import type { StatsFs } from "node:fs";
 import fs from "node:fs/promises";
 import { promisify } from "node:util";
+import type { FreeSpace, Inodes } from "./disk/file-system.ts";
 
 /** A `bsize` up to this is the size of a block. A larger one may be the size of a transfer. */
 const USUAL_BLOCK_BYTES = 4096;
 const DF_TIMEOUT_MS = 5000;
+/** The `type` that Linux reports for all file systems in user space. */
+const FUSE = 0x6573_5546;
 
 /** The block sizes that `df` has shown, by directory. */
 const blockSizes = new Map<string, Promise<number>>();
 
-export interface DiskSize {
-  readonly freeBytes: number;
+export interface DiskSize extends FreeSpace {
   readonly totalBytes: number;
 }
 
@@ -19,7 +21,20 @@ export interface DiskSize {
 export async function diskSizeOf(directory: string): Promise<DiskSize> {
   const stats = await fs.statfs(directory);
   const blockBytes = await blockBytesOf(directory, stats);
-  return { freeBytes: stats.bavail * blockBytes, totalBytes: stats.blocks * blockBytes };
+  return {
+    freeBytes: stats.bavail * blockBytes,
+    totalBytes: stats.blocks * blockBytes,
+    inodes: inodesOf(stats),
+  };
+}
+
+/**
+ * File systems without a limit report no inodes, or more free ones than they have. Some in user
+ * space count their files, and always report 0 free ones.
+ */
+function inodesOf({ ffree, files, type }: StatsFs): Inodes | undefined {
+  const hasLimit = files > 0 && ffree >= 0 && ffree <= files && (ffree > 0 || type !== FUSE);
+  return hasLimit ? { free: ffree, total: files } : undefined;
 }
 
 /**

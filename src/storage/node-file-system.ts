@@ -112,10 +112,7 @@ const bareFileSystem: FileSystem = {
 
   syncDirectory,
 
-  async freeBytes(at) {
-    const { freeBytes } = await failing("look at the space of", at, diskSizeOf(at));
-    return freeBytes;
-  },
+  freeSpace: (at) => failing("look at the space of", at, diskSizeOf(at)),
 
   lock: lockDirectory,
 };

@@ -23,7 +23,7 @@ const SCRIPT = `
     write: () => file.write([Buffer.from("hello "), Buffer.from("world")], 0),
     writeOne: () => file.write([Buffer.from("hello world")], 0),
     sync: () => file.sync(),
-    free: async () => (await nodeFileSystem.freeBytes(directory)) > 0,
+    free: async () => (await nodeFileSystem.freeSpace(directory)).freeBytes > 0,
     read: async () => {
       const into = Buffer.alloc(64);
       return into.toString("utf8", 0, await file.read(into, 0));

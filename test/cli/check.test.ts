@@ -165,6 +165,7 @@ balsa_log_disk_bytes{log="b"} 1024
 balsa_log_disk_bytes{log="c"} 4096
 `;
 const DISK = "balsa_disk_free_bytes 50000\nbalsa_disk_total_bytes 100000\nbalsa_disk_low 0\n";
+const inodes = (free: number) => `balsa_disk_free_inodes ${free}\nbalsa_disk_total_inodes 65536\n`;
 
 describe("without a leader, the check", () => {
   function advice(status: Readonly<Record<string, Partial<WireNodeStatus>>>): string | undefined {
@@ -283,6 +284,18 @@ describe("a check finds", () => {
       cluster({ metrics: { n2: DISK.replace("50000", "5120") + LOG_SIZES } }),
       "warning: n2 has 5 KiB left of 97.7 KiB; its logs take 10 KiB, " +
         "and the largest are c (4 KiB), default (3 KiB) and a (2 KiB)",
+    ],
+    [
+      "a disk with few inodes",
+      "disk",
+      cluster({ metrics: { n2: DISK + inodes(5000) } }),
+      "warning: n2 has 5 000 inodes left of 65 536",
+    ],
+    [
+      "a disk without inodes",
+      "disk",
+      cluster({ metrics: { n2: DISK.replace("low 0", "low 1") + inodes(0) } }),
+      "critical: n2 has 0 inodes left of 65 536, too few to take appends",
     ],
     [
       "a disk that is full",

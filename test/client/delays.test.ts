@@ -1,8 +1,11 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { runAtIn } from "../../src/client/delays.ts";
+import { Mistakes } from "../../src/client/mistakes.ts";
 import { RUN_AT_HEADER } from "../../src/common/run-at.ts";
 import type { DelayOptions, LogError } from "../../src/index.ts";
 import { ProposalQueue } from "../../src/runtime/replica/appends/proposals.ts";
+import { ClientProcess } from "../../src/sim/calls/client-process.ts";
+import { SmallCluster } from "../runtime/replica/maintenance/small-cluster.ts";
 import { numbered, startRig } from "./queue-rig.ts";
 
 const NOW_MS = Date.UTC(2027, 0, 1);
@@ -120,5 +123,40 @@ describe("A delayed append", () => {
     expect(records.map(({ headers }) => Number(headers.get(RUN_AT_HEADER)))).toEqual(
       numbered(4).map(() => runAt),
     );
+  });
+});
+
+describe("A producer with a wrong clock", () => {
+  it.each([
+    ["five minutes behind", -300_000, 180_000, "5m0s behind"],
+    ["in 1970", Number.NEGATIVE_INFINITY, 180_000, "behind"],
+    ["five minutes ahead", 300_000, 480_000, "5m0s ahead"],
+  ])("that is %s runs no job early, and is warned once", async (_, skewMs, waitMs, words) => {
+    const cluster = await SmallCluster.started(1, {});
+    const program = new ClientProcess(cluster.simulation, cluster.simulation.fork());
+    const rightMs = program.clock.wallMs.bind(program.clock);
+    vi.spyOn(program.clock, "wallMs").mockImplementation(() => Math.max(5, rightMs() + skewMs));
+    const warnings: string[] = [];
+    const mistakes = new Mistakes((text) => warnings.push(text));
+    const client = await cluster.result(program.connect({ mistakes }));
+    const [producer, delayMs, startMs] = [client.producer(), 180_000, rightMs()];
+    const runAt = Math.ceil(program.clock.wallMs() + 600_000);
+    const group = client.group("g", { from: "start" });
+    const run = async () => {
+      await producer.append("asks", { delayMs });
+      await producer.append("knows", { delayMs });
+      for await (const commit of group) {
+        await group.append([{ value: "result" }], { commit, delayMs });
+        break;
+      }
+      await producer.append("at its time", { runAt });
+      const times: number[] = [];
+      for await (const { headers } of client.tail({ from: "start", to: "end" }))
+        times.push(Number(headers.get(RUN_AT_HEADER)));
+      return times;
+    };
+    const due = expect.closeTo(startMs + waitMs, -3);
+    expect(await cluster.result(run())).toEqual([due, due, due, runAt]);
+    expect(warnings).toEqual([expect.stringContaining(words)]);
   });
 });

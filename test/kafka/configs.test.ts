@@ -13,6 +13,8 @@ import {
 import { DELETE_RECORDS, DESCRIBE_LOG_DIRS } from "../../src/kafka/protocol/space.ts";
 import { CREATE_TOPICS } from "../../src/kafka/protocol/topics.ts";
 import { ALL_RIGHTS } from "../../src/runtime/config/rights.ts";
+import type { LogApi } from "../../src/runtime/node-api.ts";
+import type { LogNode } from "../../src/runtime/node.ts";
 import type { Replica } from "../../src/runtime/replica/replica.ts";
 import { changeTopicSettings } from "../../src/service/settings.ts";
 import { batchOf, KafkaCluster, produce } from "./kafka-cluster.ts";
@@ -256,5 +258,21 @@ describe("DescribeLogDirs", () => {
     });
     const refused = await adminOf(cluster, leader, "t", ["append:*"]).logDirs();
     expect(refused).toEqual({ error: "CLUSTER_AUTHORIZATION_FAILED", directories: [] });
+  });
+});
+
+describe("a change of a topic that an upgrade has not reached", () => {
+  it("waits if the cluster is upgraded, and is refused if not", async () => {
+    const { admin, cluster, logAt, other } = await started();
+    const versionOf = (name: string) =>
+      vi.spyOn((logAt(other, name) as LogApi).replica().maintenance, "clusterVersion");
+    const version = versionOf("t").mockReturnValue(8);
+    cluster.simulation.time.plan(500, () => version.mockRestore());
+    expect(await admin.alter("retention.ms=7200000")).toBe("NONE");
+    for (const name of ["t", "default"]) versionOf(name).mockReturnValue(8);
+    const { defaultLog } = cluster.host(other).node as LogNode;
+    const status = { ...defaultLog.status(), clusterVersion: 8 };
+    vi.spyOn(defaultLog, "status").mockReturnValue(status);
+    expect(await admin.alter("retention.ms=60000")).toMatch(/^POLICY_VIOLATION.*balsa upgrade/);
   });
 });

@@ -88,6 +88,17 @@ describe("An unexpected exception", () => {
     expect(countOf(log)).toBe(1);
   });
 
+  it("is reported if it hits the search for the tails of a key, and these go on", async () => {
+    const { cluster, log, kafka, channel, signal } = await started();
+    const request = { ...READ, fromOffset: 1, key: Buffer.from("k") };
+    await cluster.result(channel.serverStream("Tail", request, signal).next());
+    await cluster.simulation.runFor(100);
+    const read = vi.spyOn(log.replica().reader, "read").mockImplementationOnce(bug);
+    await cluster.result(produce(kafka, batchOf(["b"])));
+    await cluster.until("the tail reads by itself", () => read.mock.calls.length > 1);
+    expect(countOf(log)).toBe(1);
+  });
+
   it("ends a watch, and not the node", async () => {
     const { cluster, log, channel, signal } = await started();
     const updates = channel.serverStream("Watch", { afterSeq: 0 }, signal);

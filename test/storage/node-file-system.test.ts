@@ -183,7 +183,7 @@ describe("a directory on the real disk", () => {
 describe("the free space of a directory", () => {
   it("is what a process may still write, without the reserve", async () => {
     const { bavail, bsize } = statfsSync(directory);
-    const free = await nodeFileSystem.freeBytes(directory);
+    const { freeBytes: free } = await nodeFileSystem.freeSpace(directory);
     expect(Math.abs(free - bavail * bsize)).toBeLessThan(bavail * bsize);
     expect(free).toBeGreaterThan(0);
     const watch = new DirectorySpace(nodeFileSystem, directory, {
@@ -192,7 +192,7 @@ describe("the free space of a directory", () => {
     });
     expect((await watch.check()).low).toBe(false);
     expect((await stat(at("RESERVE"))).blocks * 512).toBeGreaterThanOrEqual(3 << 20);
-    await expect(nodeFileSystem.freeBytes(at("none"))).rejects.toThrow(/none: it does not exist/);
+    await expect(nodeFileSystem.freeSpace(at("none"))).rejects.toThrow(/none: it does not exist/);
   });
 });
 

@@ -246,6 +246,10 @@ export class FakeNode implements NodeApi, LogApi {
     });
   }
 
+  logTimeMs(): undefined {
+    return undefined;
+  }
+
   /** A fake node keeps jobs for a day. */
   delayLimitMs(): Promise<number | undefined> {
     return Promise.resolve(86_400_000);

@@ -3,6 +3,8 @@ import { namingLog } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { bytesText } from "../../runtime/config/quantity.ts";
 import type { MetricSample } from "../../runtime/metrics/metrics.ts";
+import { lacksInodes } from "../../storage/disk/reserve.ts";
+import { grouped } from "../output/numbers.ts";
 import { critical, type Finding, warning } from "./finding.ts";
 import { type MetricsPage, valueIn } from "./metrics-page.ts";
 
@@ -13,14 +15,34 @@ const WHEN_FULL =
   "that frees nothing on this node while a majority has room, " +
   "once it has less than 64 MiB left and so gets no entries";
 
-/** Reports a node's disk if it is filling up, with the logs that take the most of it. */
+const FIX_INODES =
+  "delete files on that file system, each of which takes an inode (`df -i` counts them); " +
+  "with a larger segment.bytes, a log needs fewer";
+
+/** Reports a node's disk if its space or its inodes run out. */
 export function diskFindings(nodeId: string, page: MetricsPage): readonly Finding[] {
+  const isLow = valueIn(page, "balsa_disk_low") === 1;
+  const free = valueIn(page, "balsa_disk_free_inodes");
+  const total = valueIn(page, "balsa_disk_total_inodes");
+  if (free === undefined || total === undefined) return spaceFindings(nodeId, page, isLow);
+  const left = `${nodeId} has ${grouped(free)} inodes left of ${grouped(total)}`;
+  if (isLow && lacksInodes({ inodes: { free, total } }))
+    return [
+      critical(`${left}, too few to take appends`, FIX_INODES),
+      ...spaceFindings(nodeId, page, false),
+    ];
+  const ofInodes = free < total * MIN_FREE_SHARE ? [warning(left, FIX_INODES)] : [];
+  return [...spaceFindings(nodeId, page, isLow), ...ofInodes];
+}
+
+/** Reports a disk that is filling up, with the logs that take the most of it. */
+function spaceFindings(nodeId: string, page: MetricsPage, isLow: boolean): readonly Finding[] {
   const free = valueIn(page, "balsa_disk_free_bytes");
   const total = valueIn(page, "balsa_disk_total_bytes") ?? 0;
   // A node that waits for its cluster has not measured its free space yet.
   if (free === undefined) return [];
   const room = `${nodeId} has ${bytesText(free)} left of ${bytesText(total)}`;
-  if (valueIn(page, "balsa_disk_low") === 1)
+  if (isLow)
     return [
       critical(
         `${room}, too little to take appends${largestLogs(page)}`,

@@ -27,6 +27,8 @@ export function mayStop(cluster: Observed, nodeId: string): string | readonly Fi
   const voters = members.filter(({ role }) => role === "voter").map((one) => one.nodeId);
   const others = voters.filter((one) => one !== nodeId);
   const lags = lagsOf(cluster);
+  const needsSnapshot = (other: string) =>
+    leaderOf(nodes)?.peers.some((peer) => peer.nodeId === other && peer.state === "snapshot");
   const problems = new Map<string, string>();
   for (const other of others) {
     const status = nodes.find((one) => one.nodeId === other);
@@ -37,6 +39,7 @@ export function mayStop(cluster: Observed, nodeId: string): string | readonly Fi
     else if (status.leaderId !== leader) problems.set(other, `does not follow ${leader}`);
     else if (status.role === "nonVoter") problems.set(other, "does not vote");
     else if ((lags.get(other) ?? 0) > MAX_LAG_ENTRIES) problems.set(other, "is far behind");
+    else if (needsSnapshot(other) === true) problems.set(other, "needs a snapshot");
     else if (metric("balsa_disk_low") === 1) problems.set(other, "has a full disk");
     else if (status.problems?.some(({ kind }) => kind === "diskStalled") === true)
       problems.set(other, "has a disk that hangs");

@@ -71,9 +71,13 @@ export class TraceMetrics {
       "Time to make a checkpoint durable.",
     );
     this.#compacting = histogram("compaction_duration_seconds", "Time of a compaction run.");
-    metrics.gauge("balsa_disk_low", "1 while too little space is left to take appends.", () => {
-      return this.#diskLow;
-    });
+    metrics.gauge(
+      "balsa_disk_low",
+      "1 while too little space or too few inodes are left to take appends.",
+      () => {
+        return this.#diskLow;
+      },
+    );
   }
 
   /** Records how long a checkpoint took to become durable. There is no trace event for that. */

@@ -36,15 +36,26 @@ export function requireFeature(context: FeatureContext, feature: keyof typeof FE
   if (state.clusterVersion >= SINCE_VERSION[feature]) return;
   // Only a leader that has applied its log knows the version.
   if (!core.status().ready) throw leader.refusal();
-  if ((defaultLog?.clusterVersion() ?? 0) >= SINCE_VERSION[feature])
-    throw new LogError("UNAVAILABLE", "the upgrade has not reached this log yet", {
-      hint: "try again",
-    });
+  refuseDuringUpgrade(defaultLog?.clusterVersion() ?? 0, feature);
   const message = `this cluster does not know ${FEATURE_NAMES[feature]} yet`;
   throw new LogError("INVALID_ARGUMENT", message, {
     hint:
       "start the new program on all nodes, and then run `balsa upgrade`; " +
       "after that, no node can go back to the old program",
+  });
+}
+
+/**
+ * Lets a call be retried if its log lacks a feature that the cluster's version already has.
+ * @throws LogError UNAVAILABLE
+ */
+export function refuseDuringUpgrade(
+  clusterVersion: number,
+  feature: keyof typeof SINCE_VERSION,
+): void {
+  if (clusterVersion < SINCE_VERSION[feature]) return;
+  throw new LogError("UNAVAILABLE", "the upgrade has not reached this log yet", {
+    hint: "try again",
   });
 }
 

@@ -120,7 +120,7 @@ export class Leadership {
     const handsOver = isOwn && fitter !== undefined && 2 * full.length < voters.length;
     const hint = handsOver
       ? `try again: ${nodeId} is handing the leadership to a node that has room`
-      : "free space there, and start the nodes that are down; appends go on by themselves";
+      : "free space or inodes there, and start the nodes that are down; appends then go on";
     return this.stoppedBy ?? new LogError("STORAGE_FULL", message, { term: this.term, hint });
   }
 

@@ -79,6 +79,13 @@ export class LogTime {
     this.#earlierOriginMs = logMs - this.#context.clock.nowMs();
   }
 
+  /** The current log time according to the last message of a leader. */
+  get followedMs(): number | undefined {
+    const originMs = this.#earlierOriginMs;
+    if (originMs === undefined) return undefined;
+    return Math.max(0, Math.round(this.#context.clock.nowMs() + originMs));
+  }
+
   /** Forgets the log time when this node is not the leader, because only the leader decides it. */
   reset(): void {
     this.#originMs = undefined;

@@ -33,6 +33,7 @@ import { LogTime } from "./log-time.ts";
 import type { RestoredState } from "./maintenance/checkpoints.ts";
 import { Cleaner } from "./maintenance/cleaner.ts";
 import { LogMaintenance } from "./maintenance/log-maintenance.ts";
+import { PartitionSettings } from "./maintenance/partition-settings.ts";
 import { RemoteTier } from "./maintenance/remote-tier.ts";
 import { MAX_HELD_BACK_SEGMENTS } from "./maintenance/retention.ts";
 import { TransferPins } from "./maintenance/transfer-pins.ts";
@@ -72,6 +73,7 @@ export class Replica implements ReplicaApi {
   readonly reader: LogReader;
   readonly compactedKeys: CompactedKeys;
   readonly keyIndex: KeyIndex;
+  readonly partitionSettings: PartitionSettings;
   readonly maintenance: LogMaintenance;
   readonly members: MemberChanges;
   readonly snapshotSender: SnapshotSender;
@@ -122,12 +124,14 @@ export class Replica implements ReplicaApi {
     this.transfer = new LeadershipTransfer(context, this.proposals);
     this.queues = new Queues(context, this.proposals, this.reader.gate, this.consumers);
     this.messages = new PeerMessages(context);
-    const pins = new TransferPins(
-      () =>
-        MAX_HELD_BACK_SEGMENTS *
-        withLongerSegments(this.proposals.settings, this.state).segmentBytes,
-    );
-    const tier = new RemoteTier(context, this.proposals, () => this.#cleaner.wake());
+    const pins = new TransferPins((worthBytes) => {
+      const { segmentBytes } = withLongerSegments(this.proposals.settings, this.state);
+      // This node's own appends come before a follower that catches up.
+      const extraBytes = context.budgets.lowDisk.isLow ? 0 : worthBytes;
+      return MAX_HELD_BACK_SEGMENTS * segmentBytes + extraBytes;
+    });
+    this.partitionSettings = new PartitionSettings(context, this.proposals);
+    const tier = new RemoteTier(context, this, () => this.#cleaner.wake());
     this.#tier = tier;
     this.#cleaner = new Cleaner(context, pins, tier, this.compactedKeys);
     this.#applier = new Applier(context, this.#cleaner.checkpointer, (index, term) =>
@@ -268,6 +272,7 @@ export class Replica implements ReplicaApi {
       this.maintenance.checkPeriodically(),
       this.fitness.check(),
       this.members.check(),
+      this.snapshotSender.followers.check(),
     ];
     this.#context.validation.handshakes.resume();
     return urgent.includes(true);
@@ -312,6 +317,9 @@ export class Replica implements ReplicaApi {
       compactionOverdue: this.maintenance.deadline.missed,
       lagIgnored: leadsCluster ? ignoredLag(this.#context) : undefined,
       keyIndex: this.keyIndex.delay,
+      tooManyKeys: this.compactedKeys.overflow,
+      followerBehind: this.snapshotSender.followers.problem,
+      settingsBlocked: this.partitionSettings.obstacle,
       queueSpace: this.queues.spaceProblem,
       clock: leadsCluster ? this.#context.time.wrongClocks : undefined,
       settingIgnored: leadsCluster ? ignoredRetention(this.#context) : undefined,

@@ -5,6 +5,7 @@ import {
   type DirectoryLock,
   type File,
   type FileSystem,
+  type FreeSpace,
   ioError,
 } from "../../storage/disk/file-system.ts";
 import type { CrashPolicy } from "./fate.ts";
@@ -130,11 +131,11 @@ export class SimMount implements FileSystem {
     });
   }
 
-  freeBytes(path: string): Promise<number> {
+  freeSpace(path: string): Promise<FreeSpace> {
     return this.#disk.operations.read(this.#owner, {
       kind: "open",
       path,
-      finish: () => this.#disk.freeBytes(),
+      finish: () => ({ freeBytes: this.#disk.freeBytes() }),
     });
   }
 

@@ -59,7 +59,7 @@ export async function compressFile(
   const limiter = new RateLimiter(ports.pause, task.bytesPerSecond, signal);
   const file = await fileSystem.open(path, "read");
   try {
-    const room = (await fileSystem.freeBytes(directoryOf(path))) - task.keepFreeBytes;
+    const room = (await fileSystem.freeSpace(directoryOf(path))).freeBytes - task.keepFreeBytes;
     if (room < (await file.size())) return { kind: "noRoom" };
     const plain = await readFooterOf(file);
     if (plain === undefined) return { kind: "corrupt" };

@@ -31,13 +31,25 @@ export interface FileSystem {
   removeDirectory(path: string): Promise<void>;
   /** Makes creations, renames and unlinks in `path` durable. */
   syncDirectory(path: string): Promise<void>;
-  /** Returns the number of bytes that an unprivileged process may still write below `path`. */
-  freeBytes(path: string): Promise<number>;
+  /** Returns what an unprivileged process may still use below `path`. */
+  freeSpace(path: string): Promise<FreeSpace>;
   /**
    * Locks the data directory for this process until it ends.
    * @throws FatalError("io") naming the holder when another process has it.
    */
   lock(directory: string): Promise<DirectoryLock>;
+}
+
+export interface FreeSpace {
+  readonly freeBytes: number;
+  /** Undefined if the file system does not limit the number of files. */
+  readonly inodes?: Inodes | undefined;
+}
+
+/** Each file and each directory takes one inode. */
+export interface Inodes {
+  readonly free: number;
+  readonly total: number;
 }
 
 export interface DirectoryLock {
@@ -83,7 +95,10 @@ export async function withFile<T>(
 
 /** Maps each system error code to a reason in words and a suggested fix. */
 const REASONS: Readonly<Record<string, readonly [reason: string, fix: string]>> = {
-  ENOSPC: ["the disk is full", "free some space on it, then start the node again"],
+  ENOSPC: [
+    "the disk is full",
+    "free some space on it, or inodes if `df -i` shows none, then start the node again",
+  ],
   EDQUOT: ["the disk quota is used up", "raise it or free some space, then start the node again"],
   EFBIG: ["the file would be larger than this file system allows", "use another file system"],
   EIO: ["the device reported an error", "check the disk (dmesg), then start the node again"],
@@ -171,7 +186,7 @@ export function altered(beneath: FileSystem, changes: Partial<FileSystem>): File
     unlink: (path) => beneath.unlink(path),
     removeDirectory: (path) => beneath.removeDirectory(path),
     syncDirectory: (path) => beneath.syncDirectory(path),
-    freeBytes: (path) => beneath.freeBytes(path),
+    freeSpace: (path) => beneath.freeSpace(path),
     lock: (directory) => beneath.lock(directory),
     ...changes,
   };

@@ -52,7 +52,7 @@ export function overlayOf(beneath: FileSystem): FileSystem {
       changed.set(path, undefined);
     },
     syncDirectory: () => Promise.resolve(),
-    freeBytes: (path) => beneath.freeBytes(path),
+    freeSpace: (path) => beneath.freeSpace(path),
     lock: () => Promise.resolve({ release: () => Promise.resolve() }),
   };
 }

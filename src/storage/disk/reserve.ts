@@ -1,5 +1,5 @@
 import { MAX_UNCOMMITTED_BYTES, RESERVE_BYTES } from "../../common/limits.ts";
-import { type File, type FileSystem, withFile } from "./file-system.ts";
+import { type File, type FileSystem, type FreeSpace, withFile } from "./file-system.ts";
 import { join, RESERVE_FILE } from "./layout.ts";
 
 /** How much free space a node needs. */
@@ -22,11 +22,35 @@ export const DEFAULT_SPACE_MARKS: SpaceMarks = {
 
 const PIECE_BYTES = 1 << 20;
 
-/** Free space on the disk of a data directory. */
-export interface DiskSpace {
-  /** Bytes that may still be written, without the reserve. */
-  readonly freeBytes: number;
-  /** Whether the disk is low on space, in which case the node should refuse appends. */
+/** With this many inodes, each log can still end a segment and save a checkpoint. */
+const LOW_INODES = 1024;
+
+/** Returns the number of free inodes below which a disk with `total` inodes counts as low. */
+export function lowInodes(total: number): number {
+  return Math.min(LOW_INODES, total / 4);
+}
+
+/** A disk stays low up to this multiple of that mark, so that its state does not flap. */
+const RECOVERED_INODES = 17 / 16;
+
+/** Whether the inodes keep a low disk low. */
+export function lacksInodes({ inodes }: Pick<FreeSpace, "inodes">): boolean {
+  return inodes !== undefined && inodes.free < RECOVERED_INODES * lowInodes(inodes.total);
+}
+
+/**
+ * Returns the free space by which a node judges its disk. Scarce inodes count as the same share of
+ * `lowBytes` as they are of their own mark, so that all rules for a low disk hold for them too.
+ */
+export function usableBytes(space: FreeSpace, lowBytes: number): number {
+  const { freeBytes, inodes } = space;
+  if (inodes === undefined || !lacksInodes(space)) return freeBytes;
+  return Math.min(freeBytes, Math.floor((lowBytes * inodes.free) / lowInodes(inodes.total)));
+}
+
+/** Free space on the disk of a data directory, without the reserve. */
+export interface DiskSpace extends FreeSpace {
+  /** Whether the disk is low on space or inodes, in which case the node should refuse appends. */
   readonly low: boolean;
 }
 
@@ -68,13 +92,14 @@ export class DirectorySpace {
 
   /** Deletes the reserve if the disk is low on space. Unlike a check, it never creates it. */
   async releaseIfLow(): Promise<void> {
-    const free = await this.#fileSystem.freeBytes(this.#directory);
-    if (free < this.#marks.lowBytes) await this.check();
+    const { lowBytes } = this.#marks;
+    if (usableBytes(await this.#freeSpace(), lowBytes) < lowBytes) await this.check();
   }
 
-  /** Whether a new file of `bytes` bytes fits without making the disk low on space. */
-  async hasRoomFor(bytes: number): Promise<boolean> {
-    const { freeBytes, low } = await this.check();
+  /** Whether new files of `bytes` bytes in all fit without making the disk low. */
+  async hasRoomFor(bytes: number, files = 1): Promise<boolean> {
+    const { freeBytes, inodes, low } = await this.check();
+    if (inodes !== undefined && inodes.free - files < lowInodes(inodes.total)) return false;
     return !low && freeBytes - this.claimedBytes() - bytes >= this.#marks.lowBytes;
   }
 
@@ -103,25 +128,30 @@ export class DirectorySpace {
     const { reserveBytes } = this.#marks;
     const lowBytes = this.#marks.lowBytes + this.claimedBytes();
     this.#reserved ??= await this.#isReserved();
-    const free = await this.#fileSystem.freeBytes(this.#directory);
+    const space = await this.#freeSpace();
+    const free = usableBytes(space, lowBytes);
     this.#freeBytes = free;
     this.#takenBeforeCheck = this.#takenSinceCheck;
     this.#takenSinceCheck = 0;
     if (this.#reserved) {
-      if (free >= lowBytes) return { freeBytes: free, low: false };
+      if (free >= lowBytes) return { ...space, low: false };
       await this.#release();
-      return { freeBytes: await this.#fileSystem.freeBytes(this.#directory), low: true };
+      return { ...(await this.#freeSpace()), low: true };
     }
     // Space stays low until there would be enough even with the reserve in place.
-    if (free < lowBytes + reserveBytes) {
+    if (free < lowBytes + reserveBytes || lacksInodes(space)) {
       // A process that ended while it created the reserve may have left a partial file.
       await this.#release();
-      return { freeBytes: await this.#fileSystem.freeBytes(this.#directory), low: true };
+      return { ...(await this.#freeSpace()), low: true };
     }
     if (reserveBytes > 0) await this.#make();
     this.#reserved = true;
-    const left = await this.#fileSystem.freeBytes(this.#directory);
-    return { freeBytes: left, low: left < lowBytes };
+    const left = await this.#freeSpace();
+    return { ...left, low: usableBytes(left, lowBytes) < lowBytes };
+  }
+
+  #freeSpace(): Promise<FreeSpace> {
+    return this.#fileSystem.freeSpace(this.#directory);
   }
 
   get #path(): string {

@@ -172,7 +172,7 @@ function oneAtATime(beneath: FileSystem, calls: ShareCalls): FileSystem {
     unlink: (path) => calls.run(() => beneath.unlink(path)),
     removeDirectory: (path) => calls.run(() => beneath.removeDirectory(path)),
     syncDirectory: (path) => calls.run(() => beneath.syncDirectory(path)),
-    freeBytes: (path) => calls.run(() => beneath.freeBytes(path)),
+    freeSpace: (path) => calls.run(() => beneath.freeSpace(path)),
     lock: (directory) => calls.run(() => beneath.lock(directory)),
   };
 }

@@ -172,6 +172,11 @@ export interface DelayLimitResponse {
    * Retention may delete a job that has waited this long. Unset if the age of a job has no limit.
    */
   readonly keptMs?: number | undefined;
+  /**
+   * The log's time, by which queues judge the header balsa-run-at, in milliseconds since 1970.
+   * Unset if the node does not know it.
+   */
+  readonly nowMs?: number | undefined;
 }
 
 export interface OpenNameRequest {

@@ -35,7 +35,7 @@ async function countingCluster() {
       ...plain,
       scheduler: counted(scheduler, (method) => method === "after" && counts.timers++),
       fileSystem: counted(fileSystem, (method) => {
-        if (method !== "freeBytes") counts.fileCalls++;
+        if (method !== "freeSpace") counts.fileCalls++;
         if (/sync/i.test(method)) counts.flushes++;
       }),
       observe: (unstarted, logRef) => {

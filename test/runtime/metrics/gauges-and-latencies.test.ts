@@ -84,7 +84,7 @@ describe("the gauges of a node", () => {
     addNodeGauges(
       metrics,
       () => ({ uptimeMs: 1500, waiting: "starting" }),
-      () => disk.freeBytes,
+      () => (disk.freeBytes === undefined ? undefined : { freeBytes: disk.freeBytes }),
     );
     expect(valuesOf(metrics)).toEqual({ balsa_uptime_seconds: 1.5, balsa_node_waiting: 1 });
     disk.freeBytes = 1e9;

@@ -92,7 +92,7 @@ function cold(bytes: Buffer) {
     rename: notAsked,
     unlink: notAsked,
     syncDirectory: notAsked,
-    freeBytes: notAsked,
+    freeSpace: notAsked,
     lock: notAsked,
   };
   return { pages: new IndexEntryPages(new SegmentFiles(fileSystem, "log")), count };

@@ -19,6 +19,8 @@ export interface AppendApi {
    * @throws LogError INVALID_ARGUMENT if the queues of this cluster version ignore delays
    */
   delayLimitMs(): Promise<number | undefined>;
+  /** Returns the log's time, by which delayed jobs become due, if this node knows it. */
+  logTimeMs(): number | undefined;
 }
 
 /**

@@ -232,6 +232,11 @@ export class ProposalQueue {
     return retentionKeepUnprocessed ? undefined : retentionMs;
   }
 
+  logTimeMs(): number | undefined {
+    const { leader, log, time } = this.#context;
+    return leader.role === "leader" ? time.nowMs(log.tail.timestamp) : time.followedMs;
+  }
+
   /** Returns the error with which this leader would refuse an entry that may use this space. */
   lackOfSpace(space: Exclude<Space, "all">): LogError | undefined {
     const { core, leader } = this.#context;

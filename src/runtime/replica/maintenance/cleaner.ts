@@ -197,7 +197,10 @@ export class Cleaner {
 
   #isHeldTooMuch(): boolean {
     const { settings } = this.#context.state;
-    return bytesOf(this.#deletable()) > this.#patience * (settings ? segmentLimit(settings) : 0);
+    // Pinned segments would stay even without the compaction.
+    const { pinnedFrom = Number.POSITIVE_INFINITY } = this.pins;
+    const waiting = this.#deletable().filter(({ lastIndex }) => lastIndex < pinnedFrom);
+    return bytesOf(waiting) > this.#patience * (settings ? segmentLimit(settings) : 0);
   }
 
   /**

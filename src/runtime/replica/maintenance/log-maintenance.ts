@@ -32,7 +32,7 @@ import type {
   SnapshotReport,
   SnapshotStatus,
 } from "./maintenance-api.ts";
-import { PartitionSettings } from "./partition-settings.ts";
+import type { PartitionSettings } from "./partition-settings.ts";
 import { PurgeDeadline } from "./purge-deadline.ts";
 import { isPurgeUseful, PurgeSchedule } from "./purge-schedule.ts";
 import { remoteStorageProblem, type RemoteTier } from "./remote-tier.ts";
@@ -40,6 +40,7 @@ import { type RetentionStatusInput, retentionStatusOf } from "./retention-status
 import {
   bytesOf,
   decideRetention,
+  FOLLOWER_LIVE_MS,
   type FollowerPosition,
   hasRecords,
   type RetentionDecision,
@@ -58,14 +59,17 @@ const LONG_LIMIT_MS = 3_600_000;
  */
 const SEGMENTS_PER_SKIPPED_CHECK = 500;
 
-/** The leader keeps old segments for a follower that it heard from within this time. */
-const FOLLOWER_LIVE_MS = 10_000;
-
 /** How often a triggered snapshot looks whether the cleaner has finished. */
 const CLEANUP_POLL_MS = 50;
 
 /** A consumer that holds the same segment beyond the limits for this long is a problem. */
 const LASTING_HOLD_MS = 10_000;
+
+interface Parts {
+  readonly consumers: StoredConsumers;
+  readonly partitionSettings: PartitionSettings;
+  readonly proposals: ProposalQueue;
+}
 
 /** A part of the replica that may be sending or receiving files. */
 interface Transferring {
@@ -111,7 +115,7 @@ export class LogMaintenance implements MaintenanceApi {
 
   constructor(
     context: ReplicaContext,
-    { consumers, proposals }: { consumers: StoredConsumers; proposals: ProposalQueue },
+    { consumers, partitionSettings, proposals }: Parts,
     cleaner: Cleaner,
     tier: RemoteTier,
     transferring: readonly Transferring[],
@@ -123,7 +127,7 @@ export class LogMaintenance implements MaintenanceApi {
     this.#cleaner = cleaner;
     this.deadline = new PurgeDeadline(context, cleaner);
     this.#schedule = new PurgeSchedule(context);
-    this.#partitionSettings = new PartitionSettings(context, proposals);
+    this.#partitionSettings = partitionSettings;
     this.#tier = tier;
     this.#transferring = transferring;
     this.stateReplaced();

@@ -1,6 +1,6 @@
 import { DEFAULT_LOG, type LogId } from "../../../common/log-id.ts";
 import { partitionOf } from "../../../common/partition-name.ts";
-import { areSameSettings } from "../../../statemachine/settings.ts";
+import { areSameSettings, type LogSettings } from "../../../statemachine/settings.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { Neighbour } from "../holds/consumers.ts";
 import type { ReplicaContext } from "../replica-context.ts";
@@ -21,10 +21,23 @@ export class PartitionSettings {
     this.#proposals = proposals;
   }
 
+  /** The settings in this node's copy of partition 0, if this log is a further partition. */
+  get wanted(): LogSettings | undefined {
+    return this.#first()?.state.settings;
+  }
+
   /** Whether this node's copy of partition 0 has other settings than this log. */
   get differ(): boolean {
-    const wanted = this.#first()?.state.settings;
+    const { wanted } = this;
     return wanted !== undefined && !areSameSettings(wanted, this.#proposals.settings);
+  }
+
+  /** On the leader, a message that says why it cannot copy the settings. */
+  get obstacle(): string | undefined {
+    const { wanted } = this;
+    if (wanted === undefined || !this.#proposals.open || !this.differ) return undefined;
+    const problem = remoteStorageProblem(this.#context, wanted);
+    return problem && `this partition cannot take the settings of its topic: ${problem}`;
   }
 
   /** On the leader, copies the settings if they differ. The next call repeats a failed copy. */
@@ -47,8 +60,7 @@ export class PartitionSettings {
     await first?.catchUp();
     const wanted = first?.state.settings;
     if (wanted === undefined || leader.term !== term || !this.differ) return;
-    if (remoteStorageProblem(this.#context, wanted) === undefined)
-      await this.#proposals.changeSettings(wanted);
+    if (this.obstacle === undefined) await this.#proposals.changeSettings(wanted);
   }
 
   /** Returns partition 0, if this log is a further partition and this node has both open. */

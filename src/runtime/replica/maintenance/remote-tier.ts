@@ -44,6 +44,11 @@ const NO_STORE =
   "this node has no remote storage, so nothing is copied there while it leads; next: set " +
   "remote.storage.location on every node";
 
+interface Parts {
+  readonly proposals: ProposalQueue;
+  readonly partitionSettings: { readonly wanted: LogSettings | undefined };
+}
+
 /** One kind of work with the store. A failure delays no other kind. */
 interface Task {
   /** Does one step of the task, and returns whether there may be more to do. */
@@ -68,6 +73,7 @@ interface Task {
 export class RemoteTier {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
+  readonly #topic: Parts["partitionSettings"];
   /** Called when this node may delete more of its local segments. */
   readonly #found: () => void;
   /** The objects that this node has found in its store, by the first entry of their segment. */
@@ -95,9 +101,10 @@ export class RemoteTier {
   #lackReported = false;
   #stopped = false;
 
-  constructor(context: ReplicaContext, proposals: ProposalQueue, found: () => void) {
+  constructor(context: ReplicaContext, parts: Parts, found: () => void) {
     this.#context = context;
-    this.#proposals = proposals;
+    this.#proposals = parts.proposals;
+    this.#topic = parts.partitionSettings;
     this.#found = found;
   }
 
@@ -173,8 +180,10 @@ export class RemoteTier {
   /** Whether the log needs a store that this node lacks, or kept failing to use as leader. */
   get isUnusable(): boolean {
     const { clock, remote, state } = this.#context;
-    if (state.settings?.remoteStorageEnable !== true) return false;
-    if (remote.store === undefined) return true;
+    const isOn = state.settings?.remoteStorageEnable === true;
+    // Without a store, this node could not even copy that setting from the topic.
+    if (remote.store === undefined) return isOn || this.#topic.wanted?.remoteStorageEnable === true;
+    if (!isOn) return false;
     return this.#tasks.some(
       ({ failures }) =>
         failures !== undefined &&

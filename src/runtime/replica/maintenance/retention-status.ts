@@ -108,7 +108,7 @@ function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus
     return ["goes next", "the remote storage has it, and local.retention keeps no copy"];
   if (!compacted && lastIndex <= snapshot.index && (behindStart || lastIndex <= compactedTo)) {
     if (pinnedFrom !== undefined && lastIndex >= pinnedFrom)
-      return ["pinned by a transfer", "it is being sent to a follower"];
+      return ["pinned by a transfer", "a follower needs it after its snapshot"];
     return ["goes next", behindStart ? "it is below the log start" : "it is compacted"];
   }
   const { decision, expiredAt } = survey;

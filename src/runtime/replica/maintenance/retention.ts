@@ -15,6 +15,9 @@ import { countOverLimit, countReplicated } from "./truncation.ts";
 /** The maximum number of expired segments that are kept for a live follower that lacks them. */
 export const MAX_HELD_BACK_SEGMENTS = 8;
 
+/** The leader keeps old segments for a follower that it heard from within this time. */
+export const FOLLOWER_LIVE_MS = 10_000;
+
 /** One follower, as its leader sees it. */
 export interface FollowerPosition {
   readonly peer: NodeId;

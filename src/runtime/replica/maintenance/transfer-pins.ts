@@ -1,31 +1,39 @@
 import { LogIndex } from "../../../common/brand.ts";
 
+/** Keeps the entries that one follower needs after its snapshot. */
+export interface Pin {
+  /** Returns the last entry that the follower has, or gets with its snapshot. */
+  last: () => LogIndex;
+  /** The bytes that another snapshot would cost. Keeping as many entries is cheaper than that. */
+  worthBytes: number;
+  readonly release: () => void;
+}
+
 /**
- * Keeps the parts of the log that snapshot transfers still need. A follower continues with the
- * entries after its snapshot, and would need another snapshot if they were deleted by then. A pin
- * is dropped when it keeps more than `maxBytes()`.
+ * Keeps the parts of the log that followers need from the start of a snapshot's transfer until they
+ * have caught up. A follower continues with the entries after its snapshot, and would need another
+ * snapshot if they were deleted by then. A pin is dropped when it keeps too much.
  */
 export class TransferPins {
-  readonly #maxBytes: () => number;
-  /** Each pin keeps the log from its index on. */
-  readonly #pins = new Set<{ readonly from: LogIndex }>();
+  readonly #maxBytes: (worthBytes: number) => number;
+  readonly #pins = new Set<Pin>();
 
-  constructor(maxBytes: () => number) {
+  /** @param maxBytes returns how much a pin of this worth may keep */
+  constructor(maxBytes: (worthBytes: number) => number) {
     this.#maxBytes = maxBytes;
   }
 
   /** The lowest pinned index, or undefined if nothing is pinned. */
   get pinnedFrom(): LogIndex | undefined {
-    let lowest: LogIndex | undefined;
-    for (const { from } of this.#pins) if (lowest === undefined || from < lowest) lowest = from;
-    return lowest;
+    if (this.#pins.size === 0) return undefined;
+    return LogIndex(Math.min(...[...this.#pins].map((pin) => pin.last())) + 1);
   }
 
-  /** Pins all entries after `last`, and returns a function that removes the pin. */
-  pin(last: LogIndex): () => void {
-    const pin = { from: LogIndex(last + 1) };
+  /** Pins all entries after `last`. */
+  pin(last: LogIndex): Pin {
+    const pin: Pin = { last: () => last, worthBytes: 0, release: () => this.#pins.delete(pin) };
     this.#pins.add(pin);
-    return () => void this.#pins.delete(pin);
+    return pin;
   }
 
   /**
@@ -35,9 +43,10 @@ export class TransferPins {
   allowed(upTo: LogIndex, bytesFrom: (from: LogIndex) => number): LogIndex {
     let allowed: LogIndex = upTo;
     for (const pin of this.#pins) {
-      if (pin.from > upTo) continue;
-      if (bytesFrom(pin.from) > this.#maxBytes()) this.#pins.delete(pin);
-      else if (pin.from <= allowed) allowed = LogIndex(pin.from - 1);
+      const last = pin.last();
+      if (last >= upTo) continue;
+      if (bytesFrom(LogIndex(last + 1)) > this.#maxBytes(pin.worthBytes)) pin.release();
+      else if (last < allowed) allowed = last;
     }
     return allowed;
   }

@@ -86,6 +86,11 @@ export class CompactedKeys implements CompactedKeysApi {
     return this.#position;
   }
 
+  /** A message that says that the log has too many keys to be read by key, if it has. */
+  get overflow(): string | undefined {
+    return this.#full && tooManyKeys(this.#full.limit, this.#budgets.keys.limit).message;
+  }
+
   /** Updates the index after more entries were applied, which may hold records or new settings. */
   applied(): void {
     const { state } = this.#context;

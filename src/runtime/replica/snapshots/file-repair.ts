@@ -99,6 +99,8 @@ export class FileRepair {
     await this.#compactedRepair.end();
     this.#running = false;
     this.#traced.clear();
+    // Corruption that was reported during the last wait has found this run still under way.
+    this.repairIfCorrupt();
   }
 
   /** Asks the peers in turn, and returns whether anything was repaired. */

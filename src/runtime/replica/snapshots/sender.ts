@@ -2,6 +2,7 @@ import { assert } from "../../../common/assert.ts";
 import type { LogIndex, NodeId, Term } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { EntryId } from "../../../raft/index.ts";
+import { compacts } from "../../../statemachine/settings.ts";
 import { type ExportedFile, fileInMemory } from "../../../storage/compaction/types.ts";
 import { decodeCheckpoint } from "../../../storage/snapshots/checkpoint-file.ts";
 import {
@@ -12,8 +13,10 @@ import {
 } from "../../../storage/snapshots/snapshot-contents.ts";
 import type { SnapshotOffer, SnapshotSource } from "../../../transport/peer-transport.ts";
 import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
+import { bytesOf } from "../maintenance/retention.ts";
 import type { TransferPins } from "../maintenance/transfer-pins.ts";
 import type { ReplicaContext } from "../replica-context.ts";
+import { SlowFollowers } from "../slow-followers.ts";
 import type { FileRepair } from "./file-repair.ts";
 
 /**
@@ -36,6 +39,7 @@ interface Transfer {
  * and to a leader with corrupt entries that this log no longer has (docs/internals/repair.md).
  */
 export class SnapshotSender {
+  readonly followers: SlowFollowers;
   readonly #context: ReplicaContext;
   readonly #pins: TransferPins;
   readonly #repair: Pick<FileRepair, "repairIfCorrupt">;
@@ -52,6 +56,7 @@ export class SnapshotSender {
     pins: TransferPins,
     repair: Pick<FileRepair, "repairIfCorrupt">,
   ) {
+    this.followers = new SlowFollowers(context);
     this.#context = context;
     this.#pins = pins;
     this.#repair = repair;
@@ -90,6 +95,7 @@ export class SnapshotSender {
   abort(): void {
     for (const { abort } of this.#transfers.values()) abort.abort();
     this.#unanswered.clear();
+    this.followers.clear();
   }
 
   transfers(): SnapshotStatus["transfers"] {
@@ -123,34 +129,52 @@ export class SnapshotSender {
     leaderId: NodeId,
     transfer: Transfer,
   ): Promise<EntryId | undefined> {
-    const { tracer, transport } = this.#context;
+    const { log, nodeId, tracer, transport } = this.#context;
     const unanswered = this.#unanswered.get(to) ?? 0;
     this.#unanswered.delete(to);
-    const unpin = this.#pins.pin(this.#context.log.start.last.index);
+    const pin = this.#pins.pin(log.start.last.index);
+    const followers = leaderId === nodeId ? this.followers : undefined;
+    let keepsPin = false;
     try {
       const content = await this.#openContent();
       try {
         const source = new ContentSource(leaderId, term, content);
         transfer.source = source;
         const { last, totalBytes } = source.offer;
+        pin.last = () => last.index;
+        pin.worthBytes = totalBytes + this.#bytesToCompact(content);
+        followers?.offered(to, last.index);
         const facts = { to, lastIndex: last.index, ofTerm: last.term, totalBytes };
         tracer.trace("snapshot.sending", { ...facts, unanswered });
         await transport.installSnapshot(to, source, transfer.abort.signal);
         tracer.trace("snapshot.sent", facts);
+        keepsPin = followers !== undefined && !transfer.abort.signal.aborted;
+        if (keepsPin) followers?.delivered(to, last.index, pin);
         return last;
       } finally {
         await content.release();
       }
     } catch (thrown) {
       if (!(thrown instanceof LogError)) throw thrown;
+      if (!transfer.abort.signal.aborted) followers?.refused(to, thrown);
       const isUnanswered = thrown.code === "UNAVAILABLE" && transfer.source?.hasBegun === false;
       const inARow = isUnanswered ? unanswered + 1 : 0;
       this.#unanswered.set(to, inARow);
       tracer.trace("snapshot.refused", { to, reason: thrown.message, unanswered: inARow });
       return undefined;
     } finally {
-      unpin();
+      if (!keepsPin) pin.release();
     }
+  }
+
+  /**
+   * Returns the size of the entries that the next compaction may add to this snapshot. With them,
+   * a pin covers all that the follower lacks now, and a fast enough link never lets that grow.
+   */
+  #bytesToCompact({ last }: SnapshotContent): number {
+    const { log, state } = this.#context;
+    if (state.settings === undefined || !compacts(state.settings)) return 0;
+    return bytesOf(log.segments().filter(({ lastIndex }) => lastIndex > last.index));
   }
 
   /**

@@ -69,7 +69,7 @@ describe("the retention status of a segment", () => {
     );
     const pinnedFrom = LogIndex(1);
     expect(told({ logStartOffset: Offset(10), snapshot: mark(10), pinnedFrom })[0]).toBe(
-      "0.log pinned by a transfer: it is being sent to a follower",
+      "0.log pinned by a transfer: a follower needs it after its snapshot",
     );
   });
 

@@ -264,9 +264,11 @@ describe("the key index", () => {
     await expect(log.newest("a")).rejects.toThrow("the log has more than 2 keys");
     log.append("c");
     await expect(log.newest("a")).rejects.toThrow("the log has more than 2 keys");
+    expect(log.index.overflow).toBe("the log has more than 2 keys");
     log.compact(4, [2, 3]);
     log.append("a=2");
     expect(await log.newest("a")).toBe(4);
+    expect(log.index.overflow).toBeUndefined();
   });
 });
 

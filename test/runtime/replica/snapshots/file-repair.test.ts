@@ -1,5 +1,6 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { LogIndex, Offset } from "../../../../src/common/brand.ts";
+import { CompactedRepair } from "../../../../src/runtime/replica/snapshots/compacted-repair.ts";
 import { FileRepair } from "../../../../src/runtime/replica/snapshots/file-repair.ts";
 import { SimDisk } from "../../../../src/sim/disk/index.ts";
 import { encodeManifest, NOT_COMPACTED } from "../../../../src/storage/compaction/manifest.ts";
@@ -94,6 +95,20 @@ describe("the repair of files at the beginning of the log", () => {
     expect(requests).toEqual(["n2 manifest", "n3 manifest"]);
     expect(traced).toEqual(["snapshot.damaged", "snapshot.mended"]);
     expect(state.resumed).toBe(1);
+  });
+
+  it("repairs corruption that is reported while the last repair ends", async () => {
+    const { repair, corruption, state, pass } = bench();
+    const end = vi.spyOn(CompactedRepair.prototype, "end").mockImplementationOnce(async () => {
+      corruption.push(CORRUPTION);
+      repair.repairIfCorrupt();
+    });
+    onTestFinished(() => end.mockRestore());
+    corruption.push(CORRUPTION);
+    state.has = "n2";
+    repair.repairIfCorrupt();
+    await pass();
+    expect([corruption, state.resumed]).toEqual([[], 2]);
   });
 
   it("asks less and less often while no peer has the files", async () => {

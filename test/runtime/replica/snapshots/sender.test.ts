@@ -29,7 +29,7 @@ function bench(readFile = readCheckpoint, files: readonly ExportedFile[] = []) {
   const transfers: Transfer[] = [];
   const pins = new TransferPins(() => 1 << 20);
   const seen = { released: 0, repairs: 0 };
-  const raft = { currentTerm: Term(4), leaderId: "n2" as string | undefined };
+  const raft = { currentTerm: Term(4), leaderId: "n2" as string | undefined, peers: [] };
   const release = () => Promise.resolve(void seen.released++);
   const context = testReplicaContext({
     transport: {
@@ -72,7 +72,7 @@ async function whole(source: SnapshotSource, maxBytes: number): Promise<Buffer> 
 }
 
 describe("the snapshot sender", () => {
-  it("pins the log during a transfer, and posts the last entry when it is complete", async () => {
+  it("pins the log while it leads, and posts the last entry when it is complete", async () => {
     const { sender, pins, transfers, posted, traced, seen } = bench();
     sender.send({ to: "n2", term: Term(4) });
     expect(pins.pinnedFrom).toBe(7);
@@ -92,8 +92,10 @@ describe("the snapshot sender", () => {
     expect(posted).toEqual([{ type: "snapshotSent", to: "n2", term: 4, last }]);
     expect(traced).toEqual(["snapshot.sending", "snapshot.sent"]);
     expect(seen.released).toBe(1);
-    expect(pins.pinnedFrom).toBeUndefined();
+    expect(pins.pinnedFrom).toBe(7);
     expect(sender.transfers()).toEqual([]);
+    sender.abort();
+    expect(pins.pinnedFrom).toBeUndefined();
   });
 
   it("reads the same bytes in pieces of any size", async () => {
@@ -223,8 +225,8 @@ describe("transfer pins", () => {
   it("keep the log from the lowest pin on, until they are released", () => {
     const pins = new TransferPins(() => 1000);
     expect(pins.pinnedFrom).toBeUndefined();
-    const release = pins.pin(LogIndex(5));
-    const other = pins.pin(LogIndex(8));
+    const { release } = pins.pin(LogIndex(5));
+    const { release: other } = pins.pin(LogIndex(8));
     expect(pins.pinnedFrom).toBe(6);
     expect(pins.allowed(LogIndex(20), bytes(20))).toBe(5);
     expect(pins.allowed(LogIndex(4), bytes(4))).toBe(4);

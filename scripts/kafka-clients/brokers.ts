@@ -29,7 +29,8 @@ export function balsaBrokers(cluster: OwnCluster): Brokers {
     start: (at) => cluster.start(`n${at + 1}`),
     handOver: (at) => balsaAt(cluster, "leader", "transfer", "--to", at === 0 ? "n2" : "n1"),
     compact: (topic) => balsaAt(cluster, "snapshot", "trigger", "--log", topic),
-    compacted: { "cleanup.policy": "compact" },
+    // The clients must also get past a gap at the end, which Balsa's own logs can have.
+    compacted: { "cleanup.policy": "compact", "compaction.keep.last.record": "false" },
     keepsLastRecord: false,
   };
 }

@@ -537,6 +537,8 @@ export interface LogSettings {
   /** The time within which a deleted or replaced value leaves the files of a compacted log. */
   readonly maxCompactionLagMs: number | null;
   readonly deleteRetentionMs: number;
+  /** Whether a tombstone at the end of a compacted log stays until another record follows. */
+  readonly compactionKeepLastRecord: boolean;
   readonly snapshotMaxRecordBytes: number;
   readonly snapshotMaxIntervalMs: number;
   /** Whether the nodes index all records by key. A compacted log cannot have this. */
@@ -568,6 +570,7 @@ const KEYS: ReadonlySet<string> = new Set<Key>([
   "minCompactionLagMs",
   "maxCompactionLagMs",
   "deleteRetentionMs",
+  "compactionKeepLastRecord",
   "snapshotMaxRecordBytes",
   "snapshotMaxIntervalMs",
   "keyIndex",
@@ -579,6 +582,7 @@ const KEYS: ReadonlySet<string> = new Set<Key>([
 ]);
 
 const SWITCHES: ReadonlySet<string> = new Set<Key>([
+  "compactionKeepLastRecord",
   "keyIndex",
   "remoteStorageEnable",
   "retentionKeepUnprocessed",
@@ -594,6 +598,7 @@ function fromWireSettings(wire: WireLogSettings): LogSettings {
     retentionBytes: null,
     retentionKeepUnprocessed: false,
     maxCompactionLagMs: null,
+    compactionKeepLastRecord: false,
     localRetentionMs: null,
     localRetentionBytes: null,
     keyIndex: false,
@@ -676,6 +681,8 @@ async function changeSettings(
   const hasLag = request.changes?.maxCompactionLagMs !== undefined;
   if (hasLag && settings.maxCompactionLagMs === undefined)
     throw settingIgnored("max.compaction.lag.ms", "it has changed only the other settings");
+  if (request.changes?.compactionKeepLastRecord && settings.compactionKeepLastRecord === undefined)
+    throw settingIgnored("compaction.keep.last.record", "it has changed only the other settings");
   const topicSetting = topicSettingIn(request.changes);
   if (topicSetting !== undefined && settings.messageTimestampType === undefined)
     throw settingIgnored(topicSetting, "it has changed only the other settings");

@@ -113,6 +113,11 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
             "max.compaction.lag.ms",
             `it has created the log ${name} without that setting`,
           );
+        if (changes?.compactionKeepLastRecord && created.knowsKeepLastRecord !== true)
+          throw settingIgnored(
+            "compaction.keep.last.record",
+            `it has created the log ${name} without that setting`,
+          );
         const topicSetting = topicSettingIn(changes);
         if (topicSetting !== undefined && created.knowsTopicSettings !== true)
           throw settingIgnored(topicSetting, `it has created the log ${name} without that setting`);

@@ -28,6 +28,7 @@
  * - 9: partitions, Kafka's topic names, and more than 100 logs.
  * - 10: the setting `compaction.keep.last.record`.
  * - 10: `retention.bytes` below `segment.bytes`.
+ * - 10: the catalogue remembers which topics were deleted.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
@@ -63,4 +64,5 @@ export const SINCE_VERSION = {
   partitions: 9,
   keepLastRecord: 10,
   fittedSegments: 10,
+  rememberedDeletions: 10,
 } as const;

@@ -199,3 +199,6 @@ export const WORKER_DEFAULTS = {
 
 /** The longest time for which a triggered snapshot waits for its compaction before it reports. */
 export const MAX_CLEANUP_WAIT_MS = 60_000;
+
+/** A log remembers a Kafka producer at least this long after its last batch. */
+export const KAFKA_PRODUCER_IDLE_MS = 900_000;

@@ -33,7 +33,7 @@ const EARLY_VERSIONS: Readonly<Record<string, number>> = {
 };
 
 /** Clients that ask in this version of ApiVersions, or a later one, ask each broker. */
-const ASKS_EACH_BROKER = 3;
+export const ASKS_EACH_BROKER = 3;
 
 /**
  * Returns the versions to tell a client. kafkajs asks one broker, and uses the answer with all. So

@@ -32,6 +32,7 @@ interface Known {
   address: string | undefined;
   isUp: boolean;
   answeredMs: number;
+  leadsDefaultLog: boolean;
   asking: Promise<void> | undefined;
 }
 
@@ -70,6 +71,14 @@ export class Brokers {
     return brokers;
   }
 
+  /** Whether another member leads the default log, or the silent ones are enough to elect one. */
+  async mayBeLedElsewhere(): Promise<boolean> {
+    await this.list();
+    const others = [...this.#known.values()];
+    const silent = others.filter(({ isUp }) => !isUp);
+    return others.some((one) => one.leadsDefaultLog) || 2 * silent.length > others.length;
+  }
+
   /** Asks a member for its address, unless its last answer is fresh. */
   #refresh(
     nodeId: NodeId,
@@ -80,6 +89,7 @@ export class Brokers {
     const known = this.#known.get(nodeId) ?? {
       address: undefined,
       isUp: false,
+      leadsDefaultLog: false,
       answeredMs: -Infinity,
       asking: undefined,
     };
@@ -88,6 +98,7 @@ export class Brokers {
       return undefined;
     return (known.asking ??= members.ask(nodeId, clientAddress, clusterId).then((status) => {
       known.isUp = status.role !== "down";
+      known.leadsDefaultLog = status.role === "leader";
       if (known.isUp) known.address = status.kafkaAddress;
       known.answeredMs = clock.nowMs();
       known.asking = undefined;

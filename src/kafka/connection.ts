@@ -27,6 +27,8 @@ export interface KafkaSocket {
   /** Closes the connection after what was written. */
   end(): void;
   destroy(): void;
+  /** Closes the connection so that the caller sees an error. If omitted, it is only destroyed. */
+  reset?(): void;
   /** Called for each request. */
   used(): void;
   /** Returns the rights that the caller has now, with its certificate or with this token. */
@@ -112,6 +114,11 @@ export class KafkaConnection implements KafkaSession, Holder {
   end(): void {
     this.#isEnding = true;
     this.#input.clear();
+  }
+
+  reset(): void {
+    this.#socket.reset?.();
+    this.#destroy();
   }
 
   /** Takes bytes that have arrived. */

@@ -77,6 +77,8 @@ export interface KafkaSession {
   refused(what: string): void;
   /** Takes no more requests, and closes the connection when the open ones are answered. */
   end(): void;
+  /** Breaks the connection at once, so that the caller sees an error of the network. */
+  reset(): void;
 }
 
 /** How a request acts on its connection. */

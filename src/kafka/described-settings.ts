@@ -46,6 +46,12 @@ const ALSO_OF_BROKER: ReadonlySet<string> = new Set([
 export function describeLog({ node }: KafkaContext, settings: LogSettings): DescribedSetting[] {
   const defaults = node.catalogue.defaultSettings();
   const stored = [...SETTING_NAMES].map(([key, name]) => {
+    // Tools copy a topic's own settings to Kafka, which would refuse this one.
+    if (name === "compactionKeepLastRecord")
+      return {
+        ...described(key, textOf(settings, name)),
+        documentation: definitionOf(name).describe,
+      };
     const inherited = describeDefault(defaults, name, BROKER_KEYS.get(name) ?? key);
     if (settings[name] === defaults[name]) return { ...inherited, name: key };
     const own = { name: key, value: textOf(settings, name), source: SOURCE.topic };

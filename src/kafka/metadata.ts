@@ -20,6 +20,7 @@ export const metadata: Handler<typeof METADATA> = async (context, request, call)
   const { topics: asked, asksClusterOperations, asksTopicOperations } = request;
   const asksAll = asked === null || (asked.length === 0 && call.version === 0);
   const found = await lookUpTopics(context, asksAll ? null : asked, request.allowsCreation, call);
+  if (found === undefined) return undefined;
   const brokers = await context.brokers.list();
   const topics = await context.budgets.turns.run(() =>
     [...found].map(

@@ -147,6 +147,10 @@ class CallerSocket implements KafkaSocket {
     this.#socket.destroy();
   }
 
+  reset(): void {
+    if (!this.#socket.destroyed) this.#connection.socket.resetAndDestroy();
+  }
+
   /** A caller without rights counts as silent, so it displaces no client. */
   used(): void {
     if (this.#granted !== undefined) this.#port.connections.use(this.#connection, false);

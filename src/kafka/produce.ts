@@ -1,14 +1,8 @@
 import { copyError, LogError } from "../common/errors.ts";
 import type { ProducerStamp } from "../common/frame.ts";
 import { kafkaSequence } from "../common/kafka-sequence.ts";
-import {
-  MAX_BATCH_BYTES,
-  MAX_BATCH_RECORDS,
-  MAX_MESSAGE_BYTES,
-  MAX_RECEIVED_NUMBER,
-} from "../common/limits.ts";
+import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS, MAX_MESSAGE_BYTES } from "../common/limits.ts";
 import { partitionName } from "../common/partition-name.ts";
-import { randomInteger } from "../common/ports.ts";
 import { deferred } from "../common/promises.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import { appendOrRefuse } from "../service/append.ts";
@@ -20,10 +14,11 @@ import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
 import { checkDuplicate } from "./duplicates.ts";
 import { KafkaError, kafkaCodeOf } from "./errors.ts";
 import { answerPartitions, ledPartition } from "./partitions.ts";
+import { mayBeForgotten, newProducerId } from "./producer-ids.ts";
 import type { RequestOf, ResponseOf } from "./protocol/api.ts";
 import type { INIT_PRODUCER_ID, PRODUCE } from "./protocol/data.ts";
 import { MAX_REQUEST_ELEMENTS } from "./protocol/fields.ts";
-import { type KafkaProducer, openBatch, type SealedBatch } from "./records/batches.ts";
+import { isNumbered, type KafkaProducer, openBatch, type SealedBatch } from "./records/batches.ts";
 import { readRecords } from "./records/records.ts";
 import { NO_TIME, type TimedOffset, usesCreateTime } from "./times.ts";
 
@@ -32,12 +27,10 @@ type Answer = ResponseOf<typeof PRODUCE>["topics"][number]["partitions"][number]
 
 /** The first version of Produce with today's record format. */
 const FIRST_SERVED_VERSION = 3;
-/** A random number has at least 32 random bits, so an id is drawn in two halves. */
-const HALF_ID = Math.sqrt(MAX_RECEIVED_NUMBER);
 const NO_TRANSACTIONS = "Balsa has no transactions; remove the setting transactional.id";
 
 /** Handles InitProducerId. It writes nothing: a log learns of a producer with its first batch. */
-export const initProducerId: Handler<typeof INIT_PRODUCER_ID> = ({ random }, request) => {
+export const initProducerId: Handler<typeof INIT_PRODUCER_ID> = (context, request) => {
   if (request.transactionalId !== null)
     return {
       error: "TRANSACTIONAL_ID_AUTHORIZATION_FAILED",
@@ -45,8 +38,7 @@ export const initProducerId: Handler<typeof INIT_PRODUCER_ID> = ({ random }, req
       producerId: -1,
       producerEpoch: -1,
     };
-  const half = (): number => randomInteger(random, 0, HALF_ID - 1);
-  return { error: "NONE", producerId: half() * HALF_ID + half(), producerEpoch: 0 };
+  return { error: "NONE", producerId: newProducerId(context), producerEpoch: 0 };
 };
 
 /** Handles Produce. Each batch becomes one entry, which a majority syncs whatever `acks` says. */
@@ -120,11 +112,11 @@ class PartitionAppend {
       const { payload, recordCount, producer } = await turns.run(() =>
         this.#translate(log, records),
       );
-      const stamp = producer && (await stampOf(log, producer));
+      const stamp = producer && (await stampOf(this.#context, this.#topic, log, producer));
       appended = this.#append(served, payload, recordCount, stamp);
     } catch (thrown) {
       served?.metrics.refused(thrown instanceof KafkaError ? INVALID : LogError.from(thrown));
-      this.#refused(thrown);
+      this.#refused(thrown, isNumbered(records));
       appended = Promise.reject(thrown);
     }
     placed();
@@ -198,7 +190,7 @@ class PartitionAppend {
     };
     if (producer !== undefined) log.replica().proposals.openProducer(producer.id, producer.epoch);
     appendOrRefuse(log, { payload, recordCount, producer, onStamp }, (result) => {
-      if (result instanceof LogError) this.#refused(result);
+      if (result instanceof LogError) this.#refused(result, producer !== undefined);
       metrics.answered(result, recordCount, payload.length);
       if (result instanceof LogError) outcome.reject(result);
       else if (!result.duplicate) outcome.resolve({ offset: result.offset, timestamp });
@@ -211,11 +203,14 @@ class PartitionAppend {
    * If the client may send the batch again, its later batches must not overtake it, so the next one
    * for this partition ends the connection. Until then it serves the other partitions, and kafkajs
    * asks on it for the new leader. With `acks=0`, its end is the only sign of an error.
+   * @param hasNumbers is true for an idempotent producer, which may continue in a new topic
    */
-  #refused(thrown: unknown): void {
+  #refused(thrown: unknown, hasNumbers: boolean): void {
     const isRepeated =
       thrown instanceof LogError
-        ? thrown.retryable || thrown.outcome === "unknown"
+        ? thrown.retryable ||
+          thrown.outcome === "unknown" ||
+          (hasNumbers && thrown.code === "LOG_NOT_FOUND")
         : !(thrown instanceof KafkaError);
     const { session } = this.#call;
     if (isRepeated) session.refusedPartitions.add(partitionName(this.#topic, this.#index));
@@ -246,9 +241,14 @@ const INVALID = new LogError("INVALID_ARGUMENT", "the Kafka port has refused a b
 
 /**
  * Returns how a frame names the producer, and opens a cursor for a producer that is new to the log.
- * @throws KafkaError UNKNOWN_PRODUCER_ID if a new producer does not begin with its first batch
+ * @throws KafkaError UNKNOWN_PRODUCER_ID if a fresh producer does not begin with its first batch
  */
-async function stampOf(log: LogApi, producer: KafkaProducer): Promise<ProducerStamp> {
+async function stampOf(
+  context: KafkaContext,
+  topic: string,
+  log: LogApi,
+  producer: KafkaProducer,
+): Promise<ProducerStamp> {
   const { cursors, reader } = log.replica();
   const name = String(producer.id);
   let known = cursors.find("kafkaProducer", name);
@@ -256,11 +256,14 @@ async function stampOf(log: LogApi, producer: KafkaProducer): Promise<ProducerSt
     // A leader that was replaced without noticing it may just not have heard of the producer.
     await reader.offsets("linearizable");
     known = cursors.find("kafkaProducer", name);
-    if (known === undefined)
+    if (known === undefined && !(await mayBeForgotten(context, topic, log, producer.id)))
       throw new KafkaError("UNKNOWN_PRODUCER_ID", "the log does not know the producer");
   }
-  const { id, epoch } = known ?? (await cursors.open("kafkaProducer", name).catch(notWritten));
-  return { id, epoch, sequence: kafkaSequence(producer.epoch, producer.sequence) };
+  const sequence = kafkaSequence(producer.epoch, producer.sequence);
+  const opening = producer.sequence === 0 ? {} : { first: sequence };
+  const { id, epoch } =
+    known ?? (await cursors.open("kafkaProducer", name, opening).catch(notWritten));
+  return { id, epoch, sequence };
 }
 
 /** Whatever has become of the producer's cursor, its batch was not written. */

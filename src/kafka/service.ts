@@ -1,6 +1,6 @@
 import type { NodeService } from "../service/handlers.ts";
 import { alterConfigs, incrementalAlterConfigs } from "./alter-configs.ts";
-import { announcedVersions } from "./announced-versions.ts";
+import { announcedVersions, ASKS_EACH_BROKER } from "./announced-versions.ts";
 import { Brokers } from "./brokers.ts";
 import { KafkaBudgets } from "./budgets.ts";
 import { knownClusterVersion } from "./cluster-version.ts";
@@ -47,6 +47,7 @@ import { DELETE_RECORDS, DESCRIBE_LOG_DIRS } from "./protocol/space.ts";
 import { CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS } from "./protocol/topics.ts";
 import { refusalIn } from "./refusals.ts";
 import { logIn, saslAuthenticate, saslHandshake } from "./sasl.ts";
+import { sendsAway } from "./topic-lookup.ts";
 import { createPartitions, createTopics, deleteTopics } from "./topics.ts";
 
 /** The memory that is counted for each element, whose handler makes objects and promises. */
@@ -61,12 +62,18 @@ function route<A extends Api>(api: A, handler: Handler<A>): Route {
   return { api, handler };
 }
 
+const apiVersions: Handler<typeof API_VERSIONS> = async (context, _request, call) => {
+  if (call.version < ASKS_EACH_BROKER && (await sendsAway(context, call))) {
+    // kafkajs tries its next address only if the network fails during this call.
+    call.session.reset();
+    return undefined;
+  }
+  return { error: "NONE", apis: announced(context, call.version) };
+};
+
 /** The calls that the port serves. */
 export const ROUTES: readonly Route[] = [
-  route(API_VERSIONS, (context, _request, { version }) => ({
-    error: "NONE" as const,
-    apis: announced(context, version),
-  })),
+  route(API_VERSIONS, apiVersions),
   route(METADATA, metadata),
   route(SASL_HANDSHAKE, saslHandshake),
   route(SASL_AUTHENTICATE, saslAuthenticate),

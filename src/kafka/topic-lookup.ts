@@ -1,7 +1,8 @@
 /**
  * Finds the partitions of the topics that Metadata asks for, and creates topics on first use. A
  * producer that sees too few partitions sends keys to the wrong ones. So this node tells their
- * number only after a majority has confirmed its catalogue.
+ * number only after a majority has confirmed its catalogue. If none does, it closes the connection,
+ * because clients keep asking a broker for as long as it answers.
  */
 import { DoublingDelay } from "../common/doubling-delay.ts";
 import { DEFAULT_LOG, type LogRef } from "../common/log-id.ts";
@@ -26,18 +27,35 @@ export type FoundTopic = readonly LogRef[] | Outcome;
 
 type Topics = ReadonlyMap<string, readonly LogRef[]>;
 
-/** @param asked null for all topics to which the caller has a right */
+/**
+ * @param asked null for all topics to which the caller has a right
+ * @returns undefined if the caller was sent away, and must get no answer
+ */
 export async function lookUpTopics(
   context: KafkaContext,
   asked: readonly string[] | null,
   allowsCreation: boolean,
   call: KafkaCall,
-): Promise<ReadonlyMap<string, FoundTopic>> {
+): Promise<ReadonlyMap<string, FoundTopic> | undefined> {
   using scope = new RequestScope(context, call, PATIENCE_MS);
   const lookup = new TopicLookup(context, call, scope);
   const found = await (asked === null ? lookup.all() : lookup.named(asked, allowsCreation));
+  if (!knowsLeader(context)) await lookup.confirmOnce();
+  if (await lookup.sendsAway()) return undefined;
   await lookup.untilBegun([...found.values()].flatMap((one) => ("error" in one ? [] : one)));
   return found;
+}
+
+/** Closes the connection if other nodes may serve the caller better. Returns whether it did. */
+export async function sendsAway(context: KafkaContext, call: KafkaCall): Promise<boolean> {
+  using scope = new RequestScope(context, call, PATIENCE_MS);
+  const lookup = new TopicLookup(context, call, scope);
+  await lookup.confirmOnce();
+  return await lookup.sendsAway();
+}
+
+export function knowsLeader({ node }: KafkaContext): boolean {
+  return node.defaultLog.status().raft?.leaderId !== undefined;
 }
 
 class TopicLookup {
@@ -45,6 +63,8 @@ class TopicLookup {
   readonly #call: KafkaCall;
   readonly #scope: RequestScope;
   readonly #delay = new DoublingDelay(FIRST_PAUSE_MS, LAST_PAUSE_MS);
+  /** Undefined until the lookup has needed a majority. */
+  #isConfirmed: boolean | undefined;
 
   constructor(context: KafkaContext, call: KafkaCall, scope: RequestScope) {
     this.#context = context;
@@ -74,6 +94,20 @@ class TopicLookup {
     for (const name of open)
       found.set(name, topics.get(name) ?? (creates ? await this.#create(name) : UNKNOWN));
     return found;
+  }
+
+  async confirmOnce(): Promise<void> {
+    if (this.#isConfirmed === undefined) await this.#confirmed();
+  }
+
+  /** Closes the connection if this node has failed where others may succeed. */
+  async sendsAway(): Promise<boolean> {
+    const { session } = this.#call;
+    if (this.#isConfirmed !== false || session.signal.aborted) return false;
+    if (!(await this.#context.brokers.mayBeLedElsewhere())) return false;
+    session.refused("a connection: this node is cut off or behind, so the client must ask another");
+    session.end();
+    return true;
   }
 
   /** Waits for new logs to commit their first entry, so that a client can use them at once. */
@@ -113,6 +147,7 @@ class TopicLookup {
     const { budgets, node } = this.#context;
     while (!this.#scope.signal.aborted) {
       const logs = await this.#inTime(node.catalogue.list("linearizable"));
+      this.#isConfirmed ||= logs !== undefined;
       if (logs !== undefined) return budgets.turns.run(() => topicsOf(logs));
       await this.#pause();
     }

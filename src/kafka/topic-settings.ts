@@ -15,6 +15,7 @@ import type { NodeApi } from "../runtime/node-api.ts";
 import {
   compacts,
   deletes,
+  kafkaTopicChanges,
   type LogSettings,
   MAX_KAFKA_MESSAGE_BYTES,
   MAX_SETTING_MS,
@@ -88,15 +89,20 @@ const FITS: Partial<Record<SettingName, Fit>> = {
  * @throws KafkaError INVALID_CONFIG for a setting that Balsa would not honour
  */
 export function logSettingsOf(given: readonly TopicSetting[], node: NodeApi): Partial<LogSettings> {
-  const defaults = node.catalogue.defaultSettings();
-  const changes: Changes = changesOf(given, defaults, node);
+  const defaults = topicDefaults(node);
+  const version = knownClusterVersion(node);
+  const changes: Changes = { ...kafkaTopicChanges(version), ...changesOf(given, defaults, node) };
   // A topic without the setting shows this value, so a copy of its settings must be accepted.
-  const isOld = knownClusterVersion(node) < SINCE_VERSION.topicSettings;
+  const isOld = version < SINCE_VERSION.topicSettings;
   if (isOld && changes.maxMessageBytes === MAX_KAFKA_MESSAGE_BYTES)
     changes.maxMessageBytes = undefined;
   // Programs make compacted topics by themselves, and know nothing of the nodes' configuration.
   const isCompacted = compacts({ ...defaults, ...changes });
   return { ...(isCompacted && { keyIndex: false, remoteStorageEnable: false }), ...changes };
+}
+
+function topicDefaults(node: NodeApi): LogSettings {
+  return { ...node.catalogue.defaultSettings(), ...kafkaTopicChanges(knownClusterVersion(node)) };
 }
 
 /** Resets the settings that are not given. Those that Kafka's programs cannot know stay. */
@@ -120,7 +126,7 @@ export function changesOf(
   node: NodeApi,
 ): Partial<LogSettings> {
   const fixed = fixedSettings(votersOf(node.defaultLog));
-  const defaults = node.catalogue.defaultSettings();
+  const defaults = topicDefaults(node);
   const changes: Record<string, unknown> = {};
   for (const setting of given) {
     const { name: key, operation } = setting;

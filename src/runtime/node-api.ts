@@ -120,6 +120,13 @@ export interface Extension extends Creation {
   readonly onlyChecks?: boolean;
 }
 
+/** The deletions of topics that a node has applied, from cluster version 10 on. */
+export interface KnownDeletions {
+  readonly count: number;
+  /** Returns how many have followed the last one of this topic, or infinity if none is known. */
+  since(topic: string): number;
+}
+
 /** The named logs of the cluster. All promises reject with LogError only. */
 export interface CatalogueApi {
   /**
@@ -131,6 +138,7 @@ export interface CatalogueApi {
   create(name: string, settings: Partial<LogSettings>, options?: Creation): Promise<NamedLog>;
   /** Returns the settings that this node gives a new log by default. */
   defaultSettings(): LogSettings;
+  deletions(): KnownDeletions;
   /** Throws what {@link create} would throw, or returns the settings. It creates nothing. */
   check(name: string, settings: Partial<LogSettings>, options?: Creation): Promise<LogSettings>;
   /**

@@ -218,6 +218,7 @@ export async function createLog(
     knowsKeepUnprocessed: true,
     knowsMaxCompactionLag: true,
     knowsTopicSettings: true,
+    knowsKeepLastRecord: true,
   };
 }
 

@@ -35,6 +35,26 @@ export interface Catalogue {
   readonly logs: readonly LogDescriptor[];
   /** Deleted logs that may still have objects in the remote store. Undefined if there are none. */
   readonly erasing?: readonly LogId[] | undefined;
+  /** Undefined until a topic is deleted at cluster version 10 or later. */
+  readonly deletions?: Deletions | undefined;
+}
+
+/** The deleted topics. A Kafka producer may still continue its numbers from one of them. */
+export interface Deletions {
+  readonly count: number;
+  /** The hashes of the names of the latest ones, the oldest first. */
+  readonly nameHashes: readonly number[];
+}
+
+export const NO_DELETIONS: Deletions = { count: 0, nameHashes: [] };
+const REMEMBERED_DELETIONS = 256;
+
+interface Deletion {
+  readonly id: LogId;
+  /** Set if the log may have objects in the remote store. */
+  readonly erase?: true;
+  /** If set, the catalogue adds it to its {@link Deletions}. */
+  readonly nameHash?: number;
 }
 
 export type CatalogueControl =
@@ -43,12 +63,12 @@ export type CatalogueControl =
    * founders.
    */
   | { readonly control: "createLog"; readonly log: LogDescriptor }
-  /** Deletes a log. `erase` is set if the log may have objects in the remote store. */
-  | { readonly control: "deleteLog"; readonly id: LogId; readonly erase?: true }
+  /** Deletes a log. */
+  | ({ readonly control: "deleteLog" } & Deletion)
   /** Creates several partitions of a topic at once. */
   | { readonly control: "createLogs"; readonly logs: readonly LogDescriptor[] }
   /** Deletes the log with this id and its further partitions. */
-  | { readonly control: "deleteTopic"; readonly id: LogId; readonly erase?: true }
+  | ({ readonly control: "deleteTopic" } & Deletion)
   /** Records that all objects of this deleted log are gone from the remote store. */
   | { readonly control: "erasedLog"; readonly id: LogId };
 
@@ -96,10 +116,17 @@ export function applyCatalogue(catalogue: Catalogue, control: CatalogueControl):
   if (first === undefined) return catalogue;
   const deleted = control.control === "deleteTopic" ? partitionsOf(logs, first.name) : [first];
   const ids = new Set(deleted.map(({ id }) => id));
+  const { erase, nameHash } = control;
+  const deletions =
+    nameHash === undefined ? catalogue.deletions : withDeletion(nameHash, catalogue.deletions);
   return withErasing(
-    { ...catalogue, logs: logs.filter(({ id }) => !ids.has(id)) },
-    control.erase === true ? [...erasing, ...ids] : erasing,
+    { ...catalogue, deletions, logs: logs.filter(({ id }) => !ids.has(id)) },
+    erase === true ? [...erasing, ...ids] : erasing,
   );
+}
+
+function withDeletion(nameHash: number, { count, nameHashes } = NO_DELETIONS): Deletions {
+  return { count: count + 1, nameHashes: [...nameHashes, nameHash].slice(-REMEMBERED_DELETIONS) };
 }
 
 function withLogs(catalogue: Catalogue, logs: readonly LogDescriptor[]): Catalogue {
@@ -113,8 +140,11 @@ function withLogs(catalogue: Catalogue, logs: readonly LogDescriptor[]): Catalog
   };
 }
 
-function withErasing({ created, logs }: Catalogue, erasing: readonly LogId[]): Catalogue {
-  return { created, ...(erasing.length > 0 && { erasing }), logs };
+function withErasing(
+  { created, deletions, logs }: Catalogue,
+  erasing: readonly LogId[],
+): Catalogue {
+  return { created, ...(deletions && { deletions }), ...(erasing.length > 0 && { erasing }), logs };
 }
 
 /**
@@ -132,8 +162,13 @@ export function descriptorFields(log: LogDescriptor): JsonFields {
   };
 }
 
-export function catalogueFields({ created, erasing, logs }: Catalogue): JsonFields {
-  return { created, ...(erasing && { erasing }), logs: logs.map(descriptorFields) };
+export function catalogueFields({ created, deletions, erasing, logs }: Catalogue): JsonFields {
+  return {
+    created,
+    ...(deletions && { deletions }),
+    ...(erasing && { erasing }),
+    logs: logs.map(descriptorFields),
+  };
 }
 
 export function catalogueControlOf({
@@ -142,9 +177,15 @@ export function catalogueControlOf({
   id,
   log,
   logs,
+  nameHash,
 }: JsonFields): CatalogueControl | undefined {
   if ((control === "deleteLog" || control === "deleteTopic") && isLogId(id))
-    return { control, id, ...(erase === true && { erase }) };
+    return {
+      control,
+      id,
+      ...(erase === true && { erase }),
+      ...(isCount(nameHash) && { nameHash }),
+    };
   if (control === "erasedLog" && isLogId(id)) return { control, id };
   if (control === "createLogs") {
     const descriptors = descriptorsOf(logs);
@@ -154,11 +195,19 @@ export function catalogueControlOf({
   return descriptor && { control: "createLog", log: descriptor };
 }
 
-export function catalogueOf({ created, erasing = [], logs }: JsonFields): Catalogue | undefined {
+export function catalogueOf(fields: JsonFields): Catalogue | undefined {
+  const { created, deletions, erasing = [], logs } = fields;
+  if (deletions !== undefined && !isDeletions(deletions)) return undefined;
   if (!isCount(created)) return undefined;
   if (!Array.isArray(erasing) || !erasing.every(isLogId)) return undefined;
   const read = descriptorsOf(logs);
-  return read && withErasing({ created, logs: read }, erasing);
+  return read && withErasing({ created, deletions, logs: read }, erasing);
+}
+
+function isDeletions(value: unknown): value is Deletions {
+  if (!isPlainObject(value)) return false;
+  const { count, nameHashes } = value;
+  return isCount(count) && Array.isArray(nameHashes) && nameHashes.every(isCount);
 }
 
 function descriptorsOf(value: unknown): readonly LogDescriptor[] | undefined {

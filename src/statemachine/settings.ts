@@ -56,6 +56,8 @@ export interface LogSettings {
    */
   readonly maxCompactionLagMs: number | undefined;
   readonly compactionStrategy: CompactionStrategy;
+  /** `compaction.keep.last.record`: an expired tombstone stays until another record follows. */
+  readonly compactionKeepLastRecord: boolean;
   /** `key.index`: the nodes index all records by key, in a log that is not compacted. */
   readonly keyIndex: boolean;
   /** `remote.storage.enable`: sealed segments are copied to the remote store. */
@@ -102,6 +104,7 @@ export const DEFAULT_LOG_SETTINGS: LogSettings = {
   minCompactionLagMs: 0,
   maxCompactionLagMs: undefined,
   compactionStrategy: "key",
+  compactionKeepLastRecord: false,
   keyIndex: false,
   remoteStorageEnable: false,
   localRetentionMs: undefined,
@@ -141,6 +144,7 @@ type Bound = (value: unknown) => boolean;
 /** The valid values of each setting, in the order in which they are written (sorted keys). */
 const BOUNDS: Readonly<Record<Key, Bound>> = {
   cleanupPolicy: oneOf(CLEANUP_POLICIES),
+  compactionKeepLastRecord: (value) => typeof value === "boolean",
   compactionStrategy: oneOf(COMPACTION_STRATEGIES),
   deleteRetentionMs: integer(0, MAX_SETTING_MS),
   keyIndex: (value) => typeof value === "boolean",

@@ -34,6 +34,7 @@ describe("settings", () => {
       localRetentionBytes: null,
       messageTimestampType: "LogAppendTime",
       maxMessageBytes: null,
+      compactionKeepLastRecord: false,
     });
   });
 

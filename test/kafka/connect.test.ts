@@ -68,7 +68,7 @@ describe("Metadata", () => {
       (await cluster.result(describeTopics(caller, ["missing"]))).topics[0]?.error;
     expect(await errorOf()).toBe("UNKNOWN_TOPIC_OR_PARTITION");
     cluster.isolate("n1");
-    expect(await errorOf()).toBe("LEADER_NOT_AVAILABLE");
+    await expect(errorOf()).rejects.toThrow("the connection is closed");
   });
 
   it.each([

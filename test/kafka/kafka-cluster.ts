@@ -79,6 +79,17 @@ export class KafkaCluster extends SmallCluster {
     return id;
   }
 
+  /** Leaves all logs without a leader, while each node still gets the status of the others. */
+  async stopElections(): Promise<void> {
+    for (const { nodeId } of this.nodes) {
+      const { members } = (this.host(nodeId).service as NodeService).context;
+      const ask = members.ask.bind(members);
+      members.ask = async (...given) => ({ ...(await ask(...given)), role: "follower" });
+      this.isolate(nodeId);
+    }
+    await this.simulation.runFor(3000);
+  }
+
   /** Cuts the links between a node and all others. */
   isolate(nodeId: string): void {
     const { hosts, network } = this.simulation;

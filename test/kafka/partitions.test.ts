@@ -160,10 +160,7 @@ describe("a topic with partitions", () => {
     cluster.isolate(other);
     await cluster.leaderOf("a", other);
     expect(await admin.extend("a", 2)).toBe("NONE");
-    expect(await follower.describe("a")).toMatchObject({
-      error: "LEADER_NOT_AVAILABLE",
-      partitions: [],
-    });
+    await expect(follower.describe("a")).rejects.toThrow("the connection is closed");
   });
 });
 
@@ -180,6 +177,8 @@ describe("the first use of a topic", () => {
     // A request before version 4 cannot forbid the creation.
     expect(await admin.describe("b", false, 3)).toMatchObject(led);
     expect(await logs()).toEqual(["a", "a@1", "b", "b@1"]);
+    const { maintenance } = (await cluster.leader()).named("a@1")?.replica() ?? {};
+    expect(maintenance?.settings()?.compactionKeepLastRecord).toBe(true);
     cluster.topics.partitions = MAX_LOGS - 1;
     expect((await follower.describe("large", true)).error).toBe("POLICY_VIOLATION");
   });

@@ -5,9 +5,11 @@ import { connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect as connectTls } from "node:tls";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
 import { portOf } from "../../src/common/address.ts";
+import { LogError } from "../../src/common/errors.ts";
+import { Brokers } from "../../src/kafka/brokers.ts";
 import {
   API_VERSIONS,
   METADATA,
@@ -15,6 +17,7 @@ import {
   SASL_HANDSHAKE,
 } from "../../src/kafka/protocol/connect.ts";
 import { CREATE_TOPICS } from "../../src/kafka/protocol/topics.ts";
+import { CatalogueChanges } from "../../src/runtime/logs/catalogue-changes.ts";
 import { loadConfig } from "../../src/server/node-config.ts";
 import { quietLogger } from "../../src/server/node-logger.ts";
 import { runNode } from "../../src/server/node-process.ts";
@@ -199,6 +202,18 @@ describe("the Kafka port with TLS", async () => {
       "balsa:client:admin: CreateLog, LOG_EXISTS",
       "balsa:client:lost: CreateLog, PERMISSION_DENIED",
     ]);
+  });
+
+  it("resets a first call like that of kafkajs while the node is cut off", async () => {
+    const noQuorum = new LogError("NO_QUORUM", "the node is cut off");
+    vi.spyOn(CatalogueChanges.prototype, "list").mockRejectedValue(noQuorum);
+    vi.spyOn(Brokers.prototype, "mayBeLedElsewhere").mockResolvedValue(true);
+    onTestFinished(() => void vi.restoreAllMocks());
+    const ca = readFileSync(authority.ca);
+    const socket = connectTls({ host: "127.0.0.1", port: node.port, ca });
+    const failed = once(socket, "error");
+    await expect(callerOn(socket).call(API_VERSIONS, {}, 2)).rejects.toThrow("closed");
+    expect(await failed).toMatchObject([{ code: "ECONNRESET" }]);
   });
 
   it("ends a connection whose token is withdrawn or whose certificate is revoked", async () => {

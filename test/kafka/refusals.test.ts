@@ -6,11 +6,9 @@ import { KafkaCluster } from "./kafka-cluster.ts";
 describe("a coordinator that is not available", () => {
   it("counts as a refusal, except during an election", async () => {
     const cluster = await KafkaCluster.start();
-    const { defaultLog, nodeId } = await cluster.leader();
-    cluster.isolate(nodeId);
-    await cluster.until("it has no leader", () => defaultLog.status().raft?.leaderId === undefined);
+    await cluster.stopElections();
     const request = { key: "billing", keyType: GROUP_KEY, keys: [] };
-    const answer = await cluster.result(cluster.connect(nodeId).call(FIND_COORDINATOR, request, 2));
+    const answer = await cluster.result(cluster.connect("n1").call(FIND_COORDINATOR, request, 2));
     expect([answer.error, refusalIn(answer)]).toEqual(["COORDINATOR_NOT_AVAILABLE", undefined]);
     expect(refusalIn({ ...answer, message: "the disk is full" })).toContain("the disk is full");
   });

@@ -24,6 +24,8 @@ export function deletionsBy(before: LogSettings, after: LogSettings): readonly s
     found.push("unprocessed records that are beyond the retention limits");
   lowered("minCompactionLagMs", compacts, () => "all records of a key but the newest");
   lowered("deleteRetentionMs", compacts, (age) => `tombstones, ${age} after their compaction`);
+  if (compacts(after) && before.compactionKeepLastRecord && !after.compactionKeepLastRecord)
+    found.push("an expired tombstone at the end of the log");
   return found;
 }
 

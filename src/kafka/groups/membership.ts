@@ -21,6 +21,7 @@ import {
   type SYNC_GROUP,
 } from "../protocol/groups.ts";
 import { DURING_ELECTION } from "../refusals.ts";
+import { knowsLeader, sendsAway } from "../topic-lookup.ts";
 import type { RunningCoordinator } from "./coordination.ts";
 import type { Claim, MemberView, Profile } from "./events.ts";
 import { NO_BYTES, staticMember } from "./group.ts";
@@ -47,6 +48,7 @@ type Found = Omit<ResponseOf<typeof FIND_COORDINATOR>, "coordinators">;
 
 /** Handles FindCoordinator. The leader of the default log coordinates all groups. */
 export const findCoordinator: Handler<typeof FIND_COORDINATOR> = async (context, request, call) => {
+  if (!knowsLeader(context) && (await sendsAway(context, call))) return undefined;
   const found = await coordinatorFor(context, request.keyType, call);
   return { ...found, coordinators: request.keys.map((key) => ({ ...found, key })) };
 };

@@ -19,6 +19,7 @@ import { readRecords } from "./records.ts";
 import { type BatchTime, MAX_RECORD_GROWTH, RecordsWriter } from "./write-records.ts";
 
 const HEADER_BYTES = 61;
+const PRODUCER_ID_AT = 43;
 /** The length counts the bytes from here on. */
 const AFTER_LENGTH = 12;
 const MAGIC_AT = 16;
@@ -191,8 +192,13 @@ export function openBatch(records: Uint8Array): SealedBatch {
   };
 }
 
+/** Whether a batch, which is not checked yet, says that it has an idempotent producer. */
+export function isNumbered(bytes: Uint8Array | null): boolean {
+  return (bytes?.[PRODUCER_ID_AT] ?? 0xff) < 0x80;
+}
+
 function producerOf(bytes: Buffer): KafkaProducer | undefined {
-  const id = readInt64(bytes, 43);
+  const id = readInt64(bytes, PRODUCER_ID_AT);
   if (id < 0) return undefined;
   const [epoch, sequence] = [bytes.readInt16BE(51), bytes.readInt32BE(53)];
   if (Number.isSafeInteger(id) && epoch >= 0 && sequence >= 0) return { id, epoch, sequence };

@@ -163,6 +163,7 @@ export const SETTING_PARSERS = {
   "log.min.compaction.lag.ms": duration(0, MAX_SETTING_MS, "ms"),
   "log.max.compaction.lag.ms": optional(duration(0, MAX_SETTING_MS, "ms")),
   "log.delete.retention.ms": duration(0, MAX_SETTING_MS, "ms"),
+  "log.compaction.keep.last.record": parseSwitch,
   "log.cleaner.threads": count(1, 64),
   "log.cleaner.io.max.bytes.per.second": bytes(4096, 2 ** 40),
   "log.compression.type": choice(COMPRESSION_TYPES),

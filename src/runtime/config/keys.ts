@@ -259,6 +259,12 @@ const DEFINITIONS: Readonly<Record<string, Omit<ConfigKey, "key">>> = {
     fallback: "24h",
     describe: "How long a compacted log still shows that a key was deleted",
   },
+  "log.compaction.keep.last.record": {
+    flag: "compaction-keep-last-record",
+    kind: "switch",
+    fallback: "false",
+    describe: "A tombstone at the end of a compacted log stays until another record follows",
+  },
   "log.cleaner.threads": {
     flag: "cleaner-threads",
     kind: "count",
@@ -376,6 +382,7 @@ export const SETTING_KEYS = {
   minCompactionLagMs: "log.min.compaction.lag.ms",
   maxCompactionLagMs: "log.max.compaction.lag.ms",
   deleteRetentionMs: "log.delete.retention.ms",
+  compactionKeepLastRecord: "log.compaction.keep.last.record",
   snapshotMaxRecordBytes: "snapshot.max.record.bytes.between",
   snapshotMaxIntervalMs: "snapshot.max.interval",
   keyIndex: "log.key.index",

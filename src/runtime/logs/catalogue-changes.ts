@@ -14,10 +14,16 @@ import {
 } from "../../common/log-id.ts";
 import { partitionName, partitionsOf } from "../../common/partition-name.ts";
 import { type Deferred, deferred, Sequencer } from "../../common/promises.ts";
-import { type Catalogue, findLog } from "../../statemachine/catalogue.ts";
+import { type Catalogue, findLog, NO_DELETIONS } from "../../statemachine/catalogue.ts";
 import { badCombination, type LogSettings, settingsProblem } from "../../statemachine/settings.ts";
 import type { LocalLog } from "../local-log.ts";
-import type { CatalogueApi, CatalogueConsistency, Creation, Extension } from "../node-api.ts";
+import type {
+  CatalogueApi,
+  CatalogueConsistency,
+  Creation,
+  Extension,
+  KnownDeletions,
+} from "../node-api.ts";
 import { configuredSettings, requireFeature, requireFeaturesOf } from "../replica/features.ts";
 import type { Replica } from "../replica/replica.ts";
 import { deletedLog } from "../../common/log-errors.ts";
@@ -97,11 +103,24 @@ export class CatalogueChanges implements CatalogueApi {
 
   delete(id: LogId): Promise<void> {
     return this.#change(async ({ proposals, state }) => {
-      const { logs } = topicWithId(state.catalogue, id);
+      const { logs, name } = topicWithId(state.catalogue, id);
       const control = logs.length > 1 ? "deleteTopic" : "deleteLog";
       const erase = this.#defaultLog.context.remoteStore !== undefined;
-      await proposals.appendMaintenance([{ control, id, ...(erase && { erase }) }]);
+      const remembers = state.clusterVersion >= SINCE_VERSION.rememberedDeletions;
+      await proposals.appendMaintenance([
+        { control, id, ...(erase && { erase }), ...(remembers && { nameHash: crc32(name) }) },
+      ]);
     });
+  }
+
+  deletions(): KnownDeletions {
+    const catalogue = this.#defaultLog.recoveredReplica?.state.catalogue;
+    const { count, nameHashes } = catalogue?.deletions ?? NO_DELETIONS;
+    const since = (topic: string): number => {
+      const at = nameHashes.lastIndexOf(crc32(topic));
+      return at < 0 ? Number.POSITIVE_INFINITY : nameHashes.length - 1 - at;
+    };
+    return { count, since };
   }
 
   /** Waits for earlier creations, so that a log is either listed afterwards or begins raised. */

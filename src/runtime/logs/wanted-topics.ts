@@ -4,6 +4,7 @@ import { LogError } from "../../common/errors.ts";
 import type { Handshake, WantedTopic } from "../../transport/peer-transport.ts";
 import type { LocalLog } from "../local-log.ts";
 import type { CatalogueApi } from "../node-api.ts";
+import { kafkaTopicChanges } from "../replica/features.ts";
 
 const ASK_TIMEOUT_MS = 2000;
 
@@ -44,7 +45,8 @@ async function tryToCreate(
   { name, partitions }: WantedTopic,
 ): Promise<string | undefined> {
   try {
-    await catalogue.create(name, {}, { partitions });
+    const changes = kafkaTopicChanges(defaultLog.replica().state.clusterVersion);
+    await catalogue.create(name, changes, { partitions });
     return undefined;
   } catch (thrown) {
     defaultLog.unexpected(thrown);

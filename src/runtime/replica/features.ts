@@ -19,6 +19,7 @@ const FEATURE_NAMES = {
   queueSettings: "changes of a queue",
   keyIndex: "key.index",
   purges: "max.compaction.lag.ms",
+  keepLastRecord: "compaction.keep.last.record",
   createTime: "message.timestamp.type=CreateTime",
   topicSettings: "max.message.bytes",
   kafka: "Kafka's producers and groups",
@@ -62,7 +63,19 @@ export function refuseDuringUpgrade(
 /** Returns the settings that a node's configuration gives a log that begins at this version. */
 export function configuredSettings(settings: LogSettings, clusterVersion: number): LogSettings {
   const isOld = clusterVersion < SINCE_VERSION.topicSettings;
-  return { ...settings, ...(isOld && WITHOUT_TOPIC_SETTINGS) };
+  return {
+    ...settings,
+    ...(isOld && WITHOUT_TOPIC_SETTINGS),
+    ...(clusterVersion < SINCE_VERSION.keepLastRecord && { compactionKeepLastRecord: false }),
+  };
+}
+
+/**
+ * Returns how a topic that a Kafka client creates differs from the configured settings. Programs
+ * that restore their state from a topic wait for the record at its last offset.
+ */
+export function kafkaTopicChanges(clusterVersion: number): Partial<LogSettings> {
+  return clusterVersion < SINCE_VERSION.keepLastRecord ? {} : { compactionKeepLastRecord: true };
 }
 
 /** Refuses settings that the nodes of the log's version would drop. */
@@ -71,6 +84,7 @@ export function requireFeaturesOf(context: FeatureContext, settings: Partial<Log
   if (keyIndex === true) requireFeature(context, "keyIndex");
   if (settings.retentionKeepUnprocessed === true) requireFeature(context, "keepUnprocessed");
   if (settings.maxCompactionLagMs !== undefined) requireFeature(context, "purges");
+  if (settings.compactionKeepLastRecord === true) requireFeature(context, "keepLastRecord");
   if (settings.messageTimestampType === "CreateTime") requireFeature(context, "createTime");
   if (settings.maxMessageBytes !== undefined) requireFeature(context, "topicSettings");
   if (remoteStorageEnable === true || (localRetentionBytes ?? localRetentionMs) !== undefined)

@@ -19,10 +19,11 @@ export const compaction = defineCheck({
     if (!isCompacted(record)) return;
     const keyed = keyedRecords(record);
     const stay = record.retention?.deletionsStay === true && !hasAged(record);
-    for (const log of record.logs) checkStretch(stretchOf(log), { keyed, stay, found });
+    const rules = { keyed, stay, keepsLast: record.retention?.keepsLastRecord === true, found };
+    for (const log of record.logs) checkStretch(stretchOf(log), rules);
     for (const read of record.reads) {
       const stretch = stretchRead(read);
-      if (stretch !== undefined) checkStretch(stretch, { keyed, stay, found });
+      if (stretch !== undefined) checkStretch(stretch, rules);
     }
     checkPairs(record.logs, keyed, found);
   },
@@ -69,6 +70,8 @@ interface Known {
   readonly keyed: KeyedRecords;
   /** True if no tombstone of the run gets old enough to be compacted away. */
   readonly stay: boolean;
+  /** True if a tombstone at the end of the compacted log must stay. */
+  readonly keepsLast: boolean;
   readonly found: Findings;
 }
 
@@ -102,7 +105,7 @@ function stretchRead(read: ReadOperation): Stretch | undefined {
   return { from: read.from, to, compactedTo, values, atMs: read.settledMs, who, facts };
 }
 
-function checkStretch(stretch: Stretch, { keyed, stay, found }: Known): void {
+function checkStretch(stretch: Stretch, { keyed, stay, keepsLast, found }: Known): void {
   const { from, to, compactedTo, values, atMs, who, facts } = stretch;
   const { acknowledged } = keyed;
   for (let at = firstFrom(acknowledged, from); at < acknowledged.length; at++) {
@@ -114,7 +117,8 @@ function checkStretch(stretch: Stretch, { keyed, stay, found }: Known): void {
     if (newest !== undefined && newest.offset > offset) continue;
     // The newer record may have been compacted away before the end of the run.
     if (key !== undefined && atMs !== undefined && keyed.mayBeWritten(key, atMs)) continue;
-    const deleted = !stay && (deletes || (key !== undefined && keyed.mayBeDeleted(key)));
+    const mustStay = stay || (keepsLast && offset === compactedTo - 1);
+    const deleted = !mustStay && (deletes || (key !== undefined && keyed.mayBeDeleted(key)));
     if (!deleted)
       found.add(
         `${who} has not ${value}, acknowledged at ${offset}, and no newer record of its key ` +

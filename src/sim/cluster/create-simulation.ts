@@ -24,7 +24,9 @@ const EXPENSIVE_SHARE = 1 / 4;
 const EXPENSIVE: readonly Feature[] = ["logs", "queues", "kafka"];
 /** The fraction of the runs with retention and consumers that have `retention.keep.unprocessed`. */
 const KEEP_UNPROCESSED_SHARE = 1 / 3;
-const CREATE_TIME_SHARE = 3 / 4;
+/** The fraction of the runs with Kafka's clients whose log has the settings of a new topic. */
+const KAFKA_TOPIC_SHARE = 3 / 4;
+const KAFKA_TOPIC = { messageTimestampType: "CreateTime", compactionKeepLastRecord: true } as const;
 /**
  * A queue must go on while disks are low. The checkpoints that uploads of tiny segments cause would
  * use up an allowance of the usual size.
@@ -67,12 +69,12 @@ export function createSimulation(
     ...(keeps && { settings: { ...log.settings, retentionKeepUnprocessed: true } }),
   };
   const lagged = drawMaxLag(random, kept);
-  const hasTimes = (planted.kafka ?? has("kafka")) && random.next() < CREATE_TIME_SHARE;
+  const isKafkaTopic = (planted.kafka ?? has("kafka")) && random.next() < KAFKA_TOPIC_SHARE;
   const mayHaveBacklog = has("queues") && kinds.some(({ backlog }) => backlog === true);
   return new Simulation(seed, {
     ...lagged,
     ...(mayHaveBacklog && has("remote storage") && { spareBytes: SPARE_BYTES_FOR_UPLOADS }),
-    ...(hasTimes && { settings: { ...lagged.settings, messageTimestampType: "CreateTime" } }),
+    ...(isKafkaTopic && { settings: { ...lagged.settings, ...KAFKA_TOPIC } }),
     ...(has("members") && { nodes: nodes + SPARE_HOSTS, founders: nodes }),
     ...(kinds.some(({ permanent }) => permanent === true) && {
       maxUncommittedBytes: Math.max(drawn.maxUncommittedBytes, FLOODED_UNCOMMITTED_BYTES),

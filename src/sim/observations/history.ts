@@ -384,6 +384,8 @@ export interface RunRecord {
         readonly early?: readonly EarlyDeletion[] | undefined;
         /** True if no tombstone gets old enough to be compacted away. */
         readonly deletionsStay?: boolean | undefined;
+        /** True if the log has `compaction.keep.last.record`. */
+        readonly keepsLastRecord?: boolean | undefined;
       }
     | undefined;
   /** The timestamps that leaders gave to entries, if the run recorded them. */

@@ -82,6 +82,10 @@ export class RetentionWatch implements Watcher {
       sizes,
       early: this.#early,
       deletionsStay: deleteRetentionMs === TOMBSTONES_STAY_MS,
+      keepsLastRecord: this.#simulation.running.some(
+        ({ node }) =>
+          node?.defaultLog.recoveredReplica?.maintenance.settings()?.compactionKeepLastRecord,
+      ),
     };
   }
 

@@ -32,7 +32,9 @@ export class RetentionFilter {
     this.#table = table;
     this.#knownTo = knownTo;
     this.#youngFrom = order.snapshotTimestamp - order.rules.minCompactionLagMs;
-    this.#expiredBelow = expiredBelow(order, covers, oldest);
+    const end = covers.at(-1)?.nextOffset ?? 0;
+    const keptFrom = order.rules.keepsLastRecord === true ? end - 1 : Number.POSITIVE_INFINITY;
+    this.#expiredBelow = Math.min(keptFrom, expiredBelow(order, covers, oldest));
   }
 
   get firstSuperseded(): number {

@@ -18,6 +18,8 @@ import type { Cover } from "./manifest.ts";
 export interface CompactionRules {
   readonly strategy: CompactionStrategy;
   readonly deleteRetentionMs: number;
+  /** If true, a tombstone at the last offset of the compaction stays, however old it is. */
+  readonly keepsLastRecord?: boolean;
   readonly minCompactionLagMs: number;
   readonly minCleanableDirtyRatio: number;
   /**

@@ -57,6 +57,8 @@ export interface WireLogSettings {
    */
   readonly messageTimestampType?: string | undefined;
   readonly maxMessageBytes?: number | undefined;
+  /** A node that knows this setting always sets it in its answers. An older node ignores it. */
+  readonly compactionKeepLastRecord?: boolean | undefined;
 }
 
 export type GetSettingsRequest = object;
@@ -391,6 +393,8 @@ export interface CreateLogResponse {
   readonly knowsMaxCompactionLag?: boolean | undefined;
   /** An older node leaves this unset, and ignores message_timestamp_type and max_message_bytes. */
   readonly knowsTopicSettings?: boolean | undefined;
+  /** An older node leaves this unset. It has ignored the setting compaction_keep_last_record. */
+  readonly knowsKeepLastRecord?: boolean | undefined;
 }
 
 export interface AddPartitionsRequest {

@@ -16,6 +16,7 @@ describe.each<[string, number, (log: ReplicaContext) => void]>([
   ["a maximum lag", 9, (log) => requireFeaturesOf(log, { maxCompactionLagMs: 60_000 })],
   ["CreateTime", 9, (log) => requireFeaturesOf(log, { messageTimestampType: "CreateTime" })],
   ["max.message.bytes", 9, (log) => requireFeaturesOf(log, { maxMessageBytes: 1000 })],
+  ["a kept last record", 10, (log) => requireFeaturesOf(log, { compactionKeepLastRecord: true })],
   ["remote storage", 4, (log) => requireFeaturesOf(log, { remoteStorageEnable: true })],
   ["local retention", 4, (log) => requireFeaturesOf(log, { localRetentionMs: 1000 })],
 ])("a call for %s", (_, since, call) => {

@@ -134,6 +134,7 @@ describe("settings", () => {
       compactionStrategy: "key",
       keyIndex: false,
       retentionKeepUnprocessed: false,
+      compactionKeepLastRecord: false,
       remoteStorageEnable: false,
       messageTimestampType: "LogAppendTime",
     });

@@ -36,6 +36,8 @@ export interface CursorsApi {
    */
   all(): readonly CursorStatus[];
   find(kind: CursorKind, name: string): CursorStatus | undefined;
+  /** Whether a further name of this kind would have to replace another one. */
+  isFull(kind: CursorKind): boolean;
   /** Looks up the age of each group's oldest unread record. It waits briefly, and never rejects. */
   measureLags(readerOf: ReaderOf): Promise<void>;
   /**

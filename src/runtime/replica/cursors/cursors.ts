@@ -1,7 +1,7 @@
 import type { Offset } from "../../../common/brand.ts";
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
-import { MAX_RECEIVED_NUMBER } from "../../../common/limits.ts";
+import { KAFKA_PRODUCER_IDLE_MS, MAX_RECEIVED_NUMBER } from "../../../common/limits.ts";
 import { nameInCommand } from "../../../common/log-hints.ts";
 import { DEFAULT_LOG } from "../../../common/log-id.ts";
 import { partitionOf } from "../../../common/partition-name.ts";
@@ -43,8 +43,6 @@ import { KafkaGroups } from "./kafka-groups.ts";
 import { UnreadTimes } from "./unread-times.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 
-/** A log remembers a Kafka producer at least this long after its last batch. */
-const KAFKA_PRODUCER_IDLE_MS = 900_000;
 /** A consumer that is only restarting, or looking for a new leader, is back within this time. */
 const UNATTENDED_AFTER_MS = 60_000;
 
@@ -205,6 +203,10 @@ export class Cursors implements CursorsApi {
   find(kind: CursorKind, name: string): CursorStatus | undefined {
     const found = this.#context.state.cursors.find(kind, hashOf(kind, name));
     return found && this.#statusOf(found);
+  }
+
+  isFull(kind: CursorKind): boolean {
+    return this.#context.state.cursors.all().filter((one) => one.kind === kind).length >= MAX_NAMES;
   }
 
   async measureLags(readerOf: ReaderOf): Promise<void> {

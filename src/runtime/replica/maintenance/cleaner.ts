@@ -405,6 +405,7 @@ function orderOf(state: LogState, settings: LogSettings, compactedTo: LogIndex):
     rules: {
       strategy,
       deleteRetentionMs,
+      keepsLastRecord: settings.compactionKeepLastRecord,
       minCompactionLagMs,
       minCleanableDirtyRatio,
       segmentBytes,

@@ -312,6 +312,18 @@ export const LIFE: readonly Planted[] = [
   },
   {
     check: "compaction",
+    title: "a last deletion is gone in spite of compaction.keep.last.record",
+    plant: () => ({
+      ...compacted((run) => {
+        change(run.appends, 3, { deletes: [true] });
+        for (const log of run.logs) log.entries.splice(1, 1);
+      })(),
+      retention: { orders: [], trims: [], sizes: [], keepsLastRecord: true },
+    }),
+    message: "n1 has not d, acknowledged at 3",
+  },
+  {
+    check: "compaction",
     title: "a deletion is gone, and a record that it deleted is not",
     plant: compacted((run) => {
       change(run.appends, 3, { deletes: [true] });

@@ -5,6 +5,7 @@ import { logAsLastWord } from "../common/log-hints.ts";
 import { checkTopicName, DEFAULT_LOG, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { randomHex } from "../common/ports.ts";
 import type { WireListedLog } from "../wire/messages/log-messages.ts";
+import type { ChangeSettingsRequest, CreateLogResponse } from "../wire/messages/admin-messages.ts";
 import { type LogSettings, settingIgnored, topicSettingIn, toWireChanges } from "./admin.ts";
 import { callCluster, type CallOptions, type ClientContext, logIdOf } from "./calls.ts";
 import type { Log } from "./log.ts";
@@ -101,26 +102,7 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
         log.binding.resolved(created.id, created.partitions);
         if (partitions > 1 && created.partitions === undefined)
           throw partitionsIgnored(name, partitions);
-        if (changes?.keyIndex && created.knowsKeyIndex !== true)
-          throw settingIgnored("key.index", `it has created the log ${name} without an index`);
-        if (changes?.retentionKeepUnprocessed && created.knowsKeepUnprocessed !== true)
-          throw settingIgnored(
-            "retention.keep.unprocessed",
-            `it has created the log ${name} without that setting`,
-          );
-        if (changes?.maxCompactionLagMs !== undefined && created.knowsMaxCompactionLag !== true)
-          throw settingIgnored(
-            "max.compaction.lag.ms",
-            `it has created the log ${name} without that setting`,
-          );
-        if (changes?.compactionKeepLastRecord && created.knowsKeepLastRecord !== true)
-          throw settingIgnored(
-            "compaction.keep.last.record",
-            `it has created the log ${name} without that setting`,
-          );
-        const topicSetting = topicSettingIn(changes);
-        if (topicSetting !== undefined && created.knowsTopicSettings !== true)
-          throw settingIgnored(topicSetting, `it has created the log ${name} without that setting`);
+        checkSettingsKnown(name, changes, created);
       } catch (thrown) {
         const { code, hint, message } = LogError.from(thrown);
         if (code !== "LOG_EXISTS") throw thrown;
@@ -211,4 +193,25 @@ export function logInfo({ bytes, id, name, notOpen, status, unconfirmed }: WireL
     ...(unconfirmed === true && { unconfirmed }),
     ...(notOpen === true && { notOpen }),
   };
+}
+
+/** @throws LogError if the leader was too old for one of the settings of the new log */
+function checkSettingsKnown(
+  name: string,
+  changes: ChangeSettingsRequest["changes"],
+  created: CreateLogResponse,
+): void {
+  if (changes?.keyIndex && created.knowsKeyIndex !== true)
+    throw settingIgnored("key.index", `it has created the log ${name} without an index`);
+  const ignored = (key: string) =>
+    settingIgnored(key, `it has created the log ${name} without that setting`);
+  if (changes?.retentionKeepUnprocessed && created.knowsKeepUnprocessed !== true)
+    throw ignored("retention.keep.unprocessed");
+  if (changes?.maxCompactionLagMs !== undefined && created.knowsMaxCompactionLag !== true)
+    throw ignored("max.compaction.lag.ms");
+  if (changes?.compactionKeepLastRecord && created.knowsKeepLastRecord !== true)
+    throw ignored("compaction.keep.last.record");
+  const topicSetting = topicSettingIn(changes);
+  if (topicSetting !== undefined && created.knowsTopicSettings !== true)
+    throw ignored(topicSetting);
 }

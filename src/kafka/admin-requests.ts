@@ -3,8 +3,8 @@ import { LogError } from "../common/errors.ts";
 import { MAX_LOGS, MAX_MEMBERS } from "../common/limits.ts";
 import { deferred } from "../common/promises.ts";
 import { Scope, within } from "../common/scope.ts";
-import type { LogApi } from "../runtime/node-api.ts";
-import { visibleError } from "../wire/call-network.ts";
+import { leaderIn, type LogApi } from "../runtime/node-api.ts";
+import { type CallNetwork, visibleError } from "../wire/call-network.ts";
 import type { AdminCall, KafkaCall, KafkaContext } from "./context.ts";
 import { type KafkaCode, kafkaCodeOf, KafkaError } from "./errors.ts";
 import { checkTopic } from "./partitions.ts";
@@ -61,6 +61,31 @@ export async function administer(
     return outcomeOf(context, thrown, "NOT_CONTROLLER");
   } finally {
     if (logged !== undefined) call.session.administered(logged, result, name);
+  }
+}
+
+export type LeaderCall<T> = (
+  channel: ReturnType<CallNetwork["channel"]>,
+  signal: AbortSignal,
+) => Promise<T>;
+
+/** Passes a change on to the client port of the log's leader, in this node's own name. */
+export async function askLeader<T>(
+  { service }: KafkaContext,
+  log: LogApi,
+  scope: RequestScope,
+  call: LeaderCall<T>,
+): Promise<T> {
+  const status = log.status();
+  const leaderId = leaderIn(status);
+  const address = leaderId === undefined ? undefined : status.clientAddresses.get(leaderId);
+  if (address === undefined) throw new LogError("UNAVAILABLE", `the log ${log.name} has no leader`);
+  const channel = service.context.network.channel(address, status.clusterId, log.id);
+  const ended = new AbortController();
+  try {
+    return await scope.wait(call(channel, ended.signal));
+  } finally {
+    ended.abort(new LogError("ABORTED", "the request has ended"));
   }
 }
 

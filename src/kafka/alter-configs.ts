@@ -6,7 +6,14 @@ import { leaderIn, type LogApi, type NodeApi } from "../runtime/node-api.ts";
 import { refuseDuringUpgrade } from "../runtime/replica/features.ts";
 import { changeTopicSettings, checkTopicSettings, requestOf } from "../service/settings.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
-import { administer, type Outcome, RequestScope, textOf, tooMany } from "./admin-requests.ts";
+import {
+  administer,
+  askLeader,
+  type Outcome,
+  RequestScope,
+  textOf,
+  tooMany,
+} from "./admin-requests.ts";
 import { knownClusterVersion } from "./cluster-version.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
 import { kafkaCodeOf, KafkaError } from "./errors.ts";
@@ -128,21 +135,16 @@ async function committedSettings(log: LogApi, node: NodeApi): Promise<LogSetting
 }
 
 async function changeAtLeader(
-  { service }: KafkaContext,
+  context: KafkaContext,
   log: LogApi,
   changes: Partial<LogSettings>,
   scope: RequestScope,
 ): Promise<unknown> {
-  const status = log.status();
-  const leaderId = leaderIn(status);
-  if (leaderId === log.nodeId) return changeTopicSettings(service.logs.of(log.id), changes);
-  const address = leaderId === undefined ? undefined : status.clientAddresses.get(leaderId);
-  if (address === undefined) throw new LogError("UNAVAILABLE", `the log ${log.name} has no leader`);
-  const channel = service.context.network.channel(address, status.clusterId, log.id);
-  const ended = new AbortController();
+  const leaderId = leaderIn(log.status());
+  if (leaderId === log.nodeId) return changeTopicSettings(context.service.logs.of(log.id), changes);
   try {
-    return await scope.wait(
-      channel.unary("ChangeSettings", requestOf(changes), ended.signal, true),
+    return await askLeader(context, log, scope, (channel, signal) =>
+      channel.unary("ChangeSettings", requestOf(changes), signal, true),
     );
   } catch (thrown) {
     if (LogError.from(thrown).code !== "PERMISSION_DENIED") throw thrown;
@@ -151,7 +153,5 @@ async function changeAtLeader(
       `${leaderId} leads this topic, and without TLS its access file does not let ${log.nodeId} ` +
         "pass the change on; use Balsa's command line, or give the nodes certificates",
     );
-  } finally {
-    ended.abort(new LogError("ABORTED", "the request has ended"));
   }
 }

@@ -1,11 +1,13 @@
-/** Creates, extends and deletes topics. Kafka's controller is the leader of the default log. */
+/** Creates, extends and deletes topics. */
 import { brokerIdOf } from "../common/broker-id.ts";
-import { LogError } from "../common/errors.ts";
+import { MAX_LOGS } from "../common/limits.ts";
 import { unknownLog } from "../common/log-errors.ts";
 import { DEFAULT_LOG, isTopicName, type LogId, type LogRef } from "../common/log-id.ts";
 import { partitionsOf } from "../common/partition-name.ts";
 import { grants } from "../runtime/config/rights.ts";
+import type { LogSettings } from "../runtime/settings-api.ts";
 import { createNamedLog, deleteLog, extendLog } from "../service/logs.ts";
+import { requestOf } from "../service/settings.ts";
 import {
   administer,
   outcomeOf,
@@ -15,6 +17,7 @@ import {
   votersOf,
 } from "./admin-requests.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
+import { answerTopics, askController, notController, passesOn } from "./controller.ts";
 import { describeLog } from "./described-settings.ts";
 import { type KafkaCode, kafkaCodeOf, KafkaError } from "./errors.ts";
 import type { RequestOf, ResponseOf } from "./protocol/api.ts";
@@ -52,28 +55,59 @@ export const createTopics: Handler<typeof CREATE_TOPICS> = async (context, reque
   const answers = topics.map(async (topic) => {
     let created = NOT_CREATED;
     const change = async () => {
-      created = await create(context, topic, validateOnly, scope.signal, call);
+      created = await create(context, topic, validateOnly, scope, call);
     };
     const logged = validateOnly ? undefined : "CreateLog";
     const outcome =
       tooMany(topics) ?? (await administer(context, topic.name, logged, call, scope, change));
     return { name: topic.name, ...outcome, ...created };
   });
-  return { topics: await Promise.all(answers) };
+  return await answerTopics(call, answers);
 };
 
 async function create(
   context: KafkaContext,
   topic: NewTopic,
   validateOnly: boolean,
-  signal: AbortSignal,
+  scope: RequestScope,
   call: KafkaCall,
 ): Promise<Created> {
-  const { node, service } = context;
+  const { node } = context;
   const { name } = topic;
-  const voters = votersAtController(context);
+  const isPassedOn = !validateOnly && passesOn(context);
+  const voters = await presentVoters(context, isPassedOn);
   const shape = { partitions: partitionsAskedFor(topic, voters) ?? context.topics.partitions };
   const changes = logSettingsOf(topic.settings, node);
+  const wanted = { name, changes, ...shape };
+  const { id, settings } = isPassedOn
+    ? await createAtController(context, wanted, scope)
+    : await createHere(context, wanted, validateOnly, scope);
+  return {
+    id,
+    ...shape,
+    replicationFactor: voters.length,
+    settings: grants(call.rights, "inspect", name) ? describeLog(context, settings) : null,
+  };
+}
+
+interface WantedLog {
+  readonly name: string;
+  readonly changes: Partial<LogSettings>;
+  readonly partitions: number;
+}
+
+interface NewLog {
+  readonly id: string;
+  readonly settings: LogSettings;
+}
+
+async function createHere(
+  context: KafkaContext,
+  { changes, name, ...shape }: WantedLog,
+  validateOnly: boolean,
+  { signal }: RequestScope,
+): Promise<NewLog> {
+  const { node, service } = context;
   const noRoom = refusedAs(context, "POLICY_VIOLATION");
   // A check without the settings tells a full cluster from settings that do not fit.
   const [, settings] = await Promise.all([
@@ -83,18 +117,33 @@ async function create(
   const id = validateOnly
     ? NO_TOPIC_ID
     : await createNamedLog(service.context, name, changes, signal, shape).then(topicIdOf, noRoom);
-  return {
-    id,
-    ...shape,
-    replicationFactor: voters.length,
-    settings: grants(call.rights, "inspect", name) ? describeLog(context, settings) : null,
-  };
+  return { id, settings };
 }
 
-/** @throws LogError NOT_LEADER at any other node, because it may not know the present voters */
-function votersAtController({ node }: KafkaContext): readonly string[] {
-  if (node.defaultLog.replica().proposals.open) return votersOf(node.defaultLog);
-  throw new LogError("NOT_LEADER", `${node.nodeId} does not lead the default log`);
+async function createAtController(
+  context: KafkaContext,
+  { changes, name, partitions }: WantedLog,
+  scope: RequestScope,
+): Promise<NewLog> {
+  const { catalogue } = context.node;
+  const hasRoom = (await catalogue.list("local")).length + partitions < MAX_LOGS;
+  const { changes: given, unlimited } = requestOf(changes);
+  const request = { name, partitions, settings: given, token: "", unlimited };
+  const { id } = await askController(context, scope, (channel, signal) =>
+    channel.unary("CreateLog", request, signal, true),
+  ).catch(refusedAs(context, hasRoom ? "INVALID_CONFIG" : "POLICY_VIOLATION"));
+  return { id: topicIdOf(id), settings: { ...catalogue.defaultSettings(), ...changes } };
+}
+
+/** @throws LogError NOT_LEADER if this node neither is the controller nor passes the change on */
+async function presentVoters(
+  context: KafkaContext,
+  isPassedOn: boolean,
+): Promise<readonly string[]> {
+  const { catalogue, defaultLog } = context.node;
+  if (isPassedOn) await catalogue.list("linearizable");
+  else if (!defaultLog.replica().proposals.open) throw notController(context);
+  return votersOf(defaultLog);
 }
 
 /** Returns a handler that gives this code to an invalid argument, and passes other errors on. */
@@ -167,32 +216,38 @@ export const createPartitions: Handler<typeof CREATE_PARTITIONS> = async (
   const { topics, timeoutMs, validateOnly } = request;
   using scope = new RequestScope(context, call, timeoutMs);
   const answers = topics.map(async (topic) => {
-    const change = () => extend(context, topic, validateOnly, scope.signal, call);
+    const change = () => extend(context, topic, validateOnly, scope, call);
     const logged = validateOnly ? undefined : "AddPartitions";
     const outcome =
       tooMany(topics) ?? (await administer(context, topic.name, logged, call, scope, change));
     return { name: topic.name, ...outcome };
   });
-  return { topics: await Promise.all(answers) };
+  return await answerTopics(call, answers);
 };
 
 async function extend(
   context: KafkaContext,
   { assignments, name, partitions }: LargerTopic,
   onlyChecks: boolean,
-  signal: AbortSignal,
+  scope: RequestScope,
   call: KafkaCall,
 ): Promise<void> {
-  const voters = votersAtController(context);
+  const isPassedOn = !onlyChecks && passesOn(context);
+  const voters = await presentVoters(context, isPassedOn);
   const logs = await confirmedPartitions(context, name);
   const added = partitions - logs.length;
   // Some clients send an empty list where they mean null.
   if (added > 0 && assignments?.length && assignments.length !== added)
     throw badAssignment(`give ${added} lists of brokers, one for each new partition`);
   checkBrokers(assignments ?? [], voters);
-  const extension = { partitions, onlyChecks };
+  const { id } = logs[0];
   try {
-    await extendLog(context.service.context, logs[0].id, extension, signal, call);
+    if (isPassedOn)
+      await askController(context, scope, (channel, signal) =>
+        channel.unary("AddPartitions", { id, partitions, token: "" }, signal, true),
+      );
+    else
+      await extendLog(context.service.context, id, { partitions, onlyChecks }, scope.signal, call);
   } catch (thrown) {
     // Another request may have added the partitions meanwhile.
     const listed = await context.node.catalogue.list("local").catch(() => []);
@@ -218,7 +273,11 @@ export const deleteTopics: Handler<typeof DELETE_TOPICS> = async (context, reque
   const remove = async (name: string, known?: LogId) => {
     const change = async () => {
       const id = known ?? (await confirmedPartitions(context, name))[0].id;
-      await deleteLog(context.service.context, { id }, scope.signal, call);
+      if (passesOn(context))
+        await askController(context, scope, (channel, signal) =>
+          channel.unary("DeleteLog", { id }, signal, true),
+        );
+      else await deleteLog(context.service.context, { id }, scope.signal, call);
     };
     return { name, ...(await administer(context, name, "DeleteLog", call, scope, change)) };
   };
@@ -233,7 +292,7 @@ export const deleteTopics: Handler<typeof DELETE_TOPICS> = async (context, reque
     ...topic,
     ...(tooMany(topics) ?? (await answer(topic))),
   }));
-  return { topics: await Promise.all(answers) };
+  return await answerTopics(call, answers);
 };
 
 /** A caller without a right to the topic does not learn its name. */

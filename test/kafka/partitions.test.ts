@@ -91,8 +91,8 @@ describe("a topic with partitions", () => {
     const { admin, cluster, follower, node } = await started();
     await admin.create("a", { settings: [{ name: "cleanup.policy", value: "compact" }] }, 0);
     expect(await admin.extend("a", 5, true)).toBe("NONE");
-    expect(await follower.extend("a", 3)).toBe("NOT_CONTROLLER");
-    expect(await admin.extend("a", 3)).toBe("NONE");
+    expect(await follower.extend("a", 3)).toBe("NONE");
+    expect(await follower.extend("a", 3)).toBe("INVALID_PARTITIONS");
     for (const count of [-1, 2, 3])
       expect(await admin.extend("a", count)).toBe("INVALID_PARTITIONS");
     expect(await admin.extend("a", 2 ** 31 - 1)).toBe("POLICY_VIOLATION");

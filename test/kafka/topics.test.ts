@@ -137,11 +137,23 @@ describe("CreateTopics", () => {
 });
 
 describe("DeleteTopics", () => {
-  it("deletes a named log at the controller, and never the default log", async () => {
+  it("is passed on to the controller, and so is CreateTopics unless it only checks", async () => {
     const { admin, follower } = await started();
-    expect(await follower.create([topicOf("a")])).toMatchObject([{ error: "NOT_CONTROLLER" }]);
+    const [a, large] = [topicOf("a"), { ...topicOf("b"), partitions: 1000 }];
+    expect(await follower.create([a])).toMatchObject([{ error: "NONE" }]);
+    expect(await follower.create([a, large])).toMatchObject([
+      { error: "TOPIC_ALREADY_EXISTS" },
+      { error: "POLICY_VIOLATION" },
+    ]);
+    expect(await follower.delete("a", "default")).toEqual(["NONE", "INVALID_REQUEST"]);
+    expect((await admin.describe("a"))?.error).toBe("UNKNOWN_TOPIC_OR_PARTITION");
+    expect(await follower.create([a], true)).toMatchObject([{ error: "NOT_CONTROLLER" }]);
+    await expect(follower.describe("a")).rejects.toThrow("the connection is closed");
+  });
+
+  it("deletes a named log at the controller, and never the default log", async () => {
+    const { admin } = await started();
     await admin.create([topicOf("a")]);
-    expect(await follower.delete("a")).toEqual(["NOT_CONTROLLER"]);
     expect(await admin.delete("a", "default")).toEqual(["NONE", "INVALID_REQUEST"]);
     expect(await admin.delete("a")).toEqual(["UNKNOWN_TOPIC_OR_PARTITION"]);
   });

@@ -364,6 +364,12 @@ describe("a node may be stopped", () => {
   it.each<readonly [string, Observed]>([
     ["n3 is down", cluster({ down: ["n3"] })],
     ["n3 is far behind", cluster({ lacks: { n3: 4000 } })],
+    [
+      "n3 needs a snapshot",
+      cluster({
+        status: { n1: { peers: [{ nodeId: "n3", matchIndex: LAST, state: "snapshot" }] as never } },
+      }),
+    ],
     ["n3 does not follow n1", cluster({ status: { n3: { leaderId: "" } } })],
     ["n3 does not vote", cluster({ status: { n3: { role: "nonVoter" } } })],
     ["n3 has a full disk", cluster({ metrics: { n3: "balsa_disk_low 1\n" } })],

@@ -354,11 +354,10 @@ function uncheckedAdmin(context: ClientContext): Admin {
       checkOffset(beforeOffset);
       return callCluster(context, "change", "Trim", { beforeOffset }, options);
     },
-    triggerSnapshot: (options) =>
-      inAllPartitions(context, options, (one) => triggerSnapshot(one, options)),
+    triggerSnapshot: (options) => inAllPartitions(context, options, triggerSnapshot),
     roll: ({ withoutRecords = false, ...options } = {}) =>
-      inAllPartitions(context, options, (one) =>
-        callCluster(one, "change", "Roll", { withoutRecords }, options),
+      inAllPartitions(context, options, (one, within) =>
+        callCluster(one, "change", "Roll", { withoutRecords }, within),
       ),
     upgrade: (options) => callCluster(cluster, "change", "Upgrade", {}, options),
     async members(options = {}) {

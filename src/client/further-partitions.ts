@@ -4,7 +4,7 @@ import { deletedLog } from "../common/log-errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { partitionName, type PartitionUse, usesOnlyFirst } from "../common/partition-name.ts";
 import type { WireConsistency } from "../wire/messages/log-messages.ts";
-import { callCluster, type CallOptions, type ClientContext } from "./calls.ts";
+import { callCluster, type CallOptions, type ClientContext, openScope } from "./calls.ts";
 import { MAJORITY_PATIENCE_MS } from "./log-binding.ts";
 import type { Mistakes } from "./mistakes.ts";
 
@@ -70,10 +70,15 @@ export async function allOrFirstError<Result>(
 export async function inAllPartitions<Result extends object>(
   context: ClientContext,
   options: CallOptions | undefined,
-  call: (partition: ClientContext) => Promise<Result>,
+  callWith: (partition: ClientContext, options: CallOptions | undefined) => Promise<Result>,
 ): Promise<OfTopic<Result>> {
-  const further = context.binding.meansTopic ? await furtherPartitions(context, options) : [];
-  if (further.length === 0) return call(context);
+  if (!context.binding.meansTopic) return callWith(context, options);
+  // The steps share the caller's time limit.
+  using scope = openScope(context, options);
+  const within = { ...options, signal: scope.signal };
+  const call = (partition: ClientContext): Promise<Result> => callWith(partition, within);
+  const further = await furtherPartitions(context, within);
+  if (further.length === 0) return await call(context);
   const first = call(context);
   const partitions = await allOrFirstError([
     first.then((result) => ({ log: context.binding.name, ...result })),

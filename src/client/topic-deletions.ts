@@ -1,6 +1,7 @@
 import { copyError, LogError } from "../common/errors.ts";
+import { within } from "../common/scope.ts";
 import type { AppendAck } from "./append-buffer.ts";
-import { callCluster, type CallOptions, type ClientContext } from "./calls.ts";
+import { callCluster, type CallOptions, type ClientContext, openScope } from "./calls.ts";
 import type { DelayOptions } from "./delays.ts";
 import { allOrFirstError, furtherPartitions, type OfTopic } from "./further-partitions.ts";
 import { LogProducer } from "./producer.ts";
@@ -53,11 +54,15 @@ export class TopicDeletions {
     options: CallOptions & DelayOptions,
   ): Promise<OfTopic<AppendAck>> {
     const lookup = this.#lookUp();
+    // Options that are refused here have failed the first deletion too.
+    first.catch(() => undefined);
+    using scope = openScope(this.#context, options);
     const ack = await first;
     try {
-      const further = await lookup;
+      const further = await within(scope.signal, lookup);
+      const limited = { ...options, signal: scope.signal };
       if (further.length === 0) return ack;
-      const acks = await allOrFirstError(further.map((log) => this.#deleteIn(log, key, options)));
+      const acks = await allOrFirstError(further.map((log) => this.#deleteIn(log, key, limited)));
       return { ...ack, partitions: [{ log: this.#context.binding.name, ...ack }, ...acks.flat()] };
     } catch (thrown) {
       throw copyError(LogError.from(thrown), {

@@ -50,7 +50,7 @@ const noNamedLogs = () => new LogError("UNAVAILABLE", "a fake node has only the 
  */
 export class FakeNode implements NodeApi, LogApi {
   limits = NODE_LIMITS;
-  processor = { delayMs: 0, isShort: false, after: systemScheduler.after };
+  processor = { delayMs: 0, isShort: false, after: systemScheduler.after.bind(systemScheduler) };
   problemsOfPeer = () => [];
   readonly nodeId: NodeId;
   readonly id = DEFAULT_LOG.id;

@@ -241,7 +241,7 @@ function fixForDown(node: WireNodeStatus, leader: string | undefined): string {
       ? "start it with its data directory"
       : "start it; if its disk is lost, start it with an empty one, and then run " +
         `\`balsa members replace ${nodeId}\``;
-  if (!error.includes("no answer within")) return start;
+  if (!/no answer within/.test(error)) return start;
   return `see whether it is paused, cut off or short of processor time; if it has ended, ${start}`;
 }
 

@@ -73,8 +73,9 @@ describe("a named log", () => {
     expect(await cluster.result(catalogue.create("orders", {}, { token }))).toEqual(made);
     for (const name of ["orders", "default"])
       await expect(cluster.create(name)).rejects.toMatchObject({ code: "LOG_EXISTS" });
-    for (const name of ["", "../x", "a b", "..", "a@0", "a@01", "ä", "x".repeat(250)])
+    for (const name of ["", "../x", "a b", "..", "a@01", "ä", "x".repeat(250)])
       await expect(cluster.create(name)).rejects.toThrow("is not a valid log name");
+    await expect(cluster.create("a@0")).rejects.toThrow("cannot be created or deleted alone");
     const { id } = await cluster.result(catalogue.create("wide", {}));
     const all = { partitions: MAX_LOGS - 2, token };
     const extend = () => cluster.result(catalogue.extend(id, DEFAULT_LOG_SETTINGS, all));

@@ -38,15 +38,13 @@ describe("The leader of a queue", () => {
     const before = log.status().raft.lastIndex;
     const followers = cluster.simulation.hosts.filter(({ nodeId }) => nodeId !== log.nodeId);
     for (const host of followers) cluster.simulation.kill(host);
-    log
-      .replica()
-      .proposals.append(
-        {
-          payload: encodeRecordBatch([{ value: Buffer.from("job"), headers: [] }]),
-          recordCount: 1,
-        },
-        () => undefined,
-      );
+    log.replica().proposals.append(
+      {
+        payload: encodeRecordBatch([{ value: Buffer.from("job"), headers: [] }]),
+        recordCount: 1,
+      },
+      () => undefined,
+    );
     await settle(20);
     expect(log.status().raft).toMatchObject({ lastIndex: before + 2, commitIndex: before });
     expect(worker.seen).toEqual([]);

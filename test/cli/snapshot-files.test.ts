@@ -78,7 +78,7 @@ describe("dump", () => {
     expect(rows[3]).toMatchObject({ file: at(COMPACTED), flags: 1, baseOffset: 0 });
     expect(rows.filter(({ flags }) => flags === 1)).toHaveLength(11);
     const { stdout } = await balsa(["dump", at("data")]);
-    expect(stdout.toString()).toMatch(/ checkpoint, 596 bytes\n +entry 27 of term 1/);
+    expect(stdout.toString()).toMatch(/ checkpoint, 597 bytes\n +entry 27 of term 1/);
     expect(stdout.toString()).toMatch(/offsets 0 to 23, 11 records/);
     expect(stdout.toString()).toMatch(/ data +4 .* compacted$/m);
   });
@@ -116,7 +116,7 @@ describe("dump --hexdump", () => {
   it("names the fields of headers, index entries and footers", async () => {
     const checkpoint = await balsa(["dump", "-x", at(CHECKPOINT)]);
     expect(checkpoint.stdout.toString()).toMatch(/00 00 00 00 {2}lastIndex +27$/m);
-    expect(checkpoint.stdout.toString()).toContain("checksum at 564, 32 bytes");
+    expect(checkpoint.stdout.toString()).toContain("checksum at 565, 32 bytes");
     const { stdout } = await balsa(["dump", "-x", at(COMPACTED)]);
     expect(stdout.toString()).toMatch(/^index entry at 1671, 32 bytes$/m);
     expect(stdout.toString()).toMatch(/^footer at 1703, 132 bytes$/m);

@@ -84,6 +84,10 @@ export async function askLeader<T>(
   const ended = new AbortController();
   try {
     return await scope.wait(call(channel, ended.signal));
+  } catch (thrown) {
+    // A stranger at the leader's address says nothing about the request, so the client may retry.
+    const { code, message } = LogError.from(thrown);
+    throw code === "CLUSTER_MISMATCH" ? new LogError("UNAVAILABLE", message) : thrown;
   } finally {
     ended.abort(new LogError("ABORTED", "the request has ended"));
   }

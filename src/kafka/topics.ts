@@ -1,5 +1,6 @@
 /** Creates, extends and deletes topics. */
 import { brokerIdOf } from "../common/broker-id.ts";
+import { LogError } from "../common/errors.ts";
 import { MAX_LOGS } from "../common/limits.ts";
 import { unknownLog } from "../common/log-errors.ts";
 import { DEFAULT_LOG, isTopicName, type LogId, type LogRef } from "../common/log-id.ts";
@@ -249,8 +250,12 @@ async function extend(
     else
       await extendLog(context.service.context, id, { partitions, onlyChecks }, scope.signal, call);
   } catch (thrown) {
-    // Another request may have added the partitions meanwhile.
-    const listed = await context.node.catalogue.list("local").catch(() => []);
+    // Another request may have added the partitions, which a follower may not have applied yet.
+    const isRefused = isPassedOn && LogError.from(thrown).code === "INVALID_ARGUMENT";
+    const { catalogue } = context.node;
+    const listed = await (isRefused
+      ? catalogue.list("linearizable")
+      : catalogue.list("local").catch(() => []));
     const now = partitionsOf([DEFAULT_LOG, ...listed], name);
     refusedAs(context, partitions > now.length ? "POLICY_VIOLATION" : "INVALID_PARTITIONS")(thrown);
   }

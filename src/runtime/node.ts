@@ -29,6 +29,7 @@ import type { CatalogueApi, NodeApi, LogApi } from "./node-api.ts";
 import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
 import { runsLate } from "./peers/peer-delays.ts";
 import { type Problem, problemsOf } from "./problems.ts";
+import type { Leadership } from "./replica/leadership.ts";
 import type { ProcessorLoad } from "./processor-watch.ts";
 import { whyNotReady } from "./readiness.ts";
 import type { Replica } from "./replica/replica.ts";
@@ -289,12 +290,29 @@ export class LogNode implements NodeApi {
 
   #whyUnreadable(id: LogId): string | undefined {
     const replica = this.find(id)?.recoveredReplica;
-    const why = replica === undefined ? "it is not open here" : replica.leader.stoppedBy?.message;
+    const why = replica === undefined ? "it is not open here" : this.#whyStuck(replica.leader);
     if (why === undefined) return undefined;
     const { logs = [] } = this.#default.recoveredReplica?.state.catalogue ?? {};
     const log = [DEFAULT_LOG, ...logs].find((one) => one.id === id);
     // A caller who sees this text may have no right to the name of that log.
     return log && `it needs the log with the id ${id}, but ${why}`;
+  }
+
+  #whyStuck({ leaderId, stoppedBy }: Leadership): string | undefined {
+    if (stoppedBy !== undefined || leaderId !== undefined) return stoppedBy?.message;
+    // The other nodes may well hear a leader that this node is cut off from.
+    const unreached = this.#context.members.voters.find((one) => this.#isCutOffFrom(one));
+    return unreached && `this node knows no leader of it, and does not reach ${unreached}`;
+  }
+
+  /** The leader of the default log knows that much sooner than the handshakes do. */
+  #isCutOffFrom(nodeId: NodeId): boolean {
+    if (nodeId === this.nodeId) return false;
+    const { clock, options } = this.#context;
+    const progress = this.#default.status().raft?.peers.find(({ peer }) => peer === nodeId);
+    const silentMs = clock.nowMs() - (progress?.lastContactMs ?? Number.POSITIVE_INFINITY);
+    if (silentMs > 2 * options.electionTimeoutMsMax) return true;
+    return !this.#default.validation.handshakes.isReachable(nodeId);
   }
 
   #ownProblems(): readonly Problem[] {

@@ -356,6 +356,21 @@ describe("a simulation of three nodes", () => {
     expect(violationsOf(result)).toEqual([]);
   });
 
+  it("finds the dead letters of a worker whose log was created again (seed 84000295)", async () => {
+    const result = await runSimulation({ ...DEFAULT_RUN, seed: 84_000_295, faults: "lasting" });
+    expect(violationsOf(result)).toEqual([]);
+  });
+
+  it("lets a client retry if a stranger has the leader's address (seed 84000171)", async () => {
+    const result = await runSimulation({ ...DEFAULT_RUN, seed: 84_000_171, faults: "kafka" });
+    expect(violationsOf(result)).toEqual([]);
+  });
+
+  it("moves a coordinator that is cut off from the leader of a topic (seed 84000181)", async () => {
+    const result = await runSimulation({ ...DEFAULT_RUN, seed: 84_000_181, faults: "lasting" });
+    expect(violationsOf(result)).toEqual([]);
+  });
+
   it("lets a group leave a node that is too starved to answer pings (seed 81000005)", async () => {
     const result = await runSimulation({ ...DEFAULT_RUN, seed: 81_000_005, faults: "lasting" });
     expect(violationsOf(result)).toEqual([]);

@@ -279,10 +279,13 @@ const CAUSES: Readonly<Record<Closing, Cause>> = {
   },
   deadLetters: {
     lacking: "a dead letter, and no log has its whole record with an error",
-    is({ queue, record }, { offset, turns }, closedMs) {
-      const { buries = false, holder } = turns.at(-1) ?? {};
+    is({ queue, record }, { closed, offset, turns }, closedMs) {
+      const { buries = false } = turns.at(-1) ?? {};
       const { bytes, name } = queue.source[offset] ?? {};
-      const entries = (buries && record.logs.get(holder?.deadLetters ?? "")) || [];
+      // The worker may have moved to a new log of the same name, so the closing entry says where.
+      const { control } = closed?.entry ?? {};
+      const named = (buries && control?.control === "deal" && control.letters) || [];
+      const entries = named.flatMap(({ log }) => record.logs.get(log) ?? []);
       const letters = entries.flatMap(({ records, timeMs }) => (timeMs <= closedMs ? records : []));
       return letters.some(
         ({ bytes: length, deadJob: job }) =>

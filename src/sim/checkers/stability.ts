@@ -75,7 +75,8 @@ function checkStepDowns(record: RunRecord, found: Findings): void {
 /** Whether the node was paused shortly before `atMs`, or may have been short of processor time. */
 function wasDelayed(node: NodeId, faults: readonly Fault[], atMs: number): boolean {
   return faults.some(({ kind, stopped, untilMs = Infinity }) => {
-    const delays = kind === "throttle" || (kind === "pause" && stopped?.includes(node) === true);
+    const isPause = (kind === "pause" || kind === "stall") && stopped?.includes(node) === true;
+    const delays = kind === "throttle" || isPause;
     return delays && untilMs <= atMs && atMs - untilMs < PATIENT.forMs;
   });
 }
@@ -432,7 +433,7 @@ interface Stall {
  * Checks that no node leads for long while its disk hangs. Slow disks and paused processes are
  * excused.
  */
-function checkStuckLeaders(record: RunRecord, dueMs: number, found: Findings): void {
+function checkStuckLeaders(record: RunRecord, usualMs: number, found: Findings): void {
   const { faults = [], trace } = record;
   const endMs = endOfRun(record);
   const excuses = stretches(faults, endMs);
@@ -448,6 +449,7 @@ function checkStuckLeaders(record: RunRecord, dueMs: number, found: Findings): v
     for (const leadership of led) {
       if (leadership.node !== node) continue;
       const sinceMs = Math.max(fromMs, leadership.fromMs);
+      const dueMs = wasDelayed(node, faults, sinceMs) ? PATIENT.factor * usualMs : usualMs;
       if (Math.min(untilMs, leadership.untilMs) - sinceMs <= dueMs) continue;
       const { term } = leadership;
       found.add(

@@ -61,7 +61,7 @@ const ENTRIES: Readonly<Record<number, Entry>> = {
   6: deal({ close: { finished: [3] }, release: [release(1, { failures: 2, step: "bury" })] }),
   7: deal({ give: [give(8, 1), give(9, 2)] }),
   8: letter(5),
-  9: deal({ close: { finished: [2], deadLetters: [1] } }),
+  9: deal({ close: { finished: [2], deadLetters: [1] }, letters: [{ log: BILLS, end: 1 }] }),
 };
 
 export function run(

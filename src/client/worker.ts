@@ -22,7 +22,7 @@ import { WorkStream } from "./work-stream.ts";
 /** The part of a worker's first message that is the same on all its streams. */
 export type WorkerSettings = Omit<JoinQueue, "queueId" | "workerId" | "held">;
 
-/** The reason with which a worker leaves a stream that works. It is no failure. */
+/** The reason with which a worker leaves a stream that works. It is not a failure. */
 const NEW_SETTINGS = new LogError("ABORTED", "the worker joins again with new settings");
 
 /**

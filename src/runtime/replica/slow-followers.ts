@@ -124,7 +124,7 @@ export class SlowFollowers {
     if (matchIndex < follower.matchIndex) follower.round = undefined;
     follower.matchIndex = matchIndex;
     if (this.#isStalled(follower)) follower.snapshot?.pin.release();
-    // A follower with a low disk reports that itself, and starts anew when it has room.
+    // A follower with a low disk reports that itself, and starts again when it has room.
     if (diskLow) Object.assign(follower, { round: undefined, lacksRoom: false });
     const { round } = follower;
     if (round !== undefined && (matchIndex < round.lastIndex || state === "snapshot")) {

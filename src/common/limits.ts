@@ -72,9 +72,10 @@ export const RESERVED_FILES = 128;
 /** The part of the reserved descriptors that the named logs together may keep open for writing. */
 export const MIN_NAMED_LOG_FILES = 16;
 /**
- * Named logs keep up to this many files open if the connections leave room. A busy log needs two.
+ * Named logs keep up to this many files open if the connections leave room. A busy log needs two,
+ * and a log that starts needs six.
  */
-export const MAX_NAMED_LOG_FILES = 512;
+export const MAX_NAMED_LOG_FILES = 2048;
 /**
  * The smallest limit of open files with which a node starts: its own files and some connections.
  */

@@ -84,6 +84,7 @@ export class NamedDirectories {
     this.#path = path;
     this.#root = root;
     this.#options = options;
+    root.storedJournal.follow(root.hardState);
   }
 
   get list(): LogList {

@@ -95,10 +95,11 @@ export class PeerValidation {
   /** Builds the handshake that this node sends to `peer`, as a request or as an answer. */
   handshake(peer: NodeId): Handshake {
     const { cluster } = this.#identity.current;
-    const { budgets, members, nodeId: self } = this.#context;
+    const { budgets, members, nodeId: self, policy } = this.#context;
     return {
       identity: this.ours(),
-      voters: cluster?.voters ?? [],
+      // Only the default log learns its founders from a peer.
+      voters: policy.managesCluster ? (cluster?.voters ?? []) : [],
       formed: cluster?.formed ?? false,
       initialVersion: cluster?.initialVersion,
       firstChain: cluster?.firstChain,

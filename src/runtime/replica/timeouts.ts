@@ -13,6 +13,7 @@ export interface TimeoutsContext extends GateContext {
   readonly scheduler: Scheduler;
   readonly core: { post(event: RaftEvent): void; status(): RaftStatus };
   readonly directory: Pick<LogDirectory, "journal">;
+  readonly rest: { readonly isResting: boolean };
 }
 
 /** Tells the core that its deadline has come. */
@@ -73,7 +74,7 @@ export class TimeoutsInTurns implements Timeouts {
     // A leader may appear meanwhile, and its silence must be noticed in time.
     const { electionTimeoutMsMax } = this.#context.options;
     this.#putOff = scheduler.after(Math.min(waitMs, electionTimeoutMsMax), () =>
-      this.reached(false),
+      this.#resumePutOff(),
     );
   }
 
@@ -94,12 +95,19 @@ export class TimeoutsInTurns implements Timeouts {
     if (this.#gate.peerSettled()) {
       this.#goesFirst = true;
       this.#getInLine();
-    } else if (this.#putOff !== undefined) this.reached(false);
+    } else if (this.#putOff !== undefined) this.#resumePutOff();
+  }
+
+  /** A log that has begun to rest has no deadline any more, and a timeout would only wake it. */
+  #resumePutOff(): void {
+    this.#putOff?.();
+    this.#putOff = undefined;
+    if (!this.#context.rest.isResting) this.reached(false);
   }
 
   /** Campaigns when it is this log's turn. A log that has lost a round goes to the back. */
   #getInLine(): void {
-    const { budgets, core } = this.#context;
+    const { budgets, core, rest } = this.#context;
     this.#endTurn();
     if (this.#isInLine) return;
     if (budgets.elections.tryAcquire()) return this.#campaign();
@@ -107,11 +115,11 @@ export class TimeoutsInTurns implements Timeouts {
     void budgets.elections.acquireUnless(this.#stopping.signal).then((hasTurn) => {
       this.#isInLine = false;
       if (!hasTurn) return;
-      const isWanted = this.#goesFirst || this.#isDue;
+      const isWanted = !rest.isResting && (this.#goesFirst || this.#isDue);
       if (isWanted && !this.#stopping.signal.aborted) return this.#campaign();
       // This log has heard from a leader or a candidate meanwhile.
       budgets.elections.release();
-      core.post({ type: "timedOut" });
+      if (!rest.isResting) core.post({ type: "timedOut" });
     });
   }
 

@@ -64,11 +64,17 @@ export class StoredJournal {
   readonly #fileSystem: FileSystem;
   readonly #dataDirectory: string;
   #contents: Promise<JournalContents | JournalFault> | undefined;
+  #rootHardState: { readonly current: JournalUse } | undefined;
 
   constructor(fileSystem: FileSystem, dataDirectory: string) {
     this.path = join(dataDirectory, JOURNAL_FILE);
     this.#fileSystem = fileSystem;
     this.#dataDirectory = dataDirectory;
+  }
+
+  /** Uses the data directory's open hard state, so that its files are not read for each log. */
+  follow(rootHardState: { readonly current: JournalUse }): void {
+    this.#rootHardState = rootHardState;
   }
 
   /** Returns undefined if the log needs no journal, or {@link isDetached}. */
@@ -98,9 +104,7 @@ export class StoredJournal {
   async isDetached(log: JournaledLog, use: JournalUse): Promise<boolean> {
     const { journalId } = use;
     if (log.logId === DEFAULT_LOG.id || journalId === undefined) return false;
-    const names = (await this.#fileSystem.list(this.#dataDirectory)) ?? [];
-    const pair = await lookAtPair(this.#fileSystem, this.#dataDirectory, HARD_STATE_FORMAT, names);
-    const root = winnerOf(pair)?.value.record ?? (await this.#useOfFile());
+    const root = this.#rootHardState?.current ?? (await this.#storedRootUse());
     return root.journalId !== journalId && (await this.#savedGroups(log, use)) === undefined;
   }
 
@@ -127,6 +131,12 @@ export class StoredJournal {
   #read(): Promise<JournalContents | JournalFault> {
     this.#contents ??= readJournal(this.#fileSystem, this.path);
     return this.#contents;
+  }
+
+  async #storedRootUse(): Promise<JournalUse> {
+    const names = (await this.#fileSystem.list(this.#dataDirectory)) ?? [];
+    const pair = await lookAtPair(this.#fileSystem, this.#dataDirectory, HARD_STATE_FORMAT, names);
+    return winnerOf(pair)?.value.record ?? this.#useOfFile();
   }
 
   async #useOfFile(): Promise<JournalUse> {

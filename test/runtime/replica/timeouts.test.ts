@@ -16,7 +16,41 @@ function eventsAtTimeout(isFull: boolean, syncsDone: number): readonly string[] 
   return events;
 }
 
+/** Puts a campaign off, and returns the events that the core gets when the wait ends. */
+function eventsAfterWait(isResting: boolean): readonly string[] {
+  const events: string[] = [];
+  const timers: (() => void)[] = [];
+  const context = {
+    budgets: {
+      processor: { leftOf: (timeoutMs: number) => timeoutMs },
+      sharedDisk: { syncs: { areWaiting: () => false, done: () => 0 } },
+    },
+    clock: { nowMs: () => 1000 },
+    core: {
+      post: ({ type }: RaftEvent) => events.push(type),
+      status: () => ({ electionDeadlineMs: timers.length === 0 ? 1000 : 2000 }),
+    },
+    directory: { journal: {} },
+    leader: { role: "follower", term: 1, onChange: () => undefined },
+    members: { membership: { voters: ["n1", "n2", "n3"] } },
+    options: { electionTimeoutMsMin: 500, electionTimeoutMsMax: 1000 },
+    rest: { isResting },
+    scheduler: { after: (_: number, run: () => void) => (timers.push(run), () => undefined) },
+    validation: { marks: { isSettled: () => false, onSettled: () => undefined } },
+  };
+  new TimeoutsInTurns(context as unknown as TimeoutsContext, () => false).reached(false);
+  events.length = 0;
+  expect(timers).toHaveLength(1);
+  timers[0]?.();
+  return events;
+}
+
 describe("the timeouts of a named log", () => {
+  it("do not wake a log that has begun to rest while its campaign was put off", () => {
+    expect(eventsAfterWait(false)).toEqual(["timedOut"]);
+    expect(eventsAfterWait(true)).toEqual([]);
+  });
+
   it("report a busy disk while the journal is full and moves make progress", () => {
     expect(eventsAtTimeout(true, 1)).toEqual(["diskBusy", "timedOut"]);
   });

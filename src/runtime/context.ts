@@ -118,7 +118,7 @@ export interface NodePorts extends Surroundings {
  * halt it. Each log has its own context, with its own directory, members, transport, trace and
  * metrics.
  */
-export interface NodeContext extends Surroundings {
+export interface LogContext extends Surroundings {
   readonly nodeId: NodeId;
   readonly logRef: LogRef;
   readonly policy: LogPolicy;

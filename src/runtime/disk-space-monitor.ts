@@ -7,7 +7,7 @@ import {
   usableBytes,
 } from "../storage/disk/reserve.ts";
 import { DEFAULT_SPACE_MARKS } from "../storage/index.ts";
-import type { NodeContext } from "./context.ts";
+import type { LogContext } from "./context.ts";
 
 /** How often free space is checked while there is plenty. */
 const CHECK_EVERY_MS = 1000;
@@ -22,7 +22,7 @@ const NEAR = 8;
 
 /** Checks the free disk space, and reports when it falls below the limit or has recovered. */
 export class DiskSpaceMonitor {
-  readonly #context: NodeContext;
+  readonly #context: LogContext;
   readonly #space: Pick<DirectorySpace, "check" | "claimedBytes">;
   #free: FreeSpace | undefined;
   #stopped = false;
@@ -31,7 +31,7 @@ export class DiskSpaceMonitor {
 
   /** @param changed also called when the allowance of a low disk ends or returns */
   constructor(
-    context: NodeContext,
+    context: LogContext,
     space: Pick<DirectorySpace, "check" | "claimedBytes">,
     changed: (low: boolean) => void,
   ) {

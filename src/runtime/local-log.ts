@@ -8,7 +8,7 @@ import type { FetchAnswer, FetchRequest, LogPeerHandler } from "../transport/pee
 import type { ReadRange } from "../wire/answers/group-position.ts";
 import { visibleError } from "../wire/call-network.ts";
 import type { NodeBudgets } from "./budgets.ts";
-import type { NodeContext, NodeOptions, NodePorts } from "./context.ts";
+import type { LogContext, NodeOptions, NodePorts } from "./context.ts";
 import { logContext } from "./log-context.ts";
 import type { MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
 import type { LogApi, NodeStatus } from "./node-api.ts";
@@ -37,8 +37,8 @@ export interface LogHost {
   /** Returns the offsets of a log, or undefined if it is not open on this node. */
   readonly rangeOf: (logId: LogId) => ReadRange | undefined;
   readonly isDeleted: (logId: LogId) => boolean;
-  readonly neighbour: NodeContext["neighbour"];
-  readonly whyUnreadable: NodeContext["whyUnreadable"];
+  readonly neighbour: LogContext["neighbour"];
+  readonly whyUnreadable: LogContext["whyUnreadable"];
   fail(thrown: unknown): void;
 }
 
@@ -49,13 +49,13 @@ export interface LocalLogParts
   readonly directory: LogDirectory;
   readonly registry: NodeMetrics;
   readonly logRef: LogRef;
-  readonly defaultLog?: NodeContext["defaultLog"];
+  readonly defaultLog?: LogContext["defaultLog"];
   /** Returns the problems of the node, which the default log reports with its own. */
   readonly problems?: () => readonly Problem[];
   /** Handles the errors that the log cannot survive. If omitted, they halt the node. */
   readonly fail?: (thrown: unknown) => void;
   /** Connects the log with its replicas on the other nodes. */
-  readonly connect: (handler: LogPeerHandler) => NodeContext["transport"];
+  readonly connect: (handler: LogPeerHandler) => LogContext["transport"];
 }
 
 /**
@@ -67,7 +67,7 @@ export class LocalLog implements LogApi {
   readonly nodeId: NodeId;
   readonly id: LogId;
   readonly registry: NodeMetrics;
-  readonly context: NodeContext;
+  readonly context: LogContext;
   readonly validation: PeerValidation;
   readonly peerHandler: LogPeerHandler;
   readonly problems: () => readonly Problem[];

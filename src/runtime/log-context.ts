@@ -9,7 +9,7 @@ import { inlineWorkers } from "../storage/compaction/index.ts";
 import { LOGS_DIRECTORY } from "../storage/disk/layout.ts";
 import { batchCodec } from "../wire/records/record-batch.ts";
 import { ClusterMembers } from "./cluster-members.ts";
-import type { LogPolicy, NodeContext, NodeOptions, NodePorts } from "./context.ts";
+import type { LogPolicy, LogContext, NodeOptions, NodePorts } from "./context.ts";
 import type { NodeMetrics } from "./metrics/metrics.ts";
 import { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
 import { immediateTimeouts, TimeoutsInTurns } from "./replica/timeouts.ts";
@@ -19,7 +19,7 @@ import { RECORDED_EVENTS, Tracer } from "./tracer.ts";
 /** The parts of a context that each log has in addition to the ports of its node. */
 export interface LogParts
   extends Pick<
-    NodeContext,
+    LogContext,
     | "budgets"
     | "defaultLog"
     | "fail"
@@ -37,7 +37,7 @@ export interface LogParts
 }
 
 /** Everything in which the context of the default log differs from that of a named log. */
-interface Choices extends Pick<NodeContext, "embedded" | "fileSystem" | "policy" | "scheduler"> {
+interface Choices extends Pick<LogContext, "embedded" | "fileSystem" | "policy" | "scheduler"> {
   /** How many trace events the log keeps. */
   readonly recordedEvents: number;
 }
@@ -56,7 +56,7 @@ export const DEFAULT_LOG_POLICY: LogPolicy = {
 const RECORDED_EVENTS_OF_NAMED_LOG = 256;
 
 /** Builds the context of one log. All logs of the node share `ports`. */
-export function logContext(ports: NodePorts, parts: LogParts): NodeContext {
+export function logContext(ports: NodePorts, parts: LogParts): LogContext {
   const { budgets, defaultLog, fail, logRef, options, registry, transport } = parts;
   const { clock, encryption, observe, random, traceDetails = false } = ports;
   const { nodeId } = options;

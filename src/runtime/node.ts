@@ -13,7 +13,7 @@ import type { LogOptions } from "../storage/log-directory.ts";
 import { NamedDirectories } from "../storage/named-directories.ts";
 import type { PeerHandler } from "../transport/peer-transport.ts";
 import { NodeBudgets } from "./budgets.ts";
-import type { NodeContext, NodeOptions, NodePorts } from "./context.ts";
+import type { LogContext, NodeOptions, NodePorts } from "./context.ts";
 import { DiskSpaceMonitor } from "./disk-space-monitor.ts";
 import { LocalLog, type LogHost } from "./local-log.ts";
 import { asFatal } from "./log-context.ts";
@@ -52,7 +52,7 @@ export class LogNode implements NodeApi {
   readonly #directory: DataDirectory;
   readonly #default: LocalLog;
   /** The context of the default log, whose trace and metrics are also those of the node. */
-  readonly #context: NodeContext;
+  readonly #context: LogContext;
   readonly #named: NamedLogs;
   readonly #members: LogMembers;
   readonly #eraser: RemoteEraser;
@@ -154,7 +154,7 @@ export class LogNode implements NodeApi {
     );
   }
 
-  #monitorSpace(context: NodeContext, space: DirectorySpace): DiskSpaceMonitor {
+  #monitorSpace(context: LogContext, space: DirectorySpace): DiskSpaceMonitor {
     space.claimedBytes = () => {
       const logs = [this.#default, ...this.#named.all()];
       return logs.reduce((sum, log) => sum + (log.recoveredReplica?.checkpointRoom ?? 0), 0);

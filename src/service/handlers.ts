@@ -4,7 +4,7 @@ import type { Clock, Scheduler } from "../common/ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
-import { KeyReads } from "../runtime/replica/reads/read-newest.ts";
+import { KeyReads } from "../runtime/replica/key-index/read-newest.ts";
 import {
   accept,
   type CallNetwork,

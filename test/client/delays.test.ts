@@ -5,7 +5,7 @@ import { RUN_AT_HEADER } from "../../src/common/run-at.ts";
 import type { DelayOptions, LogError } from "../../src/index.ts";
 import { ProposalQueue } from "../../src/runtime/replica/appends/proposals.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
-import { SmallCluster } from "../runtime/replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../support/small-cluster.ts";
 import { numbered, startRig } from "./queue-rig.ts";
 
 const NOW_MS = Date.UTC(2027, 0, 1);

@@ -5,7 +5,7 @@ import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import type { SimHost } from "../../src/sim/cluster/host.ts";
 import type { Simulation } from "../../src/sim/cluster/simulation.ts";
 import { lowBytes } from "../../src/sim/options.ts";
-import { SmallCluster } from "../runtime/replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../support/small-cluster.ts";
 
 /** Breaks a node, and returns the function that repairs it. */
 export type NodeFault = (simulation: Simulation, host: SimHost) => () => void;

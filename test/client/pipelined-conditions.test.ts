@@ -6,7 +6,7 @@ import type {
   AppendStreamRequest,
   AppendStreamResponse,
 } from "../../src/wire/messages/log-messages.ts";
-import { SmallCluster } from "../runtime/replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../support/small-cluster.ts";
 
 /** Starts three nodes with `key.index` and the key "old", and a client whose link can lose data. */
 async function start() {

@@ -3,7 +3,7 @@ import { LogError } from "../../src/common/errors.ts";
 import { codecs, type Job } from "../../src/index.ts";
 import { LocalLog } from "../../src/runtime/local-log.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
-import { SmallCluster } from "../runtime/replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../support/small-cluster.ts";
 import { bill, type Handler, never, numbered, startRig } from "./queue-rig.ts";
 
 const billsOf = (count: number) => numbered(count).map((value) => `bill ${value}`);

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { Offset } from "../../src/common/brand.ts";
 import { ReplicatedState } from "../../src/embedding/replicated-state.ts";
 import type { SimHost } from "../../src/sim/cluster/host.ts";
-import { SmallCluster } from "../runtime/replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../support/small-cluster.ts";
 
 /** Gives a running node a state machine that counts records. The node does not protect it. */
 function countOn({ simulation }: SmallCluster, { node, process }: SimHost) {

@@ -6,7 +6,7 @@ import { KafkaService } from "../../src/kafka/service.ts";
 import { ALL_RIGHTS } from "../../src/runtime/config/rights.ts";
 import type { NodeService } from "../../src/service/handlers.ts";
 import type { LogSettings } from "../../src/statemachine/settings.ts";
-import { SmallCluster } from "../runtime/replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../support/small-cluster.ts";
 import { KafkaCaller } from "../support/kafka-caller.ts";
 
 type Identify = (token: string | undefined) => Identified;

@@ -8,7 +8,7 @@ import { stopCleanly } from "../../src/sim/matrix/cluster-image.ts";
 import { verify } from "../storage/support/written-disk.ts";
 import { LogsCluster } from "./logs/logs-cluster.ts";
 import { RemoteCluster } from "./replica/maintenance/remote-cluster.ts";
-import { SmallCluster } from "./replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../support/small-cluster.ts";
 import { gathered, putBack } from "./rescue/many-logs-cluster.ts";
 
 const RECORDS = 15;

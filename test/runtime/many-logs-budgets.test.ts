@@ -4,7 +4,7 @@ import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import { ALL_LOST } from "../../src/sim/disk/index.ts";
 import { journalBytes, lowBytes, type SimulationOptions } from "../../src/sim/options.ts";
 import { altered, type FileSystem } from "../../src/storage/disk/file-system.ts";
-import { SmallCluster } from "./replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../support/small-cluster.ts";
 
 /** A simulated cluster with named logs, and a producer for each. */
 async function manyLogs(

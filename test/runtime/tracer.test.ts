@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Term } from "../../src/common/brand.ts";
 import { parseTermRuns, termRunsText, Tracer } from "../../src/runtime/tracer.ts";
-import { SmallCluster } from "./replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../support/small-cluster.ts";
 
 function tracer(): Tracer {
   const clock = { nowMs: () => 1, wallMs: () => 2 };

@@ -4,20 +4,20 @@ import type { TraceEvent } from "../../src/common/trace.ts";
 import type { RaftEvent, RaftStatus } from "../../src/raft/index.ts";
 import { NodeBudgets } from "../../src/runtime/budgets.ts";
 import { ClusterMembers } from "../../src/runtime/cluster-members.ts";
-import type { NodeContext, NodeOptions } from "../../src/runtime/context.ts";
+import type { LogContext, NodeOptions } from "../../src/runtime/context.ts";
 import { Tracer } from "../../src/runtime/tracer.ts";
 import { Leadership } from "../../src/runtime/replica/leadership.ts";
 import { DEFAULT_LOG_POLICY } from "../../src/runtime/log-context.ts";
 import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
 import { RuntimeMetrics } from "../../src/runtime/metrics/runtime-metrics.ts";
 import type { ReplicaContext } from "../../src/runtime/replica/replica-context.ts";
-import { Unrepaired } from "../../src/runtime/replica/unrepaired.ts";
+import { Unrepaired } from "../../src/runtime/replica/repair/unrepaired.ts";
 import { LogState } from "../../src/statemachine/log-state.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../src/statemachine/settings.ts";
 import { RemoteLog } from "../../src/storage/remote/remote-log.ts";
 import type { PeerTransport } from "../../src/transport/peer-transport.ts";
 
-interface Given extends Partial<Omit<NodeContext, "options" | "transport" | "tracer">> {
+interface Given extends Partial<Omit<LogContext, "options" | "transport" | "tracer">> {
   readonly options?: Partial<NodeOptions>;
   readonly transport?: Partial<PeerTransport>;
   /** Receives the trace. */
@@ -29,14 +29,14 @@ interface Given extends Partial<Omit<NodeContext, "options" | "transport" | "tra
  * Returns the context of node `n1` of three, for a test of one component. By default time stands
  * still, timers never fire, nothing can be sent or stored, and a fatal error is thrown.
  */
-export function testContext(given: Given = {}): NodeContext {
+export function testContext(given: Given = {}): LogContext {
   const { options, transport, trace = () => undefined, traceDetails = false, ...rest } = given;
   const clock = given.clock ?? { nowMs: () => 0, wallMs: () => 0 };
   const { clientAddresses = new Map(), nodeId = "n1", voters = ["n1", "n2", "n3"] } = options ?? {};
   const allOptions = { nodeId, voters, settings: DEFAULT_LOG_SETTINGS, ...options } as NodeOptions;
   const {
     scheduler = { after: () => () => undefined, defer: (run) => run() },
-    fileSystem = {} as NodeContext["fileSystem"],
+    fileSystem = {} as LogContext["fileSystem"],
   } = given;
   return {
     nodeId,
@@ -50,7 +50,7 @@ export function testContext(given: Given = {}): NodeContext {
     random: { next: () => 0 },
     fileSystem,
     transport: transport as PeerTransport,
-    compactionWorkers: {} as NodeContext["compactionWorkers"],
+    compactionWorkers: {} as LogContext["compactionWorkers"],
     tracer: new Tracer(nodeId, clock, trace, traceDetails),
     metrics: new RuntimeMetrics(new NodeMetrics(), clock),
     stopped: new AbortController().signal,

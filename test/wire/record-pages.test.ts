@@ -5,7 +5,7 @@ import type { LogSettings } from "../../src/statemachine/settings.ts";
 import { Search } from "../../src/view/page/records/search.ts";
 import { keyBytes, rowOf, TextFinder } from "../../src/wire/answers/record-text.ts";
 import type { LogRecord } from "../../src/wire/messages/log-messages.ts";
-import { SmallCluster } from "../runtime/replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../support/small-cluster.ts";
 
 const LONG = `${"ä".repeat(400)}Größe${"z".repeat(400)}`;
 

@@ -23,7 +23,7 @@ export const JOURNAL_BUGS: readonly Mutant[] = [
     breaks: "A power loss during the move loses acknowledged entries.",
     edits: [
       {
-        file: "storage/journal/holds.ts",
+        file: "storage/journal/slot-pins.ts",
         find: "for (const { sequence } of this.#all) return sequence;",
         replace: "for (const hold of this.#all) if (!this.#moving.has(hold)) return hold.sequence;",
       },

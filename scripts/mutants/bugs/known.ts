@@ -592,7 +592,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     breaks: "The node loses settings and the log's start, and continues.",
     edits: [
       {
-        file: "runtime/replica/maintenance/checkpoints.ts",
+        file: "runtime/replica/checkpoints/checkpoints.ts",
         find: "if (newest === undefined && start > 0) throw lost(",
         replace: "if (newest === undefined && start < 0) throw lost(",
       },

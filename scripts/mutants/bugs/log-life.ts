@@ -300,7 +300,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "A client reads the old value of a key after the new one was acknowledged.",
     edits: [
       {
-        file: "runtime/replica/reads/read-newest.ts",
+        file: "runtime/replica/key-index/read-newest.ts",
         find: "await compactedKeys.reached(end, options);",
         replace: "void end;",
       },

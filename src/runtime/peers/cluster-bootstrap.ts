@@ -7,7 +7,7 @@ import type { PairedRecord } from "../../storage/disk/paired-record.ts";
 import { initialChain } from "../../storage/index.ts";
 import type { ClusterIdentity, DiskIdentity, Voter } from "../../storage/types.ts";
 import type { Handshake } from "../../transport/peer-transport.ts";
-import type { NodeContext, NodeOptions, NodePorts } from "../context.ts";
+import type { LogContext, NodeOptions, NodePorts } from "../context.ts";
 import type { PeerValidation } from "./peer-validation.ts";
 
 /** How often the voters are asked, and how long each may take to answer. */
@@ -16,7 +16,7 @@ const ASK_TIMEOUT_MS = 1000;
 /** A joining node asks less often, because it may wait for hours until an operator adds it. */
 const JOIN_EVERY_MS = 500;
 
-type BootstrapContext = NodeContext & Pick<NodePorts, "transport">;
+type BootstrapContext = LogContext & Pick<NodePorts, "transport">;
 
 /** The result of contacting an address: the reply of the node there, or an error. */
 export type Contact =

@@ -6,7 +6,7 @@ import type { Configuration } from "../../raft/types.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { KnownDisks } from "../../storage/types.ts";
 import type { Handshake, PeerIdentity } from "../../transport/peer-transport.ts";
-import type { NodeContext } from "../context.ts";
+import type { LogContext } from "../context.ts";
 
 /**
  * The limit on a peer's answers that wait to be counted. Further answers are dropped, which the
@@ -49,7 +49,7 @@ interface WaitingAnswer {
  * docs/internals/repair.md, "A disk that forgot".
  */
 export class DiskMarks {
-  readonly #context: NodeContext;
+  readonly #context: LogContext;
   readonly #identity: LogDirectory["identity"];
   /** The marks that this node keeps of the others' disks. */
   readonly #disks: LogDirectory["disks"];
@@ -67,7 +67,7 @@ export class DiskMarks {
 
   /** @param answering the process that answered last at each member's address */
   constructor(
-    context: NodeContext,
+    context: LogContext,
     directory: Pick<LogDirectory, "identity" | "disks" | "held">,
     answering: ReadonlyMap<NodeId, PeerIdentity>,
     events: MarkListener,

@@ -2,7 +2,7 @@ import type { NodeId } from "../../common/brand.ts";
 import { DoublingDelay } from "../../common/doubling-delay.ts";
 import type { Cancel } from "../../common/ports.ts";
 import type { Handshake } from "../../transport/peer-transport.ts";
-import type { NodeContext } from "../context.ts";
+import type { LogContext } from "../context.ts";
 import type { DiskMarks } from "./disk-marks.ts";
 
 /** The part of `PeerValidation` that builds a handshake and handles the answer. */
@@ -47,13 +47,13 @@ interface PeerSchedule {
 
 /** Regularly calls every other member at its address and asks for its mark of this node's disk. */
 export class Handshakes {
-  readonly #context: NodeContext;
+  readonly #context: LogContext;
   readonly #validation: Validation;
   readonly #marks: Pick<DiskMarks, "isSettled">;
   readonly #peers = new Map<NodeId, PeerSchedule>();
   #running = false;
 
-  constructor(context: NodeContext, validation: Validation, marks: Pick<DiskMarks, "isSettled">) {
+  constructor(context: LogContext, validation: Validation, marks: Pick<DiskMarks, "isSettled">) {
     this.#context = context;
     this.#validation = validation;
     this.#marks = marks;

@@ -5,7 +5,7 @@ import type { Member } from "../../common/membership.ts";
 import { randomHex } from "../../common/ports.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { Handshake, PeerIdentity, Standing } from "../../transport/peer-transport.ts";
-import type { NodeContext } from "../context.ts";
+import type { LogContext } from "../context.ts";
 import { DiskMarks, type MarkEvents } from "./disk-marks.ts";
 import { Handshakes } from "./handshakes.ts";
 import { LinkWatch } from "./link-watch.ts";
@@ -39,7 +39,7 @@ export class PeerValidation {
   readonly handshakes: Handshakes;
   readonly link: LinkWatch;
   readonly marks: DiskMarks;
-  readonly #context: NodeContext;
+  readonly #context: LogContext;
   readonly #identity: LogDirectory["identity"];
   readonly #hardState: LogDirectory["hardState"];
   readonly #disks: LogDirectory["disks"];
@@ -58,7 +58,7 @@ export class PeerValidation {
   readonly #refused = new Map<NodeId, string>();
 
   constructor(
-    context: NodeContext,
+    context: LogContext,
     directory: Pick<LogDirectory, "identity" | "hardState" | "disks" | "held">,
     events: ValidationEvents,
   ) {

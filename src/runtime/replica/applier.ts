@@ -2,7 +2,7 @@ import { LogIndex, type Offset, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import { changesState, type Frame, type FrameBlock } from "../../common/frame.ts";
 import { changesIn, STATE_READ_BYTES } from "../../storage/log/lookup.ts";
-import type { Checkpointer, RestoredState } from "./maintenance/checkpoints.ts";
+import type { Checkpointer, RestoredState } from "./checkpoints/checkpoints.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 import { UnappliedChanges } from "./unapplied-changes.ts";
 
@@ -85,7 +85,7 @@ export class Applier {
    * Forgets the entries up to `index`, which an applied snapshot has replaced. Later entries still
    * wait to be applied.
    */
-  compactedLogReplaced(index: LogIndex): void {
+  prefixReplaced(index: LogIndex): void {
     this.#generation++;
     this.#busy = false;
     this.#changes.drop(index);

@@ -1,6 +1,6 @@
 import type { Proposal } from "../../raft/events.ts";
 import type { Effect, Raft, RaftEvent, RaftStatus } from "../../raft/index.ts";
-import type { NodeContext, StepObserver } from "../context.ts";
+import type { LogContext, StepObserver } from "../context.ts";
 import type { Core, EventPayload } from "./replica-context.ts";
 import type { Rest } from "./rest.ts";
 
@@ -20,7 +20,7 @@ const NO_PAYLOAD: EventPayload = {};
 /** Feeds events to the core one at a time, and carries out the effects of each before the next. */
 export class CoreLoop implements Core {
   readonly #raft: Raft;
-  readonly #context: NodeContext;
+  readonly #context: LogContext;
   readonly #rest: Rest;
   readonly #observer: StepObserver | undefined;
   #run: RunEffect = () => undefined;
@@ -31,7 +31,7 @@ export class CoreLoop implements Core {
   /** The excused time of the node that the core knows of. Undefined before the first step. */
   #excusedMs: number | undefined;
 
-  constructor(context: NodeContext, raft: Raft, rest: Rest) {
+  constructor(context: LogContext, raft: Raft, rest: Rest) {
     this.#observer = context.observe?.(raft.status());
     this.#context = context;
     this.#raft = raft;

@@ -1,5 +1,5 @@
 import type { Cancel } from "../../common/ports.ts";
-import type { NodeContext } from "../context.ts";
+import type { LogContext } from "../context.ts";
 import type { SharedTick } from "../shared-tick.ts";
 
 /**
@@ -11,7 +11,7 @@ import type { SharedTick } from "../shared-tick.ts";
  * sends its heartbeats, and a follower requests its current deadline.
  */
 export class Deadline {
-  readonly #context: Pick<NodeContext, "clock" | "scheduler">;
+  readonly #context: Pick<LogContext, "clock" | "scheduler">;
   readonly #reached: (early: boolean) => void;
   readonly #tick: SharedTick | undefined;
   #atMs: number | undefined;
@@ -19,7 +19,7 @@ export class Deadline {
   #cancel: Cancel | undefined;
 
   constructor(
-    context: Pick<NodeContext, "clock" | "scheduler">,
+    context: Pick<LogContext, "clock" | "scheduler">,
     reached: (early: boolean) => void,
     tick?: SharedTick,
   ) {

@@ -11,7 +11,7 @@ import { flag, readersOf } from "../metrics/computed-metrics.ts";
 import type { NodeMetrics } from "../metrics/metrics.ts";
 import type { CursorsApi } from "./cursors/cursors-api.ts";
 import { PositionRoom } from "./cursors/kafka-room.ts";
-import type { KeyIndexStatistics } from "./history/key-index.ts";
+import type { KeyIndexStatistics } from "./key-index/key-index.ts";
 import type { LogStatus } from "./replica-api.ts";
 
 /** Adds gauges for the replica's role, its positions in the log and its followers' progress. */

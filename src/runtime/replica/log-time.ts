@@ -2,7 +2,7 @@ import type { NodeId } from "../../common/brand.ts";
 import { DoublingDelay } from "../../common/doubling-delay.ts";
 import { listed } from "../../common/event-text.ts";
 import { majorityOf } from "../../common/membership.ts";
-import type { NodeContext } from "../context.ts";
+import type { LogContext } from "../context.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
 
 /** If two clocks differ by more than this, at least one of them is wrong. */
@@ -39,7 +39,7 @@ interface Reading {
  * the log follows that time in a new time period (docs/internals/log-maintenance.md).
  */
 export class LogTime {
-  readonly #context: NodeContext;
+  readonly #context: LogContext;
   readonly #validation: Pick<PeerValidation, "handshake">;
   readonly #others = new Map<NodeId, Reading>();
   /** The log time when the monotonic clock shows 0. Undefined until it is first needed. */
@@ -61,7 +61,7 @@ export class LogTime {
   #confirmedSinceMs: number | undefined;
   #askedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: NodeContext, validation: Pick<PeerValidation, "handshake">) {
+  constructor(context: LogContext, validation: Pick<PeerValidation, "handshake">) {
     this.#context = context;
     this.#validation = validation;
   }

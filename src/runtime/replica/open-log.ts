@@ -13,9 +13,9 @@ import { BlockCache } from "../../storage/remote/block-cache.ts";
 import { RemoteLog } from "../../storage/remote/remote-log.ts";
 import { withDeadlines } from "../../storage/remote/remote-store.ts";
 import type { LogListener } from "../../storage/types.ts";
-import type { NodeContext } from "../context.ts";
-import { originOf, type RestoredState, restoreState } from "./maintenance/checkpoints.ts";
-import { fetchStartCheckpoint } from "./snapshots/file-repair.ts";
+import type { LogContext } from "../context.ts";
+import { originOf, type RestoredState, restoreState } from "./checkpoints/checkpoints.ts";
+import { fetchStartCheckpoint } from "./repair/file-repair.ts";
 
 interface RecoveredLog {
   readonly log: WriteAheadLog;
@@ -28,8 +28,8 @@ interface RecoveredLog {
  * Recovers the log, then the compacted log, then the state from the newest intact checkpoint.
  * @throws FatalError("corruption") naming the place
  */
-export async function recoverLog(
-  context: NodeContext,
+export async function recoverReplica(
+  context: LogContext,
   directory: LogDirectory,
   listener: LogListener,
   corruptFileFound: () => void,
@@ -64,7 +64,7 @@ export async function recoverLog(
 
 /** Creates the reader of remote segments, with a cache on this node's disk. */
 export function remoteLogOf(
-  { budgets, fileSystem, options, remoteStore, scheduler }: NodeContext,
+  { budgets, fileSystem, options, remoteStore, scheduler }: LogContext,
   { space }: LogDirectory,
   state: LogState,
 ): RemoteLog {

@@ -2,7 +2,7 @@ import type { NodeId, Term } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
 import { decodeFrame } from "../../common/frame.ts";
 import type { FetchRequest } from "../../transport/peer-transport.ts";
-import { isSameEntry } from "./entry-repair.ts";
+import { isSameEntry } from "./repair/entry-repair.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 
 /** How long a peer may take to answer. */

@@ -3,7 +3,7 @@ import { LogError } from "../../common/errors.ts";
 import type { Message } from "../../raft/messages.ts";
 import { byteLengthOf } from "../../storage/disk/file-system.ts";
 import type { PeerMessage } from "../../transport/peer-transport.ts";
-import { withLongerSegments } from "./maintenance/large-state.ts";
+import { withLongerSegments } from "./checkpoints/large-state.ts";
 import { PeerConfirmations } from "./peer-confirmations.ts";
 import { DivergenceError, receiveFrames } from "./received-frames.ts";
 import type { ReplicaContext } from "./replica-context.ts";

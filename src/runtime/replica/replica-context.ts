@@ -8,20 +8,20 @@ import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { RemoteLog } from "../../storage/remote/remote-log.ts";
 import type { StampInput } from "../../storage/types.ts";
 import type { AppendSpan } from "../../wire/tracing.ts";
-import type { NodeContext } from "../context.ts";
+import type { LogContext } from "../context.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
 import type { Expectation, Settle } from "./appends/append-api.ts";
 import type { Leadership } from "./leadership.ts";
 import type { LogTime } from "./log-time.ts";
 import type { Rest } from "./rest.ts";
-import type { Unrepaired } from "./unrepaired.ts";
+import type { Unrepaired } from "./repair/unrepaired.ts";
 
 /**
  * The objects that all parts of a replica share: the node's context, the consensus core, the log,
  * and the state that follows from its committed entries. It is created once, when the log is
  * recovered.
  */
-export interface ReplicaContext extends NodeContext {
+export interface ReplicaContext extends LogContext {
   readonly core: Core;
   readonly validation: PeerValidation;
   readonly time: LogTime;

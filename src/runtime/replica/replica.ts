@@ -9,7 +9,7 @@ import type { LogSettings } from "../../statemachine/settings.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { Checkpoint, FaultyEntry, LogListener, SegmentStatus } from "../../storage/types.ts";
 import type { FetchAnswer, FetchRequest } from "../../transport/peer-transport.ts";
-import type { NodeContext } from "../context.ts";
+import type { LogContext } from "../context.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
 import { type Problem, problemsOf } from "../problems.ts";
 import { MAX_LAG_ENTRIES } from "../readiness.ts";
@@ -21,16 +21,16 @@ import { Applier } from "./applier.ts";
 import { CoreLoop } from "./core-loop.ts";
 import { Effects } from "./effects.ts";
 import { awaitedKey, needKeys } from "./encryption.ts";
-import { EntryRepair } from "./entry-repair.ts";
+import { EntryRepair } from "./repair/entry-repair.ts";
 import { Fitness } from "./fitness/fitness.ts";
 import { groupStatistics, type ReplicaStatistics, type SourceLogs } from "./gauges.ts";
-import { KeyIndex } from "./history/key-index.ts";
+import { KeyIndex } from "./key-index/key-index.ts";
 import { StoredConsumers } from "./holds/stored-consumers.ts";
 import { Leadership } from "./leadership.ts";
-import { checkpointRoom, withLongerSegments } from "./maintenance/large-state.ts";
+import { checkpointRoom, withLongerSegments } from "./checkpoints/large-state.ts";
 import type { ReplicaApi, LogStatus } from "./replica-api.ts";
 import { LogTime } from "./log-time.ts";
-import type { RestoredState } from "./maintenance/checkpoints.ts";
+import type { RestoredState } from "./checkpoints/checkpoints.ts";
 import { Cleaner } from "./maintenance/cleaner.ts";
 import { LogMaintenance } from "./maintenance/log-maintenance.ts";
 import { PartitionSettings } from "./maintenance/partition-settings.ts";
@@ -39,7 +39,7 @@ import { MAX_HELD_BACK_SEGMENTS } from "./maintenance/retention.ts";
 import { TransferPins } from "./maintenance/transfer-pins.ts";
 import { MemberChanges } from "./members/member-changes.ts";
 import { LeadershipTransfer } from "./members/transfer.ts";
-import { recoverLog, remoteLogOf } from "./open-log.ts";
+import { recoverReplica, remoteLogOf } from "./open-log.ts";
 import { PeerMessages } from "./peer-messages.ts";
 import type { QueueStatistics } from "./queue-gauges.ts";
 import { Queues } from "./queues/queues.ts";
@@ -47,11 +47,11 @@ import { CompactedKeys } from "./reads/compacted-keys.ts";
 import { LogReader } from "./reads/log-reader.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 import { Rest } from "./rest.ts";
-import { FileRepair } from "./snapshots/file-repair.ts";
+import { FileRepair } from "./repair/file-repair.ts";
 import { FileServer } from "./snapshots/file-server.ts";
 import { SnapshotReceiver } from "./snapshots/receiver.ts";
 import { SnapshotSender } from "./snapshots/sender.ts";
-import { Unrepaired } from "./unrepaired.ts";
+import { Unrepaired } from "./repair/unrepaired.ts";
 
 /**
  * One replicated log on this node: the consensus core, the log, and everything that connects them
@@ -164,7 +164,7 @@ export class Replica implements ReplicaApi {
 
   /** Recovers the log. The replica sends nothing before `start`. */
   static async open(
-    node: NodeContext,
+    node: LogContext,
     directory: LogDirectory,
     validation: PeerValidation,
   ): Promise<Replica> {
@@ -172,7 +172,7 @@ export class Replica implements ReplicaApi {
     const founding = members.membership;
     const events = new LogEvents(node);
     const repairFile = () => events.replica?.fileRepair.repairIfCorrupt();
-    const { log, compacted, restored, notes } = await recoverLog(
+    const { log, compacted, restored, notes } = await recoverReplica(
       node,
       directory,
       events,
@@ -589,7 +589,7 @@ export class Replica implements ReplicaApi {
     this.maintenance.stateReplaced();
     this.reader.applied(false);
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
-    if (keepSuffix) this.#applier.compactedLogReplaced(last.index);
+    if (keepSuffix) this.#applier.prefixReplaced(last.index);
     this.#onApplied?.();
   }
 }
@@ -597,9 +597,9 @@ export class Replica implements ReplicaApi {
 /** Traces the events of the log at once, and passes them to the replica once it exists. */
 class LogEvents implements LogListener {
   replica: Replica | undefined;
-  readonly #context: NodeContext;
+  readonly #context: LogContext;
 
-  constructor(context: NodeContext) {
+  constructor(context: LogContext) {
     this.#context = context;
   }
 

@@ -1,7 +1,7 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { Effect, Message, RaftEvent, RaftStatus } from "../../raft/index.ts";
 import type { RestWatch } from "../../transport/peer-transport.ts";
-import type { NodeContext } from "../context.ts";
+import type { LogContext } from "../context.ts";
 import type { DiskMarks } from "../peers/disk-marks.ts";
 import type { LogTime } from "./log-time.ts";
 
@@ -16,14 +16,14 @@ const RETRY_TIMEOUTS = 6;
  * receives nothing, so whoever needs its last contacts gets those of the node from here.
  */
 export class Rest {
-  readonly #context: NodeContext;
+  readonly #context: LogContext;
   readonly #time: LogTime;
   readonly #marks: DiskMarks;
   #current: { readonly peers: readonly NodeId[]; readonly watch: RestWatch } | undefined;
   #hasLed = false;
   #beganMs = 0;
 
-  constructor(context: NodeContext, time: LogTime, marks: DiskMarks) {
+  constructor(context: LogContext, time: LogTime, marks: DiskMarks) {
     this.#marks = marks;
     this.#context = context;
     this.#time = time;

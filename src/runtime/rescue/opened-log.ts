@@ -9,7 +9,7 @@ import { DEFAULT_SPACE_MARKS, DirectorySpace } from "../../storage/disk/reserve.
 import { type LogDirectory, openLogDirectory } from "../../storage/log-directory.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { LogListener } from "../../storage/types.ts";
-import { applyRest, originOf, restoreState } from "../replica/maintenance/checkpoints.ts";
+import { applyRest, originOf, restoreState } from "../replica/checkpoints/checkpoints.ts";
 import type { JoinedIdentity } from "./identities.ts";
 import type { SalvagedJournal } from "./salvaged-journal.ts";
 

@@ -14,7 +14,7 @@ import { decodeCheckpoint } from "../../storage/snapshots/checkpoint-file.ts";
 import { isIntact } from "../../storage/snapshots/checkpoints.ts";
 import type { FaultyEntry, StampInput } from "../../storage/types.ts";
 import { controlEntry, membersEntry } from "../offline-entries.ts";
-import { checkpointBefore } from "../replica/maintenance/checkpoints.ts";
+import { checkpointBefore } from "../replica/checkpoints/checkpoints.ts";
 import { type LogPlace, type OpenedLog, openLog, stateAtEnd } from "./opened-log.ts";
 
 /** The result of repairing the copy from which the new cluster continues. */

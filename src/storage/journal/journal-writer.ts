@@ -4,7 +4,7 @@ import { type Deferred, deferred } from "../../common/promises.ts";
 import { byteLengthOf } from "../disk/file-system.ts";
 import { Erasures, type LogEntries } from "./erasures.ts";
 import { type Group, groupBytes } from "./format.ts";
-import { Holds, type JournalUser } from "./holds.ts";
+import { SlotPins, type JournalUser } from "./slot-pins.ts";
 import type { JournalRing } from "./ring.ts";
 
 /** The frames of the entries first..last of a log. */
@@ -23,7 +23,7 @@ interface Waiting extends Group {
  */
 export class JournalWriter {
   readonly ring: JournalRing;
-  readonly holds: Holds;
+  readonly pins: SlotPins;
   readonly erasures: Erasures;
   readonly #scheduler: Scheduler;
   readonly #failed: (thrown: unknown) => void;
@@ -31,7 +31,7 @@ export class JournalWriter {
   #isPlanned = false;
   #writing: Promise<void> | undefined;
   /** Whether the newest record says that some slots are needed. */
-  #declaresHolds = false;
+  #declaresPins = false;
   /** Whether the newest record announces an erasure, which hides corruption in those slots. */
   #declaresErasure = false;
   #isFull = false;
@@ -42,9 +42,9 @@ export class JournalWriter {
   /** @param failed Called if a write fails. Nothing is written afterwards. */
   constructor(ring: JournalRing, scheduler: Scheduler, failed: (thrown: unknown) => void) {
     this.ring = ring;
-    this.holds = new Holds(ring, scheduler, () => this.#plan());
+    this.pins = new SlotPins(ring, scheduler, () => this.#plan());
     this.erasures = new Erasures(ring, scheduler, (before) => {
-      this.holds.hurry(before);
+      this.pins.hurry(before);
       this.#plan();
     });
     this.#scheduler = scheduler;
@@ -92,7 +92,7 @@ export class JournalWriter {
   /** Closes the file. No log may write any more. */
   async close(): Promise<void> {
     this.#isStopping = true;
-    this.holds.stop();
+    this.pins.stop();
     this.erasures.stop();
     this.#declaresErasure = false;
     await this.#writing;
@@ -103,7 +103,7 @@ export class JournalWriter {
   #plan(): void {
     if (this.#isPlanned || this.#writing !== undefined || this.#failure !== undefined) return;
     const isIdle = this.#waiting.length === 0 && !this.#isRestDue() && !this.#isErasureDue();
-    if (isIdle) return this.holds.makeRoom();
+    if (isIdle) return this.pins.makeRoom();
     this.#isPlanned = true;
     this.#scheduler.defer(() => {
       this.#isPlanned = false;
@@ -117,11 +117,11 @@ export class JournalWriter {
    */
   #isRestDue(): boolean {
     if (this.#declaresErasure) return true;
-    return this.#declaresHolds && !this.#isStopping && this.holds.oldest === this.ring.next;
+    return this.#declaresPins && !this.#isStopping && this.pins.oldest === this.ring.next;
   }
 
   #isErasureDue(): boolean {
-    const { oldest } = this.holds;
+    const { oldest } = this.pins;
     return (
       !this.#declaresErasure && this.erasures.isDue(oldest) && this.ring.hasRoomToErase(oldest)
     );
@@ -129,8 +129,8 @@ export class JournalWriter {
 
   #writeNext(): void {
     if (this.#isErasureDue()) return this.#erase();
-    const { holds, ring } = this;
-    const { oldest } = holds;
+    const { pins, ring } = this;
+    const { oldest } = pins;
     const room = ring.room(oldest);
     const [first] = this.#waiting;
     const wasFull = this.#isFull;
@@ -140,8 +140,8 @@ export class JournalWriter {
     if (first === undefined && !this.#isRestDue()) return;
     // If the first group is larger than was announced, this record is empty and announces it.
     const taken = this.#take(Math.min(room, ring.announcedBytes));
-    for (const { user } of taken) holds.add(user);
-    this.#declaresHolds = taken.length > 0 || oldest < ring.next;
+    for (const { user } of taken) pins.add(user);
+    this.#declaresPins = taken.length > 0 || oldest < ring.next;
     this.#declaresErasure = false;
     const from = ring.next;
     this.#follow(ring.write(taken, oldest, this.#waitingBytes()), taken);
@@ -152,8 +152,8 @@ export class JournalWriter {
   /** No record is written meanwhile, so a crash tears either a record or an erasure. */
   #erase(): void {
     const { erasures, ring } = this;
-    const { oldest } = this.holds;
-    this.#declaresHolds = oldest < ring.next;
+    const { oldest } = this.pins;
+    this.#declaresPins = oldest < ring.next;
     this.#declaresErasure = true;
     const erased = ring.erase(erasures.begin(oldest), oldest, this.#waitingBytes());
     const ended = erased.then(() => erasures.end());
@@ -170,7 +170,7 @@ export class JournalWriter {
       () => {
         this.#writing = undefined;
         for (const { written } of taken) written.resolve(true);
-        this.holds.makeRoom();
+        this.pins.makeRoom();
         this.#plan();
       },
       (thrown: unknown) => {
@@ -197,9 +197,9 @@ export class JournalWriter {
    * must move cannot wait, and takes its group along. The default log never waits for other logs.
    */
   #waitForRoom(): void {
-    this.holds.makeRoom();
+    this.pins.makeRoom();
     const mayWait = ({ logId, user }: Waiting): boolean =>
-      !this.#isStopping && logId !== DEFAULT_LOG.id && !this.holds.isMoving(user);
+      !this.#isStopping && logId !== DEFAULT_LOG.id && !this.pins.isMoving(user);
     for (const waiting of this.#waiting) if (!mayWait(waiting)) waiting.written.resolve(false);
     this.#waiting = this.#waiting.filter(mayWait);
     this.#isFull = this.#waiting.length > 0;

@@ -3,7 +3,7 @@ import { MAX_JOURNALED_GROUP_BYTES } from "../../common/limits.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import type { HardStateStore } from "../disk/hard-state.ts";
 import { groupBytes } from "./format.ts";
-import type { JournalUser } from "./holds.ts";
+import type { JournalUser } from "./slot-pins.ts";
 import type { NewGroup } from "./journal-writer.ts";
 import type { NodeJournal } from "./node-journal.ts";
 
@@ -45,7 +45,7 @@ export class LogJournal implements JournalUser {
    * @returns the function that frees their slots, or undefined if there are none.
    */
   beginMove(): (() => void) | undefined {
-    return this.#node.writer?.holds.beginMove(this);
+    return this.#node.writer?.pins.beginMove(this);
   }
 
   /** Erases the entries first..last from the journal soon, because the log has removed them. */

@@ -86,7 +86,7 @@ export class NodeJournal {
   /** Records that the directory of a log holds all its entries, or that it was deleted. */
   leave(logId: LogId): void {
     this.#members.delete(logId);
-    this.#writer?.holds.drop(logId);
+    this.#writer?.pins.drop(logId);
   }
 
   /** Erases these entries of a log soon, by default all that it has written. */

@@ -124,7 +124,7 @@ export class LogStartMover {
       await this.#sealer.idle();
       await closeAll(gone);
       const stems = gone.map(({ stem }) => stem);
-      await this.#files.dropCompactedLog(stems, { baseOffset, firstIndex }, recorded);
+      await this.#files.dropPrefix(stems, { baseOffset, firstIndex }, recorded);
     });
     this.#writer.deletedUpTo((firstIndex - 1) as LogIndex);
   }

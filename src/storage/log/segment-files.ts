@@ -176,7 +176,7 @@ export class SegmentFiles {
    * Removes the oldest segments. Once the manifest names `next` as the first segment, every later
    * start ignores the older segments and deletes their remaining files.
    */
-  async dropCompactedLog(
+  async dropPrefix(
     stems: readonly string[],
     next: SegmentRef,
     recorded: PrefixRemoval,

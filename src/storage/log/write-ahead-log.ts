@@ -233,7 +233,7 @@ export class WriteAheadLog {
    * `taken` at the moment when readers see the new start, and resolves when the change is durable.
    * `recorded` goes into the same write of the hard state.
    */
-  replaceCompacted(start: LogStart, taken: () => void, recorded?: ResetRecord): Promise<void> {
+  replacePrefix(start: LogStart, taken: () => void, recorded?: ResetRecord): Promise<void> {
     return this.#halt.unlessHalted(() =>
       // If no entry follows the snapshot, there is nothing to keep, and the log is reset.
       start.last.index === this.#contents.tail.last.index

@@ -503,5 +503,8 @@ export const ONE_BIT: Lesson = {
   scenario: { seed: 1, nodes: 3, actions: [], variant: "scrubbed" },
   startMs: 3600,
   onRealNodes: false,
-  sources: [{ file: "src/runtime/replica/entry-repair.ts" }, { file: "docs/internals/repair.md" }],
+  sources: [
+    { file: "src/runtime/replica/repair/entry-repair.ts" },
+    { file: "docs/internals/repair.md" },
+  ],
 };

@@ -8,7 +8,7 @@ import type { SimulationOptions } from "../../../src/sim/options.ts";
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
 import type { PeerTransport } from "../../../src/transport/peer-transport.ts";
 import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
-import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../../support/small-cluster.ts";
 
 export const logOn = (node: LogNode | undefined, id: string): LogApi | undefined => node?.find(id);
 

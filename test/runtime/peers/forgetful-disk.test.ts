@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { withoutMember } from "../../../src/common/membership.ts";
 import { ALL_LOST } from "../../../src/sim/disk/fate.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
-import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../../support/small-cluster.ts";
 
 type Copy = ReadonlyMap<string, Uint8Array>;
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { fromWireHandshake, toWireHandshake } from "../../../src/transport/call-codec.ts";
-import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../../support/small-cluster.ts";
 
 /** The heartbeats alone are more than this rate carries. */
 const NARROW_BYTES_PER_MS = 1.5;

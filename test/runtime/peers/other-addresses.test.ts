@@ -5,7 +5,7 @@ import { seededRandom } from "../../../src/common/ports.ts";
 import { Rescue } from "../../../src/runtime/rescue/rescue.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
 import type { PeerHandler, PeerTransport } from "../../../src/transport/peer-transport.ts";
-import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../../support/small-cluster.ts";
 
 /** Where n1 is before it moves. The options of a simulated node give its name as its address. */
 const OLD = "old-machine";

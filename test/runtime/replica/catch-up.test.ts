@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { valuesOf } from "../../support/metric-values.ts";
-import { SmallCluster } from "./maintenance/small-cluster.ts";
+import { SmallCluster } from "../../support/small-cluster.ts";
 
 const MESSAGE_BYTES = 1024;
 

@@ -8,7 +8,7 @@ import type { ReplicaContext } from "../../../src/runtime/replica/replica-contex
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
 import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
 import { testKey } from "../../support/encryption.ts";
-import { SmallCluster } from "./maintenance/small-cluster.ts";
+import { SmallCluster } from "../../support/small-cluster.ts";
 
 const OLD = testKey(1);
 const NEW = testKey(2);

@@ -3,7 +3,7 @@ import { NODE_LIMITS } from "../../../src/common/node-limits.ts";
 import { measureForMetrics } from "../../../src/service/group-lags.ts";
 import { metricsText } from "../../../src/service/metrics-text.ts";
 import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
-import { SmallCluster } from "./maintenance/small-cluster.ts";
+import { SmallCluster } from "../../support/small-cluster.ts";
 import { RawWorker } from "./queues/raw-worker.ts";
 
 const HOUR_MS = 3_600_000;

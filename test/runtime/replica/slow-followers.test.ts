@@ -3,7 +3,7 @@ import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import { leaveFree } from "../../../src/sim/faults/disk-faults.ts";
 import { CALL_BYTES } from "../../../src/sim/network/network.ts";
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
-import { SmallCluster } from "./maintenance/small-cluster.ts";
+import { SmallCluster } from "../../support/small-cluster.ts";
 
 /** A compacted log of 32 segments, to which about five are appended each second. */
 const KEYS = 64;

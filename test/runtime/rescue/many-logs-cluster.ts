@@ -11,7 +11,7 @@ import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import type { Deal, QueueControl } from "../../../src/statemachine/queue-controls.ts";
 import type { Queue } from "../../../src/statemachine/queues.ts";
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
-import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../../support/small-cluster.ts";
 
 /** A small cluster with named logs. `undefined` is the default log. */
 export class ManyLogsCluster extends SmallCluster {

@@ -12,7 +12,7 @@ import { IDENTITY_FORMAT } from "../../../src/storage/disk/identity.ts";
 import { readRecordPair, winnerOf, writeRecord } from "../../../src/storage/disk/paired-record.ts";
 import { Heard } from "../../storage/log/support/log-bench.ts";
 import { lines, verify } from "../../storage/support/written-disk.ts";
-import { SmallCluster } from "../replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../../support/small-cluster.ts";
 import { gathered, putBack } from "./many-logs-cluster.ts";
 
 const rescueOf = (disk: SimDisk, paths: readonly string[], seed = 1) =>

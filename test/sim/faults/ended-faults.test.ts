@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { parseMix } from "../../../src/sim/faults/mixes.ts";
 import { Nemesis } from "../../../src/sim/faults/nemesis.ts";
-import { SmallCluster } from "../../runtime/replica/maintenance/small-cluster.ts";
+import { SmallCluster } from "../../support/small-cluster.ts";
 
 /** An idle cluster calls neither the store nor its disks, so faults stay armed until they end. */
 async function armed(faults: string) {

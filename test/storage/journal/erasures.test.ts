@@ -48,7 +48,7 @@ const REMOVALS: Record<string, (node: JournalNode) => Promise<void>> = {
   "its segment is deleted": (node) => node.deleteSegments(A),
   "a snapshot replaces its segment": async (node) => {
     const start = await node.closeSegment(A);
-    await node.log(A).log.replaceCompacted(start, () => undefined);
+    await node.log(A).log.replacePrefix(start, () => undefined);
   },
   "its log is reset to a snapshot": async (node) =>
     node.log(A).reset(await node.log(A).receiveSnapshot()),

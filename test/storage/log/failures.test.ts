@@ -89,7 +89,7 @@ describe("a write or sync that fails", () => {
 describe("a snapshot that replaces a log whose disk has failed", () => {
   const replacements = [
     ["reset", (log: WriteAheadLog) => log.reset(FAR_AHEAD)],
-    ["replacePrefix", (log: WriteAheadLog) => log.replaceCompacted(FAR_AHEAD, () => undefined)],
+    ["replacePrefix", (log: WriteAheadLog) => log.replacePrefix(FAR_AHEAD, () => undefined)],
   ] as const;
 
   it.each(replacements)("is rejected: %s", async (_name, replace) => {

@@ -60,7 +60,7 @@ describe("a crash at any disk operation loses nothing", () => {
 
   it("when a snapshot replaces sealed segments", async () => {
     const act = async (tracked: TrackedPrefix) => {
-      await tracked.replaceCompacted(startAfterSegment(tracked.log, 8));
+      await tracked.replacePrefix(startAfterSegment(tracked.log, 8));
       await tracked.append(3, 6);
     };
     expect(await survivesEveryCrash(disk, act, { limits: FEW })).toBeGreaterThan(30);
@@ -79,7 +79,7 @@ describe("a crash at any disk operation loses nothing", () => {
       async (tracked) => {
         const start = startAfterSegment(tracked.log, 8);
         const written = tracked.append(1, 3);
-        await tracked.replaceCompacted(start);
+        await tracked.replacePrefix(start);
         await written;
       },
       { limits: FEW },
@@ -95,7 +95,7 @@ describe("a crash at any disk operation loses nothing", () => {
       await newDisk(),
     );
     const act = async (tracked: TrackedPrefix) => {
-      await tracked.replaceCompacted(startAfterSegment(tracked.log, 8));
+      await tracked.replacePrefix(startAfterSegment(tracked.log, 8));
       await tracked.append(3, 2);
     };
     await survivesEveryCrash(whole, act, { limits: FEW });

@@ -2,7 +2,7 @@ import type { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import { type KeySearch, ON_DISK } from "../../../storage/keys/key-search.ts";
 import { recordOfBatch } from "../../../wire/records/record-batch.ts";
-import type { KeyIndex } from "../history/key-index.ts";
+import type { KeyIndex } from "../key-index/key-index.ts";
 import type { CompactedKeys } from "../reads/compacted-keys.ts";
 import type { NewestRecord } from "../reads/read-api.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";

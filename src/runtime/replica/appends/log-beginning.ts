@@ -3,7 +3,7 @@ import { LogError } from "../../../common/errors.ts";
 import type { Control } from "../../../statemachine/control.ts";
 import { nextKey } from "../encryption.ts";
 import { configuredSettings } from "../features.ts";
-import { originOf } from "../maintenance/checkpoints.ts";
+import { originOf } from "../checkpoints/checkpoints.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Settle } from "./append-api.ts";
 

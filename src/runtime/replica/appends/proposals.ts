@@ -24,7 +24,7 @@ import { type LogSettings, settingsProblem } from "../../../statemachine/setting
 import { isTimePeriod, stampBlock } from "../../../storage/index.ts";
 import { keyNamedIn } from "../encryption.ts";
 import { requireFeature } from "../features.ts";
-import { withLongerSegments } from "../maintenance/large-state.ts";
+import { withLongerSegments } from "../checkpoints/large-state.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 import { Admission, type AppendChecks, type DeferredAnswer, needsAdmission } from "./admission.ts";

@@ -13,7 +13,7 @@ import type { Queues } from "../queues/queues.ts";
 import type { LogReader } from "../reads/log-reader.ts";
 import type { FitnessApi } from "../replica-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import type { FileRepair } from "../snapshots/file-repair.ts";
+import type { FileRepair } from "../repair/file-repair.ts";
 import { hasStalled, IndexWatch, SlowDiskWatch } from "./watches.ts";
 
 /** A cause counts once this many checks in a row have found it. Most repairs end sooner. */

@@ -7,7 +7,7 @@ import { isIntact } from "../../../storage/snapshots/checkpoints.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import type { CompactedKeys } from "../reads/compacted-keys.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { Checkpointer, deriveImage, originOf, termAt } from "./checkpoints.ts";
+import { Checkpointer, deriveImage, originOf, termAt } from "../checkpoints/checkpoints.ts";
 import { Compressor } from "./compressor.ts";
 import type { CleanupReason } from "./maintenance-api.ts";
 import type { RemoteTier } from "./remote-tier.ts";

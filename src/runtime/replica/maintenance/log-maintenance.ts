@@ -21,9 +21,9 @@ import { ConsumerWatch } from "../holds/consumer-watch.ts";
 import type { MaySee } from "../holds/consumers.ts";
 import type { StoredConsumers } from "../holds/stored-consumers.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import type { RestoredState } from "./checkpoints.ts";
+import type { RestoredState } from "../checkpoints/checkpoints.ts";
 import type { Cleaner } from "./cleaner.ts";
-import { isWorthCheckpoint, withLongerSegments } from "./large-state.ts";
+import { isWorthCheckpoint, withLongerSegments } from "../checkpoints/large-state.ts";
 import { diskBytesOf, type LogStatistics } from "./log-statistics.ts";
 import type {
   MaintenanceApi,

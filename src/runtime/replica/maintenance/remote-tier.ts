@@ -25,7 +25,7 @@ import type { SegmentStatus } from "../../../storage/types.ts";
 import { type Problem, problemsOf } from "../../problems.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { checkpointBefore } from "./checkpoints.ts";
+import { checkpointBefore } from "../checkpoints/checkpoints.ts";
 
 /** How long a task pauses after a failure. */
 const RETRY_MS = 5000;

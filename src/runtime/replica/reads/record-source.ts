@@ -49,13 +49,13 @@ export class RecordSource {
 
   /** Records below this offset cannot be read on this node. */
   get heldFrom(): Offset {
-    if (this.#prefix !== undefined) return this.#prefix.heldFrom;
+    if (this.#usableCompacted !== undefined) return this.#usableCompacted.heldFrom;
     return this.#usesRemote ? Offset(0) : this.#log.logStartOffset;
   }
 
   /** Offsets below this one may have holes. */
   get compactedTo(): Offset {
-    return this.#prefix?.upTo.nextOffset ?? Offset(0);
+    return this.#usableCompacted?.upTo.nextOffset ?? Offset(0);
   }
 
   /**
@@ -74,7 +74,7 @@ export class RecordSource {
   }
 
   async #readRun(from: Offset, maxBytes: number, upTo: LogIndex): Promise<SourcedRun> {
-    const prefix = this.#prefix;
+    const prefix = this.#usableCompacted;
     if (prefix !== undefined && from < this.#log.logStartOffset)
       return this.#intactPrefix(() => prefix.read(from, maxBytes));
     const next = this.#remoteContinuation(from);
@@ -144,7 +144,7 @@ export class RecordSource {
 
   /** Locates the entry that holds `offset`, or the next entry if compaction dropped that record. */
   async locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation> {
-    const prefix = this.#prefix;
+    const prefix = this.#usableCompacted;
     const log = this.#log;
     if (this.#isRemote(offset)) return this.#remote.locate(offset, trail);
     if (prefix === undefined || offset >= log.logStartOffset) return log.locate(offset, trail);
@@ -193,7 +193,7 @@ export class RecordSource {
   ): Promise<Offset | undefined> {
     const log = this.#log;
     const { start } = log;
-    const prefix = this.#prefix;
+    const prefix = this.#usableCompacted;
     const remote = this.#usesRemote && prefix === undefined ? this.#remote : undefined;
     const older = prefix?.segments() ?? remote?.segments() ?? [];
     const inPrefix = older.filter(({ baseOffset }) => baseOffset < log.logStartOffset);
@@ -241,14 +241,14 @@ export class RecordSource {
    * @throws LogError UNAVAILABLE if this node has not yet applied the entry that says where it is
    */
   #isRemote(offset: Offset): boolean {
-    const isOlder = this.#prefix === undefined && offset < this.#log.logStartOffset;
+    const isOlder = this.#usableCompacted === undefined && offset < this.#log.logStartOffset;
     if (!isOlder || !this.#usesRemote) return false;
     if (this.#remote.holds(offset)) return true;
     throw notKnownYet(offset);
   }
 
   /** The compacted log, if it reaches up to the log. */
-  get #prefix(): CompactedLog | undefined {
+  get #usableCompacted(): CompactedLog | undefined {
     const { index } = this.#compacted.upTo;
     return index > 0 && index >= this.#log.start.last.index ? this.#compacted : undefined;
   }

@@ -263,7 +263,7 @@ export class SnapshotReceiver {
 
   /**
    * Replaces the log up to the checkpoint, and keeps the entries after it, which this node may have
-   * acknowledged. A crash before `replaceCompacted` leaves the log as it is.
+   * acknowledged. A crash before `replacePrefix` leaves the log as it is.
    */
   async #replaceStart({ checkpoint, compacted }: Verified, quiet: Promise<void>): Promise<void> {
     const { start } = checkpoint;
@@ -281,7 +281,7 @@ export class SnapshotReceiver {
       prepared?.show();
       this.#restore(checkpoint, true);
     };
-    await this.#context.log.replaceCompacted(
+    await this.#context.log.replacePrefix(
       start,
       taken,
       prepared && { compactedTo: prepared.index },

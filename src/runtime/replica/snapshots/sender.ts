@@ -17,7 +17,7 @@ import { bytesOf } from "../maintenance/retention.ts";
 import type { TransferPins } from "../maintenance/transfer-pins.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { SlowFollowers } from "../slow-followers.ts";
-import type { FileRepair } from "./file-repair.ts";
+import type { FileRepair } from "../repair/file-repair.ts";
 
 /**
  * How many times the leader must request an entry before it gets a snapshot. Until then, another

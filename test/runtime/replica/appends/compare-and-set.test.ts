@@ -2,11 +2,11 @@ import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import { type Frame, payloadOf } from "../../../../src/common/frame.ts";
-import { KeyReads, readNewest } from "../../../../src/runtime/replica/reads/read-newest.ts";
+import { KeyReads, readNewest } from "../../../../src/runtime/replica/key-index/read-newest.ts";
 import type { AppendAck } from "../../../../src/runtime/replica/appends/append-api.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import { decodeRecordBatch, encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
-import { SmallCluster } from "../maintenance/small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 type Outcome = AppendAck | LogError;
 

@@ -11,7 +11,7 @@ import type {
 } from "../../../../src/runtime/replica/cursors/cursors-api.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
-import { SmallCluster } from "../maintenance/small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 type Outcome = AppendAck | LogError;
 

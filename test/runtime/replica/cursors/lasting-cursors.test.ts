@@ -9,7 +9,7 @@ import {
   type CursorKind,
   CursorTable,
 } from "../../../../src/statemachine/cursors.ts";
-import { SmallCluster } from "../maintenance/small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 const EIGHT_DAYS_MS = 8 * 86_400_000;
 

@@ -5,7 +5,7 @@ import { FRAME_HEADER_BYTES } from "../../../../src/common/frame.ts";
 import { FIT, HANDICAPS } from "../../../../src/raft/handicap.ts";
 import type { LocalLog } from "../../../../src/runtime/local-log.ts";
 import type { LogApi } from "../../../../src/runtime/node-api.ts";
-import { EntryRepair } from "../../../../src/runtime/replica/entry-repair.ts";
+import { EntryRepair } from "../../../../src/runtime/replica/repair/entry-repair.ts";
 import { IndexWatch } from "../../../../src/runtime/replica/fitness/watches.ts";
 import { lowBytes } from "../../../../src/sim/options.ts";
 import type { RemoteStore } from "../../../../src/storage/remote/remote-store.ts";

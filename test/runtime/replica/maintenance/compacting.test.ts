@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
 import { ALL_LOST } from "../../../../src/sim/disk/fate.ts";
 import { SimDisk } from "../../../../src/sim/disk/index.ts";
-import { SmallCluster } from "./small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 describe("compaction", () => {
   const settings = {

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { TraceEvent } from "../../../../src/common/trace.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
-import { SmallCluster } from "./small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 function logFiles(host: SimHost): ReadonlyMap<string, string> {
   const files = host.disk.files().filter((path) => path.endsWith(".log"));

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
 import type { LogSettings } from "../../../../src/statemachine/settings.ts";
-import { SmallCluster } from "./small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 const REMOTE = { remoteStorageEnable: true, localRetentionBytes: 1 };
 

@@ -4,7 +4,7 @@ import type { LogError } from "../../../../src/common/errors.ts";
 import type { AppendAck } from "../../../../src/runtime/replica/appends/append-api.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
-import { SmallCluster } from "./small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 describe("an operator", () => {
   it("can roll, take a snapshot and trim on the leader; other nodes name the leader", async () => {

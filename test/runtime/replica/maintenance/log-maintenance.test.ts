@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
 import { ALL_LOST } from "../../../../src/sim/disk/fate.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
-import { SmallCluster } from "./small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 /** What a host's disk holds of the log, byte for byte. */
 function logFiles(host: SimHost): Record<string, string> {

@@ -6,7 +6,7 @@ import type { LogSettings } from "../../../../src/statemachine/settings.ts";
 import { FrameReader } from "../../../../src/storage/log/frame-reader.ts";
 import { MAX_NON_DATA_BYTES } from "../../../../src/storage/log/log-tail.ts";
 import { STATE_READ_BYTES } from "../../../../src/storage/log/lookup.ts";
-import { SmallCluster } from "./small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 /** Returns a deal of about `bytes` bytes that changes nothing. */
 function dealOf(bytes: number): Deal {

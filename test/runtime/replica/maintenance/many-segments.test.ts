@@ -1,6 +1,6 @@
 import { expect, it, vi } from "vitest";
 import { WriteAheadLog } from "../../../../src/storage/log/write-ahead-log.ts";
-import { SmallCluster } from "./small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 const SEGMENTS = 100;
 

@@ -7,7 +7,7 @@ import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import type { SimulationOptions } from "../../../../src/sim/options.ts";
 import type { LogSettings } from "../../../../src/statemachine/settings.ts";
 import { plainBytes } from "../../../../src/storage/compression/inflating-file-system.ts";
-import { SmallCluster } from "./small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 const LAG_MS = 10_000;
 const SETTINGS = { cleanupPolicy: "compact", maxCompactionLagMs: LAG_MS } as const;

@@ -1,7 +1,7 @@
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import { SimRemoteStore } from "../../../../src/sim/cluster/remote-store.ts";
 import type { LogSettings } from "../../../../src/statemachine/settings.ts";
-import { SmallCluster } from "./small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 export const REMOTE = { remoteStorageEnable: true, localRetentionBytes: 4096 };
 

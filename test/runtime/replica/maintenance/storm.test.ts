@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { randomInteger } from "../../../../src/common/ports.ts";
 import { randomFates } from "../../../../src/sim/disk/fate.ts";
 import type { LogSettings } from "../../../../src/statemachine/settings.ts";
-import { SmallCluster } from "./small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 import { rounds, SEED } from "../../../support/seed.ts";
 
 /** SEEDS=200 npx vitest run test/runtime/replica/maintenance/storm.test.ts looks longer. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import type { LogSettings } from "../../../../src/statemachine/settings.ts";
-import { SmallCluster } from "./small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 const DAY_MS = 86_400_000;
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import type { LogSettings } from "../../../../src/statemachine/settings.ts";
-import { SmallCluster } from "./small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 const SETTINGS: Partial<LogSettings> = {
   cleanupPolicy: "compact,delete",

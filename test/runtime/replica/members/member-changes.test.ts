@@ -4,7 +4,7 @@ import type { Membership } from "../../../../src/common/membership.ts";
 import { CatchUp } from "../../../../src/runtime/replica/members/member-changes.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import { delegating } from "../../../support/delegating-transport.ts";
-import { SmallCluster } from "../maintenance/small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 const n4 = { nodeId: "n4", peerAddress: "n4" };
 

@@ -4,7 +4,7 @@ import { randomInteger, seededRandom } from "../../../../src/common/ports.ts";
 import type { Member } from "../../../../src/raft/types.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
-import { SmallCluster } from "../maintenance/small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 import { rounds, SEED } from "../../../support/seed.ts";
 
 const ALL = ["n1", "n2", "n3", "n4"];

@@ -7,7 +7,7 @@ import { SlowDiskWatch } from "../../../../src/runtime/replica/fitness/watches.t
 import { LeadershipTransfer } from "../../../../src/runtime/replica/members/transfer.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 import { testReplicaContext } from "../../../support/node-context.ts";
-import { SmallCluster } from "../maintenance/small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 const RECORD = { key: undefined, value: Buffer.from("value"), headers: [] };
 

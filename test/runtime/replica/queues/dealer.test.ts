@@ -3,7 +3,7 @@ import { LogError } from "../../../../src/common/errors.ts";
 import { encodeStateImage } from "../../../../src/statemachine/log-state.ts";
 import type { Replica } from "../../../../src/runtime/replica/replica.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
-import { SmallCluster } from "../maintenance/small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 import { RawWorker } from "./raw-worker.ts";
 
 /** Starts a cluster whose default log has one job for each of the keys. */

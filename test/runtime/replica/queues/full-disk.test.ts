@@ -4,7 +4,7 @@ import type { Job } from "../../../../src/index.ts";
 import { ClientProcess } from "../../../../src/sim/calls/client-process.ts";
 import { leaveFree } from "../../../../src/sim/faults/disk-faults.ts";
 import { lowBytes } from "../../../../src/sim/options.ts";
-import { SmallCluster } from "../maintenance/small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 import { RawWorker } from "./raw-worker.ts";
 
 /** Starts a cluster with a backlog, and with all disks just below the low mark. */

@@ -1,7 +1,7 @@
 import { expect, it, vi } from "vitest";
 import { LogReader } from "../../../../src/runtime/replica/reads/log-reader.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
-import { SmallCluster } from "../maintenance/small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 import { RawWorker } from "./raw-worker.ts";
 
 it("reads a backlog in a few large pieces, and not once for each deal", async () => {

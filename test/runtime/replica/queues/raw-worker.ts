@@ -8,7 +8,7 @@ import type {
   QueueJoined,
   WorkRequest,
 } from "../../../../src/wire/messages/log-messages.ts";
-import type { SmallCluster } from "../maintenance/small-cluster.ts";
+import type { SmallCluster } from "../../../support/small-cluster.ts";
 
 /** The offset that a worker reports for each dead letter. */
 const LETTER_OFFSET = 41;

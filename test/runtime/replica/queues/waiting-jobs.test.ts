@@ -7,7 +7,7 @@ import { NODE_LIMITS } from "../../../../src/common/node-limits.ts";
 import { drawLimits, type SimulationOptions } from "../../../../src/sim/options.ts";
 import { OpenJobs } from "../../../../src/statemachine/open-jobs.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
-import { SmallCluster } from "../maintenance/small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 import { RawWorker } from "./raw-worker.ts";
 
 const DAY_MS = 86_400_000;

@@ -9,7 +9,7 @@ import { keyBudgets } from "../../../../src/runtime/replica/reads/key-budgets.ts
 import { CompactedKeys } from "../../../../src/runtime/replica/reads/compacted-keys.ts";
 import { KeyHash, NewestRecords } from "../../../../src/runtime/replica/reads/newest-records.ts";
 import type { KeyIndexApi } from "../../../../src/runtime/replica/reads/read-api.ts";
-import { KeyReads, readNewest } from "../../../../src/runtime/replica/reads/read-newest.ts";
+import { KeyReads, readNewest } from "../../../../src/runtime/replica/key-index/read-newest.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../../../src/statemachine/settings.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 import { testReplicaContext } from "../../../support/node-context.ts";

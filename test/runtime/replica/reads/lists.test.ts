@@ -7,7 +7,7 @@ import { randomInteger, seededRandom } from "../../../../src/common/ports.ts";
 import { ClientProcess } from "../../../../src/sim/calls/client-process.ts";
 import { ALL_LOST } from "../../../../src/sim/disk/index.ts";
 import type { SimulationOptions } from "../../../../src/sim/options.ts";
-import { SmallCluster } from "../maintenance/small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 const COMPACTED = {
   cleanupPolicy: "compact",

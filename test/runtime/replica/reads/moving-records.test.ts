@@ -3,7 +3,7 @@ import { Offset } from "../../../../src/common/brand.ts";
 import { deferred } from "../../../../src/common/promises.ts";
 import { CompactedLogReader } from "../../../../src/storage/compaction/compacted-reader.ts";
 import { FilePool } from "../../../../src/storage/disk/file-pool.ts";
-import { SmallCluster } from "../maintenance/small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 async function compacting() {
   const settings = { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 } as const;

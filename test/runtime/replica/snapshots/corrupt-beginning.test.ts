@@ -6,7 +6,7 @@ import type { SimulationOptions } from "../../../../src/sim/options.ts";
 import { aesCipher } from "../../../../src/storage/encryption/aes-gcm.ts";
 import { delegating } from "../../../support/delegating-transport.ts";
 import { testKey } from "../../../support/encryption.ts";
-import { SmallCluster } from "../maintenance/small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 const COMPACTING = { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 } as const;
 const SCRUBBED = { scrubBytesPerSecond: 1 << 20 };

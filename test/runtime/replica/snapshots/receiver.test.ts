@@ -44,12 +44,12 @@ function bench(disk = new SimDisk()) {
       };
     },
   };
-  const log: Pick<WriteAheadLog, "faulty" | "replaceCompacted" | "reset" | "start"> = {
+  const log: Pick<WriteAheadLog, "faulty" | "replacePrefix" | "reset" | "start"> = {
     start: someCheckpoint(0).start,
     faulty,
     reset: ({ last }, recorded) => step(`log.reset ${last.index} ${recorded?.compactedTo}`),
-    replaceCompacted: ({ last }, taken, recorded) => {
-      steps.push(`log.replaceCompacted ${last.index} ${recorded?.compactedTo}`);
+    replacePrefix: ({ last }, taken, recorded) => {
+      steps.push(`log.replacePrefix ${last.index} ${recorded?.compactedTo}`);
       taken();
       return Promise.resolve();
     },
@@ -202,7 +202,7 @@ describe("the snapshot receiver", () => {
     await until(() => posted.length === 2);
     expect(steps).toEqual([
       ...["snapshot.received", "received", "checkpoint 9", "compacted.install"],
-      ...["log.replaceCompacted 9 9", "compacted.show", "restore 9, what follows stays"],
+      ...["log.replacePrefix 9 9", "compacted.show", "restore 9, what follows stays"],
       ...["compacted.adopt", "snapshot.installed", "snapshotInstalled", "maintenance continues"],
     ]);
   });
@@ -217,7 +217,7 @@ describe("the snapshot receiver", () => {
     receiver.install({ last: source.offer.last, keepSuffix: true });
     await until(() => posted.length === 2);
     expect(steps).not.toContain("compacted.install");
-    expect(steps).toContain("log.replaceCompacted 9 undefined");
+    expect(steps).toContain("log.replacePrefix 9 undefined");
   });
 
   it("refuses an old term, and a snapshot for which there is no room", async () => {

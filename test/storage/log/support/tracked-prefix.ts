@@ -128,14 +128,14 @@ export class TrackedPrefix extends Heard {
   }
 
   /** The checkpoint is durable; the entry it ends with lies in this log. */
-  async replaceCompacted(start: LogStart): Promise<void> {
+  async replacePrefix(start: LogStart): Promise<void> {
     const [simulation] = this.possible;
     if (simulation === undefined) throw new Error("a log has at least one possible state");
     const { index } = start.last;
     const frames = simulation.frames.filter(({ header }) => header.index > index);
     this.possible = [simulation, { start, frames }];
     let taken = false;
-    await this.log.replaceCompacted(start, () => (taken = true));
+    await this.log.replacePrefix(start, () => (taken = true));
     expect(taken).toBe(true);
     expect(this.log.start).toEqual(start);
     this.possible = this.possible.slice(-1);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
-import { SmallCluster } from "./small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 function prevOf(host: SimHost): number {
   return host.node?.defaultLog.status().raft?.prev.index ?? 0;

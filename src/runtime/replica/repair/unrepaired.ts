@@ -1,18 +1,18 @@
-import type { LogIndex, NodeId, Offset } from "../../common/brand.ts";
-import { LogError } from "../../common/errors.ts";
-import { listed } from "../../common/event-text.ts";
-import { costToHistories, namingLog } from "../../common/log-hints.ts";
-import type { LogRef } from "../../common/log-id.ts";
-import { majorityOf } from "../../common/membership.ts";
-import type { LogState } from "../../statemachine/log-state.ts";
-import type { CompactedLog } from "../../storage/compaction/index.ts";
-import type { LogDirectory } from "../../storage/log-directory.ts";
-import { LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
-import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
-import type { RemoteLog } from "../../storage/remote/remote-log.ts";
-import type { FaultyEntry, RecordLocation } from "../../storage/types.ts";
-import type { ClusterMembers } from "../cluster-members.ts";
-import type { CorruptionStatus } from "./replica-api.ts";
+import type { LogIndex, NodeId, Offset } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import { listed } from "../../../common/event-text.ts";
+import { costToHistories, namingLog } from "../../../common/log-hints.ts";
+import type { LogRef } from "../../../common/log-id.ts";
+import { majorityOf } from "../../../common/membership.ts";
+import type { LogState } from "../../../statemachine/log-state.ts";
+import type { CompactedLog } from "../../../storage/compaction/index.ts";
+import type { LogDirectory } from "../../../storage/log-directory.ts";
+import { LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../../../storage/disk/layout.ts";
+import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
+import type { RemoteLog } from "../../../storage/remote/remote-log.ts";
+import type { FaultyEntry, RecordLocation } from "../../../storage/types.ts";
+import type { ClusterMembers } from "../../cluster-members.ts";
+import type { CorruptionStatus } from "../replica-api.ts";
 
 /** The result of a search for a corrupt entry that found no intact copy. */
 export interface FailedSearch {

@@ -3,15 +3,15 @@ import { Offset } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import type { AppendAck } from "../../../../src/runtime/replica/appends/append-api.ts";
-import { HistoryReader } from "../../../../src/runtime/replica/history/read-history.ts";
-import { KeyReads } from "../../../../src/runtime/replica/reads/read-newest.ts";
+import { HistoryReader } from "../../../../src/runtime/replica/key-index/read-history.ts";
+import { KeyReads } from "../../../../src/runtime/replica/key-index/read-newest.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { SimRemoteStore } from "../../../../src/sim/cluster/remote-store.ts";
 import type { LogSettings } from "../../../../src/statemachine/settings.ts";
 import { aesCipher } from "../../../../src/storage/encryption/aes-gcm.ts";
 import { frameRecords } from "../../../../src/wire/records/frame-records.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
-import { SmallCluster } from "../maintenance/small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 /** What the nodes get at their next start. */
 interface Shared {

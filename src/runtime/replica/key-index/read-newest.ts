@@ -5,7 +5,7 @@ import { NODE_LIMITS } from "../../../common/node-limits.ts";
 import type { Scheduler } from "../../../common/ports.ts";
 import { Semaphore } from "../../../common/semaphore.ts";
 import { selectOffset } from "../../../wire/records/frame-records.ts";
-import { HistoryReader } from "../history/read-history.ts";
+import { HistoryReader } from "./read-history.ts";
 import type {
   CallOptions,
   Consistency,
@@ -13,8 +13,8 @@ import type {
   CompactedKeysApi,
   ReadApi,
   ReadOptions,
-} from "./read-api.ts";
-import { bytesOfRun } from "./record-source.ts";
+} from "../reads/read-api.ts";
+import { bytesOfRun } from "../reads/record-source.ts";
 
 /**
  * Limits the memory and event loop time that a node spends on reads by key, however many clients

@@ -6,7 +6,7 @@ import { leaveFree } from "../../../../src/sim/faults/disk-faults.ts";
 import { lowBytes } from "../../../../src/sim/options.ts";
 import type { QueueControl } from "../../../../src/statemachine/queue-controls.ts";
 import { decodeCheckpoint } from "../../../../src/storage/snapshots/checkpoint-file.ts";
-import { SmallCluster } from "./small-cluster.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 const JOBS = 120_000;
 

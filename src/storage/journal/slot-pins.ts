@@ -22,7 +22,7 @@ export interface JournalUser {
 }
 
 /** Keeps the slots from `sequence` on from being reused, until a log has moved its entries. */
-interface Hold {
+interface Pin {
   readonly user: JournalUser;
   readonly sequence: number;
 }
@@ -31,16 +31,16 @@ interface Hold {
  * Knows which logs still need which slots, and asks them in turn to move their entries. The turns
  * are spread over time and over the ring, because a move costs two syncs of growing files.
  */
-export class Holds {
+export class SlotPins {
   readonly #ring: JournalRing;
   readonly #scheduler: Scheduler;
   readonly #released: () => void;
-  /** All holds, oldest first. */
-  readonly #all = new Set<Hold>();
-  /** The hold of each log that covers its next groups too, because its move has not begun. */
-  readonly #open = new Map<JournalUser, Hold>();
-  /** The holds whose move is due or has begun. */
-  readonly #moving = new Set<Hold>();
+  /** All pins, oldest first. */
+  readonly #all = new Set<Pin>();
+  /** The pin of each log that covers its next groups too, because its move has not begun. */
+  readonly #open = new Map<JournalUser, Pin>();
+  /** The pins whose move is due or has begun. */
+  readonly #moving = new Set<Pin>();
   /** The position of the ring at the latest move. */
   #movedAt = 0;
   /** The slots before this one wait to be erased. */
@@ -63,14 +63,14 @@ export class Holds {
   /** Records that the next record has a group of this log. */
   add(user: JournalUser): void {
     if (this.#open.has(user)) return;
-    const hold = { user, sequence: this.#ring.next };
-    this.#all.add(hold);
-    this.#open.set(user, hold);
+    const pin = { user, sequence: this.#ring.next };
+    this.#all.add(pin);
+    this.#open.set(user, pin);
     this.#planTurn();
   }
 
   isMoving(user: JournalUser): boolean {
-    return [...this.#moving].some((hold) => hold.user === user);
+    return [...this.#moving].some((pin) => pin.user === user);
   }
 
   /**
@@ -78,16 +78,16 @@ export class Holds {
    * @returns the function that frees those slots, or undefined if the log needs none.
    */
   beginMove(user: JournalUser): (() => void) | undefined {
-    const hold = this.#open.get(user);
-    if (hold === undefined) return undefined;
+    const pin = this.#open.get(user);
+    if (pin === undefined) return undefined;
     this.#open.delete(user);
-    this.#markMoving(hold);
-    return () => this.#release(hold);
+    this.#markMoving(pin);
+    return () => this.#release(pin);
   }
 
   /** Frees all slots of a log. */
   drop(logId: LogId): void {
-    for (const hold of this.#all) if (hold.user.logId === logId) this.#release(hold);
+    for (const pin of this.#all) if (pin.user.logId === logId) this.#release(pin);
   }
 
   /** Makes the moves due that free the slots before `sequence`. */
@@ -100,11 +100,11 @@ export class Holds {
   makeRoom(): void {
     const { capacity, next } = this.#ring;
     const round = capacity * ROUND_SHARE;
-    for (let hold = this.#nextToMove(); hold !== undefined; hold = this.#nextToMove()) {
+    for (let pin = this.#nextToMove(); pin !== undefined; pin = this.#nextToMove()) {
       const hasTurn = next - this.#movedAt >= round / this.#all.size;
-      const isWanted = hold.sequence < this.#wantedBefore;
-      if (!hasTurn && !isWanted && next - hold.sequence < round) return;
-      this.#ask(hold);
+      const isWanted = pin.sequence < this.#wantedBefore;
+      if (!hasTurn && !isWanted && next - pin.sequence < round) return;
+      this.#ask(pin);
     }
   }
 
@@ -112,27 +112,27 @@ export class Holds {
     this.#cancelTimer?.();
   }
 
-  #nextToMove(): Hold | undefined {
+  #nextToMove(): Pin | undefined {
     if (this.#moving.size >= MAX_MOVES) return undefined;
-    for (const hold of this.#all) if (!this.#moving.has(hold)) return hold;
+    for (const pin of this.#all) if (!this.#moving.has(pin)) return pin;
     return undefined;
   }
 
-  #ask(hold: Hold): void {
-    this.#markMoving(hold);
-    hold.user.moveDue();
+  #ask(pin: Pin): void {
+    this.#markMoving(pin);
+    pin.user.moveDue();
   }
 
-  #markMoving(hold: Hold): void {
-    if (this.#moving.has(hold)) return;
-    this.#moving.add(hold);
+  #markMoving(pin: Pin): void {
+    if (this.#moving.has(pin)) return;
+    this.#moving.add(pin);
     this.#movedAt = this.#ring.next;
   }
 
-  #release(hold: Hold): void {
-    if (!this.#all.delete(hold)) return;
-    this.#moving.delete(hold);
-    if (this.#open.get(hold.user) === hold) this.#open.delete(hold.user);
+  #release(pin: Pin): void {
+    if (!this.#all.delete(pin)) return;
+    this.#moving.delete(pin);
+    if (this.#open.get(pin.user) === pin) this.#open.delete(pin.user);
     this.#released();
   }
 
@@ -141,8 +141,8 @@ export class Holds {
     const delayMs = Math.max(MIN_MOVE_INTERVAL_MS, MOVE_AFTER_MS / this.#all.size);
     this.#cancelTimer = this.#scheduler.after(Math.round(delayMs), () => {
       this.#cancelTimer = undefined;
-      const hold = this.#nextToMove();
-      if (hold !== undefined) this.#ask(hold);
+      const pin = this.#nextToMove();
+      if (pin !== undefined) this.#ask(pin);
       this.#planTurn();
     });
   }

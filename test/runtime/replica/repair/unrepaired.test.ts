@@ -1,13 +1,13 @@
 import { describe, expect, it } from "vitest";
-import { LogIndex, Offset } from "../../../src/common/brand.ts";
-import type { LogError } from "../../../src/common/errors.ts";
-import { FRAME_HEADER_BYTES, type ProducerStamp } from "../../../src/common/frame.ts";
-import type { AppendAck } from "../../../src/runtime/replica/appends/append-api.ts";
-import type { LogNode } from "../../../src/runtime/node.ts";
-import { stopCleanly } from "../../../src/sim/matrix/cluster-image.ts";
-import type { LogSettings } from "../../../src/statemachine/settings.ts";
-import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
-import { SmallCluster } from "./maintenance/small-cluster.ts";
+import { LogIndex, Offset } from "../../../../src/common/brand.ts";
+import type { LogError } from "../../../../src/common/errors.ts";
+import { FRAME_HEADER_BYTES, type ProducerStamp } from "../../../../src/common/frame.ts";
+import type { AppendAck } from "../../../../src/runtime/replica/appends/append-api.ts";
+import type { LogNode } from "../../../../src/runtime/node.ts";
+import { stopCleanly } from "../../../../src/sim/matrix/cluster-image.ts";
+import type { LogSettings } from "../../../../src/statemachine/settings.ts";
+import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
+import { SmallCluster } from "../../../support/small-cluster.ts";
 
 const SIZES = [1, 2, 3];
 

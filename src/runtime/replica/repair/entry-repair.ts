@@ -1,12 +1,12 @@
-import type { LogIndex, NodeId } from "../../common/brand.ts";
-import { LogError } from "../../common/errors.ts";
-import { decodeFrame, type Frame } from "../../common/frame.ts";
-import { deferred } from "../../common/promises.ts";
-import { configurationIn } from "../../statemachine/members.ts";
-import type { FaultyEntry } from "../../storage/types.ts";
-import type { FetchAnswer, FetchRequest } from "../../transport/peer-transport.ts";
-import type { Applier } from "./applier.ts";
-import type { ReplicaContext } from "./replica-context.ts";
+import type { LogIndex, NodeId } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import { decodeFrame, type Frame } from "../../../common/frame.ts";
+import { deferred } from "../../../common/promises.ts";
+import { configurationIn } from "../../../statemachine/members.ts";
+import type { FaultyEntry } from "../../../storage/types.ts";
+import type { FetchAnswer, FetchRequest } from "../../../transport/peer-transport.ts";
+import type { Applier } from "../applier.ts";
+import type { ReplicaContext } from "../replica-context.ts";
 
 /** How long a peer may take to look for an entry, and how soon all peers are asked again. */
 const ASK_TIMEOUT_MS = 1000;

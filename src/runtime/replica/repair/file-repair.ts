@@ -9,7 +9,7 @@ import { newestInLog } from "../../../storage/recovery/recover-log.ts";
 import { decodeCheckpoint } from "../../../storage/snapshots/checkpoint-file.ts";
 import { type CheckpointStore, isIntact } from "../../../storage/snapshots/checkpoints.ts";
 import type { LogStart } from "../../../storage/types.ts";
-import type { NodeContext } from "../../context.ts";
+import type { LogContext } from "../../context.ts";
 import type { Cleaner } from "../maintenance/cleaner.ts";
 import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
@@ -167,7 +167,7 @@ const START_PAUSE_MS = 1000;
  * peer has it, the start then fails and names what is lost.
  */
 export async function fetchStartCheckpoint(
-  context: NodeContext,
+  context: LogContext,
   log: WriteAheadLog,
   checkpoints: CheckpointStore,
 ): Promise<void> {
@@ -201,7 +201,7 @@ function missingCheckpoint(
  * the log alone, so it is the same on all nodes.
  */
 async function fetchCheckpoint(
-  context: NodeContext,
+  context: LogContext,
   log: Pick<WriteAheadLog, "start">,
   checkpoints: Pick<CheckpointStore, "save">,
   peer: NodeId,

@@ -1,16 +1,16 @@
 import { describe, expect, it } from "vitest";
-import { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
-import { LogError } from "../../../src/common/errors.ts";
-import { encodeFrame, type Frame } from "../../../src/common/frame.ts";
-import type { Scheduler } from "../../../src/common/ports.ts";
-import type { RaftEvent } from "../../../src/raft/index.ts";
-import { EntryRepair } from "../../../src/runtime/replica/entry-repair.ts";
-import type { Leadership } from "../../../src/runtime/replica/leadership.ts";
-import { encodeMembers } from "../../../src/statemachine/members.ts";
-import type { FaultyEntry } from "../../../src/storage/types.ts";
-import type { FetchAnswer } from "../../../src/transport/peer-transport.ts";
-import { testReplicaContext } from "../../support/node-context.ts";
-import { until } from "../../support/until.ts";
+import { LogIndex, Offset, Term } from "../../../../src/common/brand.ts";
+import { LogError } from "../../../../src/common/errors.ts";
+import { encodeFrame, type Frame } from "../../../../src/common/frame.ts";
+import type { Scheduler } from "../../../../src/common/ports.ts";
+import type { RaftEvent } from "../../../../src/raft/index.ts";
+import { EntryRepair } from "../../../../src/runtime/replica/repair/entry-repair.ts";
+import type { Leadership } from "../../../../src/runtime/replica/leadership.ts";
+import { encodeMembers } from "../../../../src/statemachine/members.ts";
+import type { FaultyEntry } from "../../../../src/storage/types.ts";
+import type { FetchAnswer } from "../../../../src/transport/peer-transport.ts";
+import { testReplicaContext } from "../../../support/node-context.ts";
+import { until } from "../../../support/until.ts";
 
 const IMMEDIATE: Scheduler = {
   after: (_delayMs, run) => {

@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { LogIndex, Offset } from "../../../../src/common/brand.ts";
-import { CompactedRepair } from "../../../../src/runtime/replica/snapshots/compacted-repair.ts";
-import { FileRepair } from "../../../../src/runtime/replica/snapshots/file-repair.ts";
+import { CompactedRepair } from "../../../../src/runtime/replica/repair/compacted-repair.ts";
+import { FileRepair } from "../../../../src/runtime/replica/repair/file-repair.ts";
 import { SimDisk } from "../../../../src/sim/disk/index.ts";
 import { encodeManifest, NOT_COMPACTED } from "../../../../src/storage/compaction/manifest.ts";
 import type { CompactedCorruption } from "../../../../src/storage/compaction/types.ts";
@@ -10,7 +10,7 @@ import type { Checkpoint, CheckpointStatus } from "../../../../src/storage/types
 import type { FileWanted } from "../../../../src/transport/peer-transport.ts";
 import { testReplicaContext } from "../../../support/node-context.ts";
 import { turns } from "../../../support/until.ts";
-import { someCheckpoint } from "./some-checkpoint.ts";
+import { someCheckpoint } from "../snapshots/some-checkpoint.ts";
 
 const CORRUPTION = { file: "0-9.compacted", position: 8, what: "a frame" };
 const MANIFEST = { ...NOT_COMPACTED, index: LogIndex(9), nextOffset: Offset(90) };

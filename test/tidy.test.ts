@@ -43,8 +43,9 @@ function expectOne(faults: readonly Fault[], sentence: string): void {
 describe("imports", () => {
   it("follow the table of layers", () => expectNone(layerFaults(src)));
 
-  it.each(["folders", "files"] as const)("make no cycle between %s", (parts) =>
-    expectNone(importCycles(src, parts)),
+  it.each(["folders", "files", "the subfolders of the replica"] as const)(
+    "make no cycle between %s",
+    (parts) => expectNone(importCycles(src, parts)),
   );
 
   it("make no cycle between the files of the labs", () => {
@@ -112,6 +113,18 @@ describe("imports", () => {
     expectNone(importCycles(within, "folders"));
     const files = "src/raft/a.ts -> src/raft/b.ts -> src/raft/a.ts";
     expectOne(importCycles(within, "files"), `src/raft/a.ts:1 import cycle ${files}`);
+  });
+
+  it("are caught when two subfolders of the replica import each other", () => {
+    const [holds, queues] = ["src/runtime/replica/holds", "src/runtime/replica/queues"];
+    const planted = [
+      file(`${holds}/a.ts`, 'import { b } from "../queues/b.ts";'),
+      file(`${queues}/c.ts`, 'import type { D } from "../holds/d.ts";'),
+    ];
+    expectOne(
+      importCycles(planted, "the subfolders of the replica"),
+      `${holds}:1 import cycle ${holds} -> ${queues} -> ${holds}`,
+    );
   });
 });
 

@@ -3,21 +3,29 @@ import { importsOf } from "./imports.ts";
 import { folderOf } from "./layers.ts";
 import type { SourceFile } from "./source-file.ts";
 
-/** An import cycle consists either of folders or of files. */
+/** Returns the part that a file belongs to, or undefined if the file does not count. */
+type PartOf = (path: string) => string | undefined;
+
+/**
+ * What an import cycle may consist of. The files directly in `replica/` belong to no subfolder,
+ * because they either connect the subfolders or serve all of them.
+ */
 const PARTS = {
   folders: (path: string) => `src/${folderOf(path)}`,
   files: (path: string) => path,
-} as const;
+  "the subfolders of the replica": (path: string) =>
+    /^src\/runtime\/replica\/[^/]+(?=\/)/.exec(path)?.[0],
+} as const satisfies Record<string, PartOf>;
 
 function importGraph(
   files: readonly SourceFile[],
-  partOf: (path: string) => string,
+  partOf: PartOf,
 ): ReadonlyMap<string, ReadonlySet<string>> {
   const graph = new Map<string, Set<string>>();
   for (const { from, target } of files.flatMap(importsOf)) {
     if (target === undefined) continue;
     const [source, sink] = [partOf(from), partOf(target)];
-    if (source === sink) continue;
+    if (source === undefined || sink === undefined || source === sink) continue;
     const sinks = graph.get(source) ?? new Set();
     graph.set(source, sinks.add(sink));
   }

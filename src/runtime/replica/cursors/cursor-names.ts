@@ -9,7 +9,6 @@ import {
   MAX_NAME_BYTES,
   type OpenedCursor,
 } from "../../../statemachine/cursors.ts";
-import type { StoredText } from "../../../statemachine/kafka-generations.ts";
 import { requireFeature } from "../features.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
@@ -29,44 +28,6 @@ export function nextOpening(
     throw new LogError("BACKPRESSURE", "names were opened too often in this log");
   const epoch = lastEpoch + 1;
   return { id: known?.id ?? FIRST_NAMED_ID + epoch, epoch };
-}
-
-/** Returns a text of the name with this hash as the log stores it. */
-export function storedText(
-  { encryption, random, state }: ReplicaContext,
-  text: string,
-  hash: string,
-): StoredText {
-  const keyId = state.encryptionKeys.at(-1)?.keyId;
-  if (keyId === undefined || encryption === undefined) return { encrypted: false, text };
-  return { encrypted: true, text: encryption.sealName(keyId, random, text, hash) };
-}
-
-/** Returns a stored text, or undefined if this node lacks the key to decrypt it. */
-export function plainText(
-  { encryption }: ReplicaContext,
-  { encrypted, text }: StoredText,
-  hash: string,
-): string | undefined {
-  return encrypted ? encryption?.openName(text, hash) : text;
-}
-
-/** Returns the name as the log stores it. It is encrypted if the records are encrypted. */
-export function storedName(
-  context: ReplicaContext,
-  name: string,
-  hash: string,
-): Pick<OpenedCursor, "encrypted" | "name"> {
-  const { encrypted, text } = storedText(context, name, hash);
-  return { name: text, encrypted };
-}
-
-/** Returns the name of a cursor, or undefined if this node lacks the key to decrypt it. */
-export function plainName(
-  context: ReplicaContext,
-  { encrypted, hash, name }: Cursor,
-): string | undefined {
-  return plainText(context, { encrypted, text: name }, hash);
 }
 
 /** Refuses a seek that retention has overtaken, because the group could not read from there. */

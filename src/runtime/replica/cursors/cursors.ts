@@ -30,14 +30,8 @@ import type {
   GroupPlace,
   ReaderOf,
 } from "./cursors-api.ts";
-import {
-  checkKept,
-  checkName,
-  hashOf,
-  nextOpening,
-  plainName,
-  storedName,
-} from "./cursor-names.ts";
+import { plainName, storedName } from "../stored-texts.ts";
+import { checkKept, checkName, hashOf, nextOpening } from "./cursor-names.ts";
 import { GroupCoordinator } from "./group-coordinator.ts";
 import { KafkaGroups } from "./kafka-groups.ts";
 import { UnreadTimes } from "./unread-times.ts";

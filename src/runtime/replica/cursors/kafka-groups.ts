@@ -14,16 +14,8 @@ import { endOfGeneration, type StoredText } from "../../../statemachine/kafka-ge
 import type { ProposalQueue } from "../appends/proposals.ts";
 import { needsHold, type StoredConsumers, type WantedHold } from "../holds/stored-consumers.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import {
-  checkKept,
-  checkName,
-  hashOf,
-  nextOpening,
-  plainName,
-  plainText,
-  storedName,
-  storedText,
-} from "./cursor-names.ts";
+import { plainName, plainText, storedName, storedText } from "../stored-texts.ts";
+import { checkKept, checkName, hashOf, nextOpening } from "./cursor-names.ts";
 import type {
   CommitOptions,
   CommitRefusal,

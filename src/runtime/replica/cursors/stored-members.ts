@@ -6,7 +6,7 @@ import {
   type GenerationControl,
 } from "../../../statemachine/kafka-generations.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { plainText, storedText } from "./cursor-names.ts";
+import { plainText, storedText } from "../stored-texts.ts";
 import type { Roster } from "./kafka-groups-api.ts";
 
 /** The stored members of one group, and of all. Others join again after an election. */

@@ -9,11 +9,10 @@ import type { Hold, HoldControl } from "../../../statemachine/holds.ts";
 import type { LogState } from "../../../statemachine/log-state.ts";
 import type { Queue } from "../../../statemachine/queues.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
-import { plainName } from "../cursors/cursor-names.ts";
 import { requireFeature } from "../features.ts";
-import { QueueTexts } from "../queues/queue-texts.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
 import type { ReplicaContext } from "../replica-context.ts";
+import { plainName, QueueTexts } from "../stored-texts.ts";
 import { isDeleted } from "./consumer-watch.ts";
 import type { Consumer, Neighbour } from "./consumers.ts";
 

@@ -16,7 +16,7 @@ import { SpaceWait } from "./space-wait.ts";
 import { WorkerPool } from "./worker-pool.ts";
 import { JobRecords } from "./job-records.ts";
 import { deletedQueue } from "./queue-errors.ts";
-import { QueueTexts } from "./queue-texts.ts";
+import { QueueTexts } from "../stored-texts.ts";
 import type { Outcome, QueueCommand, SourceReader } from "./queues-api.ts";
 import { planRound } from "./round.ts";
 

@@ -5,7 +5,7 @@ import { type JobKey, NO_KEY, UNKNOWN_KEY } from "../../../statemachine/open-job
 import type { StoredText } from "../../../statemachine/queue-controls.ts";
 import type { Queue } from "../../../statemachine/queues.ts";
 import type { LogRecord } from "../../../wire/messages/log-messages.ts";
-import type { QueueTexts } from "./queue-texts.ts";
+import type { QueueTexts } from "../stored-texts.ts";
 
 /** Operators see this much of a key. */
 const SHOWN_BYTES = 100;

@@ -17,7 +17,7 @@ import type { ReplicaContext } from "../replica-context.ts";
 import { Dealer, type DealerPorts } from "./dealer.ts";
 import { type JobSurvey, JobSurveys } from "./job-survey.ts";
 import { deletedQueue, noRoom, otherOptions, replacedQueue } from "./queue-errors.ts";
-import { QueueTexts } from "./queue-texts.ts";
+import { QueueTexts } from "../stored-texts.ts";
 import type {
   JoiningWorker,
   QueueCommand,

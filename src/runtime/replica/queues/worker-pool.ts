@@ -9,7 +9,7 @@ import { Blame } from "./blame.ts";
 import type { JobRecords } from "./job-records.ts";
 import type { JobSchedule } from "./job-schedule.ts";
 import { cutBackQueue, tooManyWorkers, trimmedQueue } from "./queue-errors.ts";
-import { QueueTexts } from "./queue-texts.ts";
+import { QueueTexts } from "../stored-texts.ts";
 import type { JoiningWorker, Outcome, WorkerPlace } from "./queues-api.ts";
 import { jobsByWorker, skipsTrimmed } from "./round.ts";
 import { earlierDeliveries, idOf, JoinedWorker } from "./joined-worker.ts";

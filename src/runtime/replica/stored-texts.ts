@@ -1,0 +1,90 @@
+// Control entries are not encrypted, but some contain texts that users chose, such as the name of a
+// group or the error of a job. An encrypted log encrypts each of these texts separately. Cursors
+// and queues store the result in different formats.
+import type { Cursor, OpenedCursor } from "../../statemachine/cursors.ts";
+import type { StoredText as CursorText } from "../../statemachine/kafka-generations.ts";
+import type { StoredText } from "../../statemachine/queue-controls.ts";
+import type { ReplicaContext } from "./replica-context.ts";
+
+const RECENT_TEXTS = 256;
+
+type Context = Pick<ReplicaContext, "encryption" | "random" | "state">;
+
+/**
+ * Returns a text that belongs to a cursor, in the form in which the log stores it.
+ * @param hash the hash of the cursor's name
+ */
+export function storedText(
+  { encryption, random, state }: Context,
+  text: string,
+  hash: string,
+): CursorText {
+  const keyId = state.encryptionKeys.at(-1)?.keyId;
+  if (keyId === undefined || encryption === undefined) return { encrypted: false, text };
+  return { encrypted: true, text: encryption.sealName(keyId, random, text, hash) };
+}
+
+/** Returns the plain form of a cursor's text, or undefined if this node lacks the key. */
+export function plainText(
+  { encryption }: Context,
+  { encrypted, text }: CursorText,
+  hash: string,
+): string | undefined {
+  return encrypted ? encryption?.openName(text, hash) : text;
+}
+
+/** Returns a cursor's name in the form in which the log stores it. */
+export function storedName(
+  context: Context,
+  name: string,
+  hash: string,
+): Pick<OpenedCursor, "encrypted" | "name"> {
+  const { encrypted, text } = storedText(context, name, hash);
+  return { name: text, encrypted };
+}
+
+/** Returns the name of a cursor, or undefined if this node lacks the key to decrypt it. */
+export function plainName(context: Context, { encrypted, hash, name }: Cursor): string | undefined {
+  return plainText(context, { encrypted, text: name }, hash);
+}
+
+/**
+ * Converts the name and the errors of one queue to the form in which the log stores them, and back.
+ */
+export class QueueTexts {
+  readonly #context: Context;
+  readonly #hash: string;
+  /** Equal errors get equal ciphertexts, so that their jobs can share them. */
+  readonly #recent = new Map<string, StoredText>();
+
+  /** @param hash the hash of the queue's name */
+  constructor(context: Context, hash: string) {
+    this.#context = context;
+    this.#hash = hash;
+  }
+
+  seal(text: string): StoredText {
+    const { encryption, random, state } = this.#context;
+    const keyId = state.encryptionKeys.at(-1)?.keyId;
+    if (keyId === undefined || encryption === undefined) return text;
+    const key = `${keyId} ${text}`;
+    const known = this.#recent.get(key);
+    if (known !== undefined) return known;
+    if (this.#recent.size >= RECENT_TEXTS) this.#recent.clear();
+    const stored = { sealed: encryption.sealName(keyId, random, text, this.#hash) };
+    this.#recent.set(key, stored);
+    return stored;
+  }
+
+  /** Whether the text was stored unencrypted, although the log is encrypted by now. */
+  isExposed(text: StoredText): boolean {
+    const { encryption, state } = this.#context;
+    return typeof text === "string" && state.encryptionKeys.length > 0 && encryption !== undefined;
+  }
+
+  /** Returns the plain form of a text, or undefined if this node lacks the key. */
+  open(text: StoredText): string | undefined {
+    if (typeof text === "string") return text;
+    return this.#context.encryption?.openName(text.sealed, this.#hash);
+  }
+}

@@ -1,4 +1,4 @@
-/** What the administrative calls about topics share: time limits, rights and outcomes. */
+/** Helpers for the requests that administer topics: time limits, access checks and results. */
 import { LogError } from "../common/errors.ts";
 import { MAX_LOGS, MAX_MEMBERS } from "../common/limits.ts";
 import { deferred } from "../common/promises.ts";
@@ -9,9 +9,9 @@ import type { AdminCall, KafkaCall, KafkaContext } from "./context.ts";
 import { type KafkaCode, kafkaCodeOf, KafkaError } from "./errors.ts";
 import { checkTopic } from "./partitions.ts";
 
-/** The longest wait for changes. It also applies to a client that asks not to wait at all. */
+/** The longest time that a request waits for its changes. A timeout of 0 also means this time. */
 const LONGEST_CHANGE_MS = 30_000;
-/** A request with more names than this cannot be meant, and would keep the node busy. */
+/** A request with more names than a cluster can have is refused, as it would keep the node busy. */
 const MAX_TOPICS_IN_REQUEST = MAX_LOGS + MAX_MEMBERS;
 
 export interface Outcome {
@@ -21,9 +21,12 @@ export interface Outcome {
 
 export const DONE: Outcome = { error: "NONE", message: null };
 
-/** Ends with the timeout of a request, or when its caller goes away. */
+/** A scope that is aborted when the request times out or its client disconnects. */
 export class RequestScope extends Scope {
-  /** All names of the request share this promise, because Node warns of many listeners. */
+  /**
+   * All topics of the request share this promise, because Node warns if a signal has many
+   * listeners.
+   */
   readonly #ended: Promise<never>;
 
   constructor({ scheduler }: KafkaContext, { session }: KafkaCall, timeoutMs: number) {
@@ -40,8 +43,8 @@ export class RequestScope extends Scope {
 }
 
 /**
- * Makes a change to a topic if the caller has the right, and logs it as on the client port.
- * @param logged the call of the client port that does the same; undefined if nothing is changed
+ * Makes a change to a topic if the caller has the right `admin`, and logs the call.
+ * @param logged the equivalent gRPC call, whose name is recorded; undefined for a dry run
  */
 export async function administer(
   context: KafkaContext,
@@ -69,7 +72,7 @@ export type LeaderCall<T> = (
   signal: AbortSignal,
 ) => Promise<T>;
 
-/** Passes a change on to the client port of the log's leader, in this node's own name. */
+/** Forwards a change to the log's leader as a gRPC call, with this node's own credentials. */
 export async function askLeader<T>(
   { service }: KafkaContext,
   log: LogApi,
@@ -85,7 +88,8 @@ export async function askLeader<T>(
   try {
     return await scope.wait(call(channel, ended.signal));
   } catch (thrown) {
-    // A stranger at the leader's address says nothing about the request, so the client may retry.
+    // If a node of another cluster answers at the leader's address, the request itself may be
+    // valid, so the client gets an error that it can retry.
     const { code, message } = LogError.from(thrown);
     throw code === "CLUSTER_MISMATCH" ? new LogError("UNAVAILABLE", message) : thrown;
   } finally {
@@ -97,12 +101,15 @@ export function votersOf(log: LogApi): readonly string[] {
   return log.status().raft?.configuration.membership.voters ?? [];
 }
 
-export function tooMany(names: readonly unknown[]): Outcome | undefined {
+export function refusalIfTooMany(names: readonly unknown[]): Outcome | undefined {
   if (names.length <= MAX_TOPICS_IN_REQUEST) return undefined;
   return { error: "POLICY_VIOLATION", message: `a cluster has at most ${MAX_LOGS} topics` };
 }
 
-/** @param elsewhere the code that makes the client ask again, perhaps at another node */
+/**
+ * Converts an exception into the error code and message of a Kafka response.
+ * @param elsewhere the code that replaces NOT_LEADER_OR_FOLLOWER, and makes the client retry
+ */
 export function outcomeOf({ node }: KafkaContext, thrown: unknown, elsewhere: KafkaCode): Outcome {
   const code = kafkaCodeOf(thrown, node.defaultLog);
   return { error: code === "NOT_LEADER_OR_FOLLOWER" ? elsewhere : code, message: textOf(thrown) };

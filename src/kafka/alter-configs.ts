@@ -12,7 +12,7 @@ import {
   type Outcome,
   RequestScope,
   textOf,
-  tooMany,
+  refusalIfTooMany,
 } from "./admin-requests.ts";
 import { knownClusterVersion } from "./cluster-version.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
@@ -63,7 +63,7 @@ async function alterAll(
     const { name, type } = resource;
     const change = () => alter(context, resource, validateOnly, scope, call);
     const logged = validateOnly ? undefined : "ChangeSettings";
-    const refusal = tooMany(resources) ?? refusalOf(resource, resources);
+    const refusal = refusalIfTooMany(resources) ?? refusalOf(resource, resources);
     return {
       type,
       name,
@@ -91,7 +91,10 @@ function refusalOf(
   return undefined;
 }
 
-/** Clients do not repeat these calls, so this node does that while the topic has no leader. */
+/**
+ * Changes the settings of one topic. Clients do not retry this request, so this node retries the
+ * change itself while the topic has no leader.
+ */
 async function alter(
   context: KafkaContext,
   { name, settings }: Resource,

@@ -7,7 +7,7 @@ interface Announced {
   readonly max: number;
 }
 
-/** The calls of a node that supports only cluster version 8, each with its newest version. */
+/** The newest version of each Kafka request that a node of cluster version 8 can serve. */
 const EARLY_VERSIONS: Readonly<Record<string, number>> = {
   ApiVersions: 2,
   Metadata: 8,
@@ -32,12 +32,16 @@ const EARLY_VERSIONS: Readonly<Record<string, number>> = {
   DescribeConfigs: 2,
 };
 
-/** Clients that ask in this version of ApiVersions, or a later one, ask each broker. */
+/**
+ * A client that sends this version of ApiVersions, or a later one, asks every broker separately
+ * which versions it supports.
+ */
 export const ASKS_EACH_BROKER = 3;
 
 /**
- * Returns the versions to tell a client. kafkajs asks one broker, and uses the answer with all. So
- * while older nodes may run, such a client learns only of the versions that those serve too.
+ * Returns the request versions to announce to a client. kafkajs asks only one broker, and applies
+ * the answer to all brokers. So while older nodes may be in the cluster, a client like kafkajs gets
+ * only the versions that the older nodes serve too.
  * @param askedIn the version of the client's ApiVersions request
  */
 export function announcedVersions(

@@ -9,8 +9,9 @@ const FRESH_MS = 500;
 /** How long a client waits for those answers. A paused member must not hold up every client. */
 const PATIENCE_MS = 100;
 /**
- * The first question to a member needs a new connection, and without its answer the list lacks a
- * broker. Clients keep the list for a while, and would miss the groups of that broker.
+ * The first status request to a member may take longer, because it must open a connection. A broker
+ * list without that member would be cached by clients, which would then miss the member's consumer
+ * groups.
  */
 const FIRST_PATIENCE_MS = 1000;
 
@@ -71,7 +72,10 @@ export class Brokers {
     return brokers;
   }
 
-  /** Whether another member leads the default log, or the silent ones are enough to elect one. */
+  /**
+   * Whether another member leads the default log, or the unreachable members are a majority that
+   * could have elected a leader.
+   */
   async mayBeLedElsewhere(): Promise<boolean> {
     await this.list();
     const others = [...this.#known.values()];

@@ -19,7 +19,9 @@ export class KafkaBudgets {
   readonly reads: Semaphore;
   readonly lookups: Semaphore;
   readonly turns: Turns;
-  /** What searches have learned about the two kinds of time in each log. */
+  /**
+   * The indexes for searches by time in each log: by the producer's time, and by the append time.
+   */
   readonly createTimes = new WeakMap<ReplicaApi, TimeIndex>();
   readonly appendTimes = new WeakMap<ReplicaApi, TimeIndex>();
 

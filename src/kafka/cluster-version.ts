@@ -1,8 +1,8 @@
 import type { NodeApi } from "../runtime/node-api.ts";
 
 /**
- * Returns the highest cluster version that this node knows of. The status alone can be behind: it
- * shows the stored version, which is written after the entry is applied.
+ * Returns the highest cluster version that this node knows of. The log's status alone can be out of
+ * date, because it shows the version on disk, which is written after the upgrade entry is applied.
  */
 export function knownClusterVersion({ defaultLog }: NodeApi): number {
   const applied = defaultLog.recoveredReplica?.maintenance.clusterVersion() ?? 0;

@@ -2,7 +2,7 @@
 import { brokerIdOf } from "../common/broker-id.ts";
 import { sleep } from "../common/scope.ts";
 import { confirmedLogs } from "../service/confirmation.ts";
-import { DONE, outcomeOf, RequestScope, tooMany } from "./admin-requests.ts";
+import { DONE, outcomeOf, RequestScope, refusalIfTooMany } from "./admin-requests.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
 import { kafkaCodeOf, KafkaError } from "./errors.ts";
 import { logOfTopic } from "./partitions.ts";
@@ -17,7 +17,7 @@ const OPENING_PAUSE_MS = 50;
 export const describeConfigs: Handler<typeof DESCRIBE_CONFIGS> = async (context, request, call) => {
   using scope = new RequestScope(context, call, LONGEST_OPENING_MS);
   const answers = request.resources.map(async ({ keys, name, type }) => {
-    const refusal = tooMany(request.resources);
+    const refusal = refusalIfTooMany(request.resources);
     if (refusal !== undefined) return { type, name, ...refusal, settings: [] };
     try {
       const all = await scope.wait(describe(context, type, name, scope.signal, call));
@@ -49,12 +49,13 @@ async function describe(
   if (type === RESOURCE.broker) return brokerSettings(context, name, call);
   if (type !== RESOURCE.topic)
     throw new KafkaError("INVALID_REQUEST", "only topics and brokers have settings in Balsa");
-  // Clients do not try this call again, and often make it right after they have created the topic.
+  // This loop waits for a new log to open. Clients often describe a topic right after creating it,
+  // and do not retry after an error.
   for (;;) {
     const log = await logOfTopic(context, name, "inspect", call).catch((thrown: unknown) => {
       if (kafkaCodeOf(thrown, context.node.defaultLog) !== "NOT_LEADER_OR_FOLLOWER") throw thrown;
     });
-    // Another node may just have acknowledged a change.
+    // A linearizable read first catches up with any change that another node has just acknowledged.
     if (log !== undefined) await confirmedLogs([log], context.scheduler);
     const settings = log?.recoveredReplica?.maintenance.settings();
     if (settings !== undefined) return describeLog(context, settings);
@@ -67,7 +68,7 @@ function brokerSettings(context: KafkaContext, name: string, call: KafkaCall): D
   const { node } = context;
   if (call.rights.length === 0)
     throw new KafkaError("CLUSTER_AUTHORIZATION_FAILED", "this call needs a right");
-  // The empty name asks for what was changed for all brokers at run time.
+  // An empty name asks for the cluster-wide settings that were changed at run time. Balsa has none.
   if (name === "") return [];
   const members = [node.nodeId, ...node.defaultLog.status().clientAddresses.keys()];
   const id = members.map(brokerIdOf).find((one) => String(one) === name);

@@ -27,7 +27,7 @@ export interface KafkaSocket {
   /** Closes the connection after what was written. */
   end(): void;
   destroy(): void;
-  /** Closes the connection so that the caller sees an error. If omitted, it is only destroyed. */
+  /** Closes the connection with a TCP reset. If this method is absent, `destroy` is used alone. */
   reset?(): void;
   /** Called for each request. */
   used(): void;
@@ -173,8 +173,8 @@ export class KafkaConnection implements KafkaSession, Holder {
   };
 
   /**
-   * Drops the requests of a caller that has left, which must cost much less than serving them. With
-   * `acks=0`, a producer may close its connection right after its last request, so those stay.
+   * Discards the queued requests of a client that has disconnected. It stops at a Produce with
+   * `acks=0`, because a producer may close its connection right after sending one.
    */
   #dropAbandoned(): void {
     const input = this.#input;

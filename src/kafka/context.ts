@@ -49,8 +49,8 @@ export interface LastRead {
   readonly logId: LogId;
   readonly from: number;
   readonly to: number;
-  /** How many fetches in a row have had no room for its records. */
-  readonly passedOver: number;
+  /** How many fetch responses in a row were too full to include this partition's records. */
+  readonly timesLeftOut: number;
 }
 
 /** What the requests of one connection share. */
@@ -59,9 +59,12 @@ export interface KafkaSession {
   readonly remote: string;
   /** Aborts when the connection has closed. */
   readonly signal: AbortSignal;
-  /** The caller's last read of each partition. Its name may pass to another log. */
+  /** The client's last read of each partition, by name. A name may later belong to another log. */
   readonly lastReads: Map<string, LastRead>;
-  /** The names of the partitions that have refused a batch which the caller may send again. */
+  /**
+   * The partitions that have refused a batch which the client may retry. A later batch for one of
+   * them must not be appended first.
+   */
   readonly refusedPartitions: Set<string>;
   /** The name that the client has given itself in its last request. */
   clientId: string;
@@ -73,7 +76,9 @@ export interface KafkaSession {
   identify(token: string | undefined): KafkaCaller;
   /** Logs an administrative call of the caller. `result` is `OK`, or the code of a LogError. */
   administered(call: AdminCall, result: string, log?: string): void;
-  /** Logs what the port has refused. The service does that for the errors in an answer. */
+  /**
+   * Logs a refusal. Handlers need not call this for errors in a response, which are logged anyway.
+   */
   refused(what: string): void;
   /** Takes no more requests, and closes the connection when the open ones are answered. */
   end(): void;

@@ -1,6 +1,7 @@
 /**
- * Kafka's controller is the leader of the default log. librdkafka keeps sending its changes of
- * topics to a former controller for minutes, and repeats none. So other nodes pass them on.
+ * Kafka's controller is the leader of the default log. librdkafka keeps sending topic changes to a
+ * former controller for minutes, and does not retry them. So the other nodes forward these changes
+ * to the controller.
  */
 import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
@@ -9,13 +10,18 @@ import { askLeader, type LeaderCall, type Outcome, type RequestScope } from "./a
 import { knownClusterVersion } from "./cluster-version.ts";
 import type { KafkaCall, KafkaContext } from "./context.ts";
 
-/** Whether another node is the controller, and knows all that this node could pass on. */
-export function passesOn({ node }: KafkaContext): boolean {
+/**
+ * Whether another node is the controller, and is new enough to understand every forwarded change.
+ */
+export function forwardsToController({ node }: KafkaContext): boolean {
   const leaderId = leaderIn(node.defaultLog.status()) ?? node.nodeId;
   return leaderId !== node.nodeId && knownClusterVersion(node) >= SINCE_VERSION.keepLastRecord;
 }
 
-/** @throws LogError NOT_LEADER if the controller's rights do not let this node make the change */
+/**
+ * Forwards a change to the controller.
+ * @throws LogError NOT_LEADER if the controller denies this node the right to make the change
+ */
 export async function askController<T>(
   context: KafkaContext,
   scope: RequestScope,
@@ -32,8 +38,11 @@ export function notController({ node }: KafkaContext): LogError {
   return new LogError("NOT_LEADER", `${node.nodeId} does not lead the default log`);
 }
 
-/** Closes the connection after `NOT_CONTROLLER`, so that librdkafka asks who the controller is. */
-export async function answerTopics<T extends Outcome>(
+/**
+ * Collects the results for all topics. If one is `NOT_CONTROLLER`, it also closes the connection,
+ * so that librdkafka looks up the controller again.
+ */
+export async function collectTopicResults<T extends Outcome>(
   { session }: KafkaCall,
   answers: readonly Promise<T>[],
 ): Promise<{ topics: T[] }> {

@@ -24,29 +24,34 @@ export interface DescribedSetting extends SourcedValue {
   readonly documentation: string | null;
 }
 
-/** How Kafka writes that a setting is not set, if it does not write -1. */
+/**
+ * The values that Kafka shows for these settings when they are unset. For all others it shows -1.
+ */
 const UNSET: Partial<Record<SettingName, string>> = {
   segmentMs: LONG_MAX,
   maxCompactionLagMs: LONG_MAX,
-  // A producer can rely on this size. A larger batch is taken only if its records are small.
+  // A batch of this size is always accepted. A larger one is accepted only if its records are
+  // small.
   maxMessageBytes: String(MAX_KAFKA_MESSAGE_BYTES),
 };
 
-/** The fixed settings of a topic that have the same name at a broker. */
-const ALSO_OF_BROKER: ReadonlySet<string> = new Set([
+/** The fixed topic settings that are also broker settings of the same name. */
+const ALSO_BROKER_SETTINGS: ReadonlySet<string> = new Set([
   "compression.type",
   "min.insync.replicas",
   "unclean.leader.election.enable",
 ]);
 
 /**
- * Describes the settings of a log in text that a new topic takes again. A log does not store which
- * settings were given, so those that differ from this node's configuration count as its own.
+ * Describes the settings of a log, with values that CreateTopics would accept. A log does not store
+ * which settings were set explicitly, so a setting counts as a topic override if it differs from
+ * this node's default.
  */
 export function describeLog({ node }: KafkaContext, settings: LogSettings): DescribedSetting[] {
   const defaults = node.catalogue.defaultSettings();
   const stored = [...SETTING_NAMES].map(([key, name]) => {
-    // Tools copy a topic's own settings to Kafka, which would refuse this one.
+    // Kafka does not know this setting. It is shown as a default, because tools copy a topic's
+    // overrides to Kafka clusters.
     if (name === "compactionKeepLastRecord")
       return {
         ...described(key, textOf(settings, name)),
@@ -60,7 +65,7 @@ export function describeLog({ node }: KafkaContext, settings: LogSettings): Desc
   return [...stored, ...describeFixed(votersOf(node.defaultLog))];
 }
 
-/** Describes the settings of a broker by which programs learn what a new topic gets. */
+/** Describes the settings of a broker, from which clients learn the defaults for new topics. */
 export function describeBroker(context: KafkaContext, id: number): DescribedSetting[] {
   const { catalogue, defaultLog } = context.node;
   const defaults = catalogue.defaultSettings();
@@ -73,7 +78,7 @@ export function describeBroker(context: KafkaContext, id: number): DescribedSett
     described("delete.topic.enable", "true"),
     described("num.partitions", String(context.topics.partitions)),
     ...[...BROKER_KEYS].map(([name, key]) => describeDefault(defaults, name, key)),
-    ...describeFixed(voters).filter(({ name }) => ALSO_OF_BROKER.has(name)),
+    ...describeFixed(voters).filter(({ name }) => ALSO_BROKER_SETTINGS.has(name)),
   ];
 }
 

@@ -9,9 +9,10 @@ import { KafkaError } from "./errors.ts";
 import { NO_TIME, type TimedOffset } from "./times.ts";
 
 /**
- * Checks that a batch with a known number has the records of the batch at `offset`, and returns its
- * place. kafkajs may give the number of a failed send to another one, whose records would be lost.
- * A first copy that is deleted or compacted cannot be compared, and passes.
+ * Checks that a batch with a repeated sequence number has the same records as the stored batch at
+ * `offset`, and returns that batch's offset and time. kafkajs may reuse the number of a failed send
+ * for other records, which would be lost as a duplicate. If the stored batch was deleted or
+ * compacted, it cannot be compared, and the check passes.
  */
 export async function checkDuplicate(
   log: LogApi,
@@ -33,7 +34,10 @@ export async function checkDuplicate(
   throw new KafkaError("OUT_OF_ORDER_SEQUENCE_NUMBER", "other records have used this number");
 }
 
-/** Times do not count: kafkajs gives each attempt new ones, and the setting may have changed. */
+/**
+ * Compares two batches without their timestamps, because kafkajs sets new ones on each retry, and
+ * the topic's timestamp type may have changed.
+ */
 function haveSameRecords(first: Uint8Array, second: Uint8Array): boolean {
   return Buffer.compare(first, second) === 0 || withoutTimes(first).equals(withoutTimes(second));
 }

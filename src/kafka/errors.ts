@@ -106,6 +106,7 @@ export function kafkaCodeOf(thrown: unknown, log: LogApi): KafkaCode {
   if (isOwnError(thrown))
     return thrown.outcome === "unknown" ? "REQUEST_TIMED_OUT" : CODE_OF[thrown.code];
   log.unexpected(thrown);
-  // Clients try again after a fault of the disk, which may pass, or move the leadership.
+  // Clients retry after KAFKA_STORAGE_ERROR. By then the disk may work again, or another node may
+  // lead.
   return thrown instanceof FatalError ? "KAFKA_STORAGE_ERROR" : "UNKNOWN_SERVER_ERROR";
 }

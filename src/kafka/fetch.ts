@@ -21,13 +21,14 @@ type Answer = ResponseOf<typeof FETCH>["topics"][number]["partitions"][number];
 /** A fetch waits at most this long, so that a lost right or leadership is soon noticed. */
 const MAX_WAIT_MS = 5000;
 /**
- * The reader of kafka-go asks with this version. It goes back to offset 1 after a batch that is
- * only a header. It takes a compressed empty batch to be cut off, and stays where it is.
+ * The Fetch version that kafka-go's reader uses. After an uncompressed empty batch, that reader
+ * jumps back to offset 1. After a compressed empty batch it keeps its position, so it gets a
+ * compressed one.
  */
 const KAFKA_GO_VERSION = 10;
 
-/** The room in one answer, which all its partitions share. */
-interface Room {
+/** The size limit and the current size of one fetch response, which all its partitions share. */
+interface ResponseSpace {
   readonly maxBytes: number;
   bytes: number;
   isFull: boolean;
@@ -41,13 +42,14 @@ export const fetch: Handler<typeof FETCH> = async (context, request, call) => {
     (asked, topic) => new PartitionFetch(context, call, topic, asked),
   );
   const all = topics.flatMap(({ partitions }) => partitions);
-  // An answer holds less than most clients allow, so they do not expect to take turns themselves.
-  all.sort((one, other) => other.passedOver - one.passedOver);
+  // The partitions that were left out most often are read first. A response is smaller than most
+  // clients allow, so clients do not expect to have to rotate their partitions.
+  all.sort((one, other) => other.timesLeftOut - one.timesLeftOut);
   const room = { maxBytes: Math.min(request.maxBytes, MAX_READ_BYTES), bytes: 0, isFull: false };
   const endMs = clock.nowMs() + Math.min(request.maxWaitMs, MAX_WAIT_MS);
   for (;;) {
-    const changed = all.filter(({ hasNews }) => hasNews);
-    // A check may wait for a majority, and such waits must not add up.
+    const changed = all.filter(({ mayHaveChanged }) => mayHaveChanged);
+    // The checks run in parallel, because each may wait for a majority.
     await Promise.all(changed.map((partition) => budgets.turns.run(() => partition.check())));
     for (const partition of changed) if (partition.isBehind) await partition.read(room);
     if (call.session.signal.aborted) return undefined;
@@ -71,10 +73,10 @@ async function untilNews(
   const stops = partitions.map((partition) => partition.watch(found));
   const cancel = scheduler.after(endMs - clock.nowMs(), giveUp);
   closed.addEventListener("abort", giveUp);
-  const hasNews = await news.promise;
+  const mayHaveChanged = await news.promise;
   closed.removeEventListener("abort", giveUp);
   for (const stop of [cancel, ...stops]) stop();
-  return hasNews;
+  return mayHaveChanged;
 }
 
 /** The reason for which a fetch stops waiting. It is shared, as each new error captures a stack. */
@@ -83,8 +85,8 @@ const WAIT_ENDED = new LogError("ABORTED", "the fetch waits no more");
 /** Collects the records that one fetch returns for one partition. */
 class PartitionFetch {
   /** Whether the log may have changed since the last check. */
-  hasNews = true;
-  readonly passedOver: number;
+  mayHaveChanged = true;
+  readonly timesLeftOut: number;
   readonly #context: KafkaContext;
   readonly #call: KafkaCall;
   readonly #topic: string;
@@ -103,7 +105,7 @@ class PartitionFetch {
     this.#call = call;
     this.#topic = topic;
     this.#name = partitionName(topic, asked.index);
-    this.passedOver = call.session.lastReads.get(this.#name)?.passedOver ?? 0;
+    this.timesLeftOut = call.session.lastReads.get(this.#name)?.timesLeftOut ?? 0;
     this.#asked = asked;
     this.#next = asked.offset as Offset;
   }
@@ -117,9 +119,9 @@ class PartitionFetch {
     return this.#error === "NONE" && this.#next !== this.#ends.highWatermark;
   }
 
-  /** Finds the log and its ends. */
+  /** Opens the partition's log, and reads its start offset and high watermark. */
   async check(): Promise<void> {
-    this.hasNews = false;
+    this.mayHaveChanged = false;
     try {
       const { reader } = (await this.#open()).log.replica();
       // The client would jump if it heard that its offset is beyond the end. A leader that was
@@ -131,8 +133,8 @@ class PartitionFetch {
     }
   }
 
-  /** Reads what is new, as far as it has room. */
-  async read(room: Room): Promise<void> {
+  /** Reads new records until the limit of this partition or of the whole response is reached. */
+  async read(room: ResponseSpace): Promise<void> {
     const { reads, turns } = this.#context.budgets;
     const [served, from, before] = [this.#served, this.#next, this.#bytes];
     const ownBytes = Math.max(1, Math.min(this.#asked.maxBytes, DEFAULT_READ_BYTES)) - before;
@@ -147,7 +149,8 @@ class PartitionFetch {
     } catch (thrown) {
       this.#fail(thrown);
     }
-    // The read goes on after a gap, because kafkajs never gets past an empty batch.
+    // If the read found only a gap in the offsets, it continues, because kafkajs never gets past an
+    // empty batch.
     if (this.#bytes === before && this.#next > from && this.isBehind) await this.read(room);
   }
 
@@ -163,7 +166,7 @@ class PartitionFetch {
     const { signal } = waiting;
     const wake = (): void => {
       if (signal.aborted) return;
-      this.hasNews = true;
+      this.mayHaveChanged = true;
       listener();
     };
     log?.recoveredReplica?.reader.waitBeyond(this.#next, { signal }).then(wake, wake);
@@ -181,14 +184,14 @@ class PartitionFetch {
     // The records that were read before an error are good. The next fetch meets the error.
     const error = this.#bytes > 0 ? "NONE" : this.#error;
     const { lastReads } = this.#call.session;
-    const passedOver = this.#bytes === 0 && this.isBehind ? this.passedOver + 1 : 0;
+    const timesLeftOut = this.#bytes === 0 && this.isBehind ? this.timesLeftOut + 1 : 0;
     if (error === "OFFSET_OUT_OF_RANGE") lastReads.delete(this.#name);
     else if (this.#served !== undefined)
       lastReads.set(this.#name, {
         logId: this.#served.log.id,
         from: offset,
         to: this.#next,
-        passedOver,
+        timesLeftOut,
       });
     const records = error === "NONE" ? this.#records() : new Uint8Array(0);
     return {
@@ -212,8 +215,10 @@ class PartitionFetch {
     return emptyBatch(this.#asked.offset, nextOffset, codec);
   }
 
-  /** Translates what was read, and keeps the batches that fit into the answer. */
-  #add(found: ReadAnswer, { log, metrics }: ServiceContext, room: Room): void {
+  /**
+   * Converts the entries that were read to Kafka batches, and adds those that fit to the response.
+   */
+  #add(found: ReadAnswer, { log, metrics }: ServiceContext, room: ResponseSpace): void {
     const stored = batchesOf(found, this.#next, usesCreateTime(log.replica()));
     // The first batch is sent even if it is too large, or its reader would never get past it.
     const [free, least] = [room.maxBytes - room.bytes, room.bytes === 0 ? 1 : 0];

@@ -12,7 +12,10 @@ import {
 export const LONG_MAX = "9223372036854775807";
 
 export interface FixedSetting {
-  /** What Balsa always does. A setting that means nothing here has no value, and is not shown. */
+  /**
+   * The value that describes what Balsa always does. It is absent if the setting has no meaning in
+   * Balsa, and the setting is then not shown.
+   */
   readonly value?: string;
   /** @throws InvalidValue if the text is malformed, or asks for something that Balsa does not do */
   readonly check: (text: string) => unknown;
@@ -24,7 +27,7 @@ const ANY_TEXT: FixedSetting = { check: () => undefined };
 const ANY_SWITCH: FixedSetting = { check: parseSwitch };
 const ANY_NUMBER = requiring((text) => /^-?\d+$/.test(text), "give a whole number");
 const NO_TIME_LIMIT = requiring(
-  // A client in JavaScript rounds the largest number.
+  // A JavaScript client sends `LONG_MAX` rounded, so any number this large means "no limit".
   (text) => Number(text) >= Number.MAX_SAFE_INTEGER,
   "Balsa refuses no record because of its time; leave it out",
 );
@@ -74,7 +77,7 @@ export function fixedSettings(voters: readonly string[]): ReadonlyMap<string, Fi
     ["remote.log.delete.on.disable", OFF],
     ["segment.index.bytes", ANY_NUMBER],
     ["segment.jitter.ms", ANY_NUMBER],
-    // True only permits the loss of records, so a log that loses none obeys it.
+    // The value true permits data loss but does not require it, so Balsa accepts both values.
     ["unclean.leader.election.enable", { ...ANY_SWITCH, value: "false" }],
   ]);
 }

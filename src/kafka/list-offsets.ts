@@ -35,7 +35,7 @@ export const listOffsets: Handler<typeof LIST_OFFSETS> = async (context, request
   }),
 });
 
-/** Answers the question about one partition. */
+/** Finds the offset that a ListOffsets request asks for in one partition. */
 class Lookup implements TimedLog {
   readonly #context: KafkaContext;
   readonly #call: KafkaCall;
@@ -59,7 +59,7 @@ class Lookup implements TimedLog {
 
   async find(time: number): Promise<TimedOffset | undefined> {
     const { reader } = this.#replica;
-    // A consumer begins at the answer, so it must not come from a leader that was replaced.
+    // A consumer starts reading at the returned offset, so a deposed leader must not answer.
     const { highWatermark, logStartOffset } = await reader.offsets("linearizable");
     if (time === LATEST) return { ...NOTHING, offset: highWatermark };
     if (time === EARLIEST) return { ...NOTHING, offset: logStartOffset };
@@ -76,7 +76,10 @@ class Lookup implements TimedLog {
     return undefined;
   }
 
-  /** Each read waits for the budgets again, so that fetches go on during a long search. */
+  /**
+   * Reads the record times from `from` on. Each read queues for the node's read limit again, so
+   * that a long search does not block fetches.
+   */
   read(from: number, maxBytes = DEFAULT_READ_BYTES): Promise<TimesRead> {
     const { reads, turns } = this.#context.budgets;
     return reads.run(async () => {

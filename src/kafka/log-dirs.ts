@@ -11,7 +11,8 @@ export const describeLogDirs: Handler<typeof DESCRIBE_LOG_DIRS> = (
   { topics: asked },
   { rights },
 ) => {
-  // On the client port, too, this right shows the node's configuration.
+  // The response shows the data directory, so it needs the same right as reading the node's
+  // configuration over gRPC.
   if (!grants(rights, "inspect", DEFAULT_LOG_NAME)) {
     const message = "this call needs the right read or inspect to the default log";
     return { error: "CLUSTER_AUTHORIZATION_FAILED", message, directories: [] };

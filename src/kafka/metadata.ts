@@ -30,7 +30,8 @@ export const metadata: Handler<typeof METADATA> = async (context, request, call)
           ? { ...logs, id: NO_TOPIC_ID, partitions: [] }
           : {
               error: "NONE",
-              // librdkafka accepts a lower number of partitions only together with another id.
+              // librdkafka accepts that a topic has fewer partitions than before only if its id has
+              // changed.
               id: logs[0] === undefined ? NO_TOPIC_ID : topicIdOf(logs[0].id),
               partitions: logs.map((log) => describePartition(node, log, brokers)),
             }),

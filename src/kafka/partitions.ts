@@ -48,7 +48,7 @@ export async function logOfPartition(
   return budgets.lookups.run(() => budgets.turns.run(lookUp));
 }
 
-/** Returns the log of partition 0, on the terms of {@link logOfPartition}. */
+/** Returns the log of a topic's partition 0, with the same checks as {@link logOfPartition}. */
 export function logOfTopic(
   context: KafkaContext,
   topic: string,

@@ -23,8 +23,8 @@ const KEEPALIVE_MS = 30_000;
 /** How long a caller may take to read the last answers, after the node has ended its half. */
 const LINGER_MS = 10_000;
 /**
- * How long a new connection may be silent. kafka-go connects long before its first request, and
- * Kafka allows the same time. A silent connection still makes way when the port is full.
+ * How long a new connection may wait before its first request. kafka-go connects long in advance,
+ * and Kafka allows the same time. When the port is full, such a connection is closed earlier.
  */
 const SILENT_MS = 600_000;
 
@@ -151,7 +151,10 @@ class CallerSocket implements KafkaSocket {
     if (!this.#socket.destroyed) this.#connection.socket.resetAndDestroy();
   }
 
-  /** A caller without rights counts as silent, so it displaces no client. */
+  /**
+   * Marks the connection as active, but only if the caller has rights. So unauthorized connections
+   * cannot push out those of real clients.
+   */
   used(): void {
     if (this.#granted !== undefined) this.#port.connections.use(this.#connection, false);
   }

@@ -18,7 +18,12 @@ import { mayBeForgotten, newProducerId } from "./producer-ids.ts";
 import type { RequestOf, ResponseOf } from "./protocol/api.ts";
 import type { INIT_PRODUCER_ID, PRODUCE } from "./protocol/data.ts";
 import { MAX_REQUEST_ELEMENTS } from "./protocol/fields.ts";
-import { isNumbered, type KafkaProducer, openBatch, type SealedBatch } from "./records/batches.ts";
+import {
+  hasProducerId,
+  type KafkaProducer,
+  openBatch,
+  type SealedBatch,
+} from "./records/batches.ts";
 import { readRecords } from "./records/records.ts";
 import { NO_TIME, type TimedOffset, usesCreateTime } from "./times.ts";
 
@@ -56,7 +61,8 @@ export const produce: Handler<typeof PRODUCE> = async (context, request, call) =
     });
   });
   if (request.acks !== 0) return { topics };
-  // This client hears of no error and repeats nothing, so even a routine one loses its records.
+  // With `acks=0` the client gets no response and never retries, so any error loses records. The
+  // node therefore logs even routine errors.
   for (const { name, partitions } of topics) {
     const lost = partitions.find(({ error }) => error !== "NONE");
     if (lost === undefined) continue;
@@ -80,9 +86,9 @@ class PartitionAppend {
   readonly #call: KafkaCall;
   readonly #topic: string;
   readonly #index: number;
-  /** Undefined if the records get the time of the log. */
+  /** The base of the producer's timestamps. Undefined if the records get the log's append time. */
   #baseTime: number | undefined;
-  /** Undefined until the batch counts among the node's unanswered appends. */
+  /** Releases the batch's share of the node's limit on unanswered appends, once it has a share. */
   #release: Release | undefined;
 
   constructor(
@@ -116,7 +122,7 @@ class PartitionAppend {
       appended = this.#append(served, payload, recordCount, stamp);
     } catch (thrown) {
       served?.metrics.refused(thrown instanceof KafkaError ? INVALID : LogError.from(thrown));
-      this.#refused(thrown, isNumbered(records));
+      this.#refused(thrown, hasProducerId(records));
       appended = Promise.reject(thrown);
     }
     placed();
@@ -127,7 +133,8 @@ class PartitionAppend {
       return { index, error: "NONE", baseOffset, logAppendTime, logStartOffset, message: null };
     } catch (thrown) {
       const code = kafkaCodeOf(thrown, served?.log ?? this.#context.node.defaultLog);
-      // After a bug the batch may be written, and only a timeout tells a client so.
+      // After an unexpected exception the batch may have been written. A timeout is the only code
+      // that tells a client that the outcome is unknown.
       const error = code === "UNKNOWN_SERVER_ERROR" ? "REQUEST_TIMED_OUT" : code;
       const message = textOf(thrown);
       return { index, error, baseOffset: -1, logAppendTime: NO_TIME, logStartOffset, message };
@@ -200,17 +207,20 @@ class PartitionAppend {
   }
 
   /**
-   * If the client may send the batch again, its later batches must not overtake it, so the next one
-   * for this partition ends the connection. Until then it serves the other partitions, and kafkajs
-   * asks on it for the new leader. With `acks=0`, its end is the only sign of an error.
-   * @param hasNumbers is true for an idempotent producer, which may continue in a new topic
+   * Handles a failed append. If the client may retry the batch, its later batches must not be
+   * appended first. So the partition is marked, and the next batch for it closes the connection.
+   * The connection stays open until then, because it serves other partitions, and kafkajs uses it
+   * to find the new leader. With `acks=0` it closes at once, as that is the only way to signal an
+   * error.
+   * @param isIdempotent true for an idempotent producer, which may retry in a topic that is created
+   *   again
    */
-  #refused(thrown: unknown, hasNumbers: boolean): void {
+  #refused(thrown: unknown, isIdempotent: boolean): void {
     const isRepeated =
       thrown instanceof LogError
         ? thrown.retryable ||
           thrown.outcome === "unknown" ||
-          (hasNumbers && thrown.code === "LOG_NOT_FOUND")
+          (isIdempotent && thrown.code === "LOG_NOT_FOUND")
         : !(thrown instanceof KafkaError);
     const { session } = this.#call;
     if (isRepeated) session.refusedPartitions.add(partitionName(this.#topic, this.#index));
@@ -240,8 +250,9 @@ interface Translated {
 const INVALID = new LogError("INVALID_ARGUMENT", "the Kafka port has refused a batch");
 
 /**
- * Returns how a frame names the producer, and opens a cursor for a producer that is new to the log.
- * @throws KafkaError UNKNOWN_PRODUCER_ID if a fresh producer does not begin with its first batch
+ * Returns the producer id, epoch and sequence number for the batch's entry. It registers a producer
+ * that is new to the log.
+ * @throws KafkaError UNKNOWN_PRODUCER_ID if a new producer does not begin at sequence 0
  */
 async function stampOf(
   context: KafkaContext,

@@ -1,11 +1,11 @@
 /**
- * A fresh producer must begin at sequence 0, or a later batch could overtake its first one. A
- * producer that a log has forgotten must be able to go on. Its id tells the two apart, because it
- * says when it was issued:
+ * A new producer must begin at sequence 0, or a later batch could overtake its first one. But a
+ * producer that a log has forgotten must be able to continue at any sequence. To tell the two
+ * apart, a producer id encodes when it was issued:
  *
  *   1 | topics deleted so far, 9 bits | quarter of an hour, 7 bits | 36 random bits
  *
- * Both counters wrap, so a producer of exactly the wrong age is taken for a fresh one.
+ * Both counters wrap, so a producer of exactly the wrong age is taken for a new one.
  */
 import { KAFKA_PRODUCER_IDLE_MS } from "../common/limits.ts";
 import { randomInteger } from "../common/ports.ts";
@@ -16,7 +16,7 @@ import type { KafkaContext } from "./context.ts";
 const FIRST_DATED_ID = 2 ** 52;
 const DELETION_COUNTS = 2 ** 9;
 const QUARTERS = 2 ** 7;
-/** A random number has only 32 certain random bits, so that part is drawn in two halves. */
+/** `random` guarantees only 32 random bits, so an id's 36 random bits are drawn in two halves. */
 const HALF = 2 ** 18;
 
 export function newProducerId({ clock, node, random }: KafkaContext): number {
@@ -26,7 +26,10 @@ export function newProducerId({ clock, node, random }: KafkaContext): number {
   return FIRST_DATED_ID + (date * HALF + half()) * HALF + half();
 }
 
-/** Whether a producer that the log does not know may have written to this topic before. */
+/**
+ * Whether a producer that is unknown to the log may have written to this topic before: the log may
+ * have evicted the producer, or the topic may have been created again.
+ */
 export async function mayBeForgotten(
   context: KafkaContext,
   topic: string,
@@ -34,7 +37,8 @@ export async function mayBeForgotten(
   producerId: number,
 ): Promise<boolean> {
   if (seemsForgotten(context, topic, log, producerId)) return true;
-  // After a start, this node may lead the new topic before it has applied the deletion again.
+  // After a restart, this node may lead the new topic before it has applied the old topic's
+  // deletion again. So it catches up with the list of logs, and checks once more.
   await context.node.catalogue.list("linearizable");
   return seemsForgotten(context, topic, log, producerId);
 }
@@ -56,7 +60,10 @@ function seemsForgotten(
   return deletions.since(topic) < deletedSinceIssue;
 }
 
-/** No log replaces a producer within the quarter of an hour in which its id was issued. */
+/**
+ * Returns the number of the current quarter of an hour, for a producer id. No log evicts a producer
+ * within the quarter in which its id was issued.
+ */
 function quarterOf(wallMs: number): number {
   return Math.floor(wallMs / KAFKA_PRODUCER_IDLE_MS) % QUARTERS;
 }

@@ -1,7 +1,7 @@
-// Many clients hide why a broker refuses them, so the node's output says it.
+// Builds the log lines for refused requests, because many Kafka clients do not show the reason.
 import type { KafkaCode } from "./errors.ts";
 
-/** With these codes the protocol steers a client that does nothing wrong. */
+/** These codes are part of normal operation, such as finding the leader, and are not logged. */
 const ROUTINE: ReadonlySet<string> = new Set<KafkaCode>([
   "NONE",
   "LEADER_NOT_AVAILABLE",
@@ -13,13 +13,19 @@ const ROUTINE: ReadonlySet<string> = new Set<KafkaCode>([
   "REBALANCE_IN_PROGRESS",
 ]);
 
-/** An election is routine too, but its code also stands for a full disk or a missing port. */
+/**
+ * An error with this message is not logged either. Its code alone cannot identify an election,
+ * because a full disk or a missing Kafka port has the same code.
+ */
 export const DURING_ELECTION = "the default log has no leader";
 
 const MAX_ID_LENGTH = 100;
 const MAX_REFUSAL_LENGTH = 500;
 
-/** Describes the first `error` in an answer, with its `message` and the nearest `name`. */
+/**
+ * Searches a response for the first `error` that is not routine, and describes it with its
+ * `message` and the `name` of the enclosing topic or resource.
+ */
 export function refusalIn(part: unknown, outerName?: unknown): string | undefined {
   if (typeof part !== "object" || part === null || part instanceof Uint8Array) return undefined;
   const { error, message, name = outerName } = part as Record<string, unknown>;
@@ -34,7 +40,10 @@ export function refusalIn(part: unknown, outerName?: unknown): string | undefine
   return undefined;
 }
 
-/** The line has no port number, so that a client that connects again causes the same line. */
+/**
+ * Formats the log line for a refusal. It omits the client's port number, so that a client that
+ * reconnects produces the same line, which is then suppressed as a repeat.
+ */
 export function refusalLine(host: string, clientId: string, what: string): string {
   const client = `${JSON.stringify(clientId.slice(0, MAX_ID_LENGTH))} at ${host}`;
   const line = `Kafka client ${client}: refused ${what.slice(0, MAX_REFUSAL_LENGTH)}`;

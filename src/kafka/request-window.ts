@@ -1,13 +1,13 @@
 import type { Clock } from "../common/ports.ts";
 
-/** Kafka's idempotent producers keep five requests in flight, and these never have to wait. */
-const LEAST = 8;
-/** A request that takes longer has waited behind too many others. */
-const PROMPT_MS = 300;
+/** The smallest window. It exceeds the five requests that an idempotent producer has in flight. */
+const MIN_WINDOW = 8;
+/** The window grows when a request is answered within this time, and shrinks otherwise. */
+const TARGET_LATENCY_MS = 300;
 
 /**
- * Decides how many requests of one connection may be open. An append that has begun cannot be
- * dropped when its caller gives up, so the node begins only as many as it answers promptly.
+ * Limits how many requests of one connection are served at once. An append that has begun cannot be
+ * cancelled when its client gives up, so the limit adapts to how many the node answers quickly.
  */
 export class RequestWindow {
   size: number;
@@ -18,14 +18,14 @@ export class RequestWindow {
   constructor(clock: Clock, most: number) {
     this.#clock = clock;
     this.#most = most;
-    this.size = this.#least = Math.min(LEAST, most);
+    this.size = this.#least = Math.min(MIN_WINDOW, most);
   }
 
-  /** Called when a request begins. The result is to be called when it is answered. */
+  /** Called when a request begins. Returns a function to call when the request is answered. */
   begin(): () => void {
     const sinceMs = this.#clock.nowMs();
     return () => {
-      const step = this.#clock.nowMs() - sinceMs <= PROMPT_MS ? 1 : -1;
+      const step = this.#clock.nowMs() - sinceMs <= TARGET_LATENCY_MS ? 1 : -1;
       this.size = Math.max(this.#least, Math.min(this.#most, this.size + step));
     };
   }

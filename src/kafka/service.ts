@@ -12,7 +12,7 @@ import { KafkaError } from "./errors.ts";
 import { fetch } from "./fetch.ts";
 import { deleteGroups, describeGroups, listGroups } from "./groups/administration.ts";
 import { Coordination } from "./groups/coordination.ts";
-import { replacingTopics } from "./groups/logs-meant.ts";
+import { forgettingDeletedTopics } from "./groups/logs-meant.ts";
 import {
   findCoordinator,
   heartbeat,
@@ -47,7 +47,7 @@ import { DELETE_RECORDS, DESCRIBE_LOG_DIRS } from "./protocol/space.ts";
 import { CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS } from "./protocol/topics.ts";
 import { refusalIn } from "./refusals.ts";
 import { logIn, saslAuthenticate, saslHandshake } from "./sasl.ts";
-import { sendsAway } from "./topic-lookup.ts";
+import { closeIfCutOff } from "./topic-lookup.ts";
 import { createPartitions, createTopics, deleteTopics } from "./topics.ts";
 
 /** The memory that is counted for each element, whose handler makes objects and promises. */
@@ -63,8 +63,9 @@ function route<A extends Api>(api: A, handler: Handler<A>): Route {
 }
 
 const apiVersions: Handler<typeof API_VERSIONS> = async (context, _request, call) => {
-  if (call.version < ASKS_EACH_BROKER && (await sendsAway(context, call))) {
-    // kafkajs tries its next address only if the network fails during this call.
+  if (call.version < ASKS_EACH_BROKER && (await closeIfCutOff(context, call))) {
+    // The connection is reset, because kafkajs tries its next broker only if this request fails
+    // with a network error.
     call.session.reset();
     return undefined;
   }
@@ -92,9 +93,9 @@ export const ROUTES: readonly Route[] = [
   route(LIST_GROUPS, listGroups),
   route(DESCRIBE_GROUPS, describeGroups),
   route(DELETE_GROUPS, deleteGroups),
-  route(CREATE_TOPICS, replacingTopics(createTopics)),
+  route(CREATE_TOPICS, forgettingDeletedTopics(createTopics)),
   route(CREATE_PARTITIONS, createPartitions),
-  route(DELETE_TOPICS, replacingTopics(deleteTopics)),
+  route(DELETE_TOPICS, forgettingDeletedTopics(deleteTopics)),
   route(DESCRIBE_CONFIGS, describeConfigs),
   route(ALTER_CONFIGS, alterConfigs),
   route(INCREMENTAL_ALTER_CONFIGS, incrementalAlterConfigs),

@@ -4,7 +4,10 @@ import { NO_TIME, type TimedOffset } from "./times.ts";
 export const MAX_TIME_RANGES = 512;
 const FIRST_RANGE_BYTES = 1 << 20;
 
-/** The records of one read, reduced to those whose time is higher than all before them in it. */
+/**
+ * The result of one read. `peaks` has each record whose timestamp is higher than those of all
+ * earlier records in the read.
+ */
 export interface TimesRead {
   readonly peaks: readonly TimedOffset[];
   readonly next: number;
@@ -27,12 +30,12 @@ interface Range {
 }
 
 /**
- * Finds records by times that are in no order. It remembers the highest time in each range of
- * offsets that a search has read, so that later searches skip most ranges. Compaction and retention
- * only remove records, so such a time remains an upper bound wherever the records move.
+ * Finds records by timestamp in a log whose timestamps are not sorted. It remembers the highest
+ * timestamp in each range of offsets that a search has read, so that later searches skip most
+ * ranges. Compaction and retention only remove records, so that timestamp remains an upper bound.
  */
 export class TimeIndex {
-  /** They are sorted, and cover the log from its start without a gap. */
+  /** The ranges are sorted by offset, and cover a prefix of the log without gaps. */
   #ranges: Range[] = [];
   #rangeBytes = FIRST_RANGE_BYTES;
 
@@ -58,7 +61,7 @@ export class TimeIndex {
   async highest(log: TimedLog): Promise<TimedOffset | undefined> {
     await this.firstAt(log, Infinity);
     let time = NO_TIME;
-    // The record that gave a range its time may be gone.
+    // The ranges are read again, because the record with a range's highest time may be deleted.
     for (const range of this.#ranges.toSorted((one, other) => other.highest - one.highest))
       for (let from = Math.max(range.from, log.start); from < range.to && time < range.highest; ) {
         const { peaks, next } = await log.read(from);

@@ -1,8 +1,8 @@
 /**
  * Finds the partitions of the topics that Metadata asks for, and creates topics on first use. A
- * producer that sees too few partitions sends keys to the wrong ones. So this node tells their
- * number only after a majority has confirmed its catalogue. If none does, it closes the connection,
- * because clients keep asking a broker for as long as it answers.
+ * producer that sees too few partitions sends keys to the wrong ones. So this node reports
+ * partitions only after a linearizable read of the list of logs. If that read fails, the node
+ * closes the connection, because clients stay with a broker for as long as it answers.
  */
 import { DoublingDelay } from "../common/doubling-delay.ts";
 import { DEFAULT_LOG, type LogRef } from "../common/log-id.ts";
@@ -14,7 +14,10 @@ import { type Outcome, outcomeOf, RequestScope } from "./admin-requests.ts";
 import type { KafkaCall, KafkaContext } from "./context.ts";
 import { checkTopic } from "./partitions.ts";
 
-/** A lookup outlasts an election, because some clients give up at the first error. */
+/**
+ * A lookup waits this long, enough for an election, because some clients give up at the first
+ * error.
+ */
 const PATIENCE_MS = 1500;
 const FIRST_PAUSE_MS = 5;
 const LAST_PAUSE_MS = 100;
@@ -28,8 +31,9 @@ export type FoundTopic = readonly LogRef[] | Outcome;
 type Topics = ReadonlyMap<string, readonly LogRef[]>;
 
 /**
+ * Returns the partitions of each topic, or the error for that topic.
  * @param asked null for all topics to which the caller has a right
- * @returns undefined if the caller was sent away, and must get no answer
+ * @returns undefined if the connection is being closed so that the client tries another node
  */
 export async function lookUpTopics(
   context: KafkaContext,
@@ -41,17 +45,22 @@ export async function lookUpTopics(
   const lookup = new TopicLookup(context, call, scope);
   const found = await (asked === null ? lookup.all() : lookup.named(asked, allowsCreation));
   if (!knowsLeader(context)) await lookup.confirmOnce();
-  if (await lookup.sendsAway()) return undefined;
-  await lookup.untilBegun([...found.values()].flatMap((one) => ("error" in one ? [] : one)));
+  if (await lookup.closeIfCutOff()) return undefined;
+  await lookup.waitForFirstCommits(
+    [...found.values()].flatMap((one) => ("error" in one ? [] : one)),
+  );
   return found;
 }
 
-/** Closes the connection if other nodes may serve the caller better. Returns whether it did. */
-export async function sendsAway(context: KafkaContext, call: KafkaCall): Promise<boolean> {
+/**
+ * Closes the connection if this node cannot reach a majority but other nodes may, so that the
+ * client tries another node. Returns whether it closed the connection.
+ */
+export async function closeIfCutOff(context: KafkaContext, call: KafkaCall): Promise<boolean> {
   using scope = new RequestScope(context, call, PATIENCE_MS);
   const lookup = new TopicLookup(context, call, scope);
   await lookup.confirmOnce();
-  return await lookup.sendsAway();
+  return await lookup.closeIfCutOff();
 }
 
 export function knowsLeader({ node }: KafkaContext): boolean {
@@ -63,7 +72,7 @@ class TopicLookup {
   readonly #call: KafkaCall;
   readonly #scope: RequestScope;
   readonly #delay = new DoublingDelay(FIRST_PAUSE_MS, LAST_PAUSE_MS);
-  /** Undefined until the lookup has needed a majority. */
+  /** Whether a majority has confirmed the list of logs. Undefined until the first attempt. */
   #isConfirmed: boolean | undefined;
 
   constructor(context: KafkaContext, call: KafkaCall, scope: RequestScope) {
@@ -100,8 +109,11 @@ class TopicLookup {
     if (this.#isConfirmed === undefined) await this.#confirmed();
   }
 
-  /** Closes the connection if this node has failed where others may succeed. */
-  async sendsAway(): Promise<boolean> {
+  /**
+   * Closes the connection if this node could not confirm the list of logs, and another node may be
+   * able to. Returns whether it closed the connection.
+   */
+  async closeIfCutOff(): Promise<boolean> {
     const { session } = this.#call;
     if (this.#isConfirmed !== false || session.signal.aborted) return false;
     if (!(await this.#context.brokers.mayBeLedElsewhere())) return false;
@@ -111,7 +123,7 @@ class TopicLookup {
   }
 
   /** Waits for new logs to commit their first entry, so that a client can use them at once. */
-  async untilBegun(logs: readonly LogRef[]): Promise<void> {
+  async waitForFirstCommits(logs: readonly LogRef[]): Promise<void> {
     for (const { id } of logs)
       while (!this.#scope.signal.aborted) {
         const { closed, raft } = this.#context.node.find(id)?.status() ?? {};
@@ -132,7 +144,10 @@ class TopicLookup {
     return logs ?? NOT_KNOWN_YET;
   }
 
-  /** An error is costly, and a request may cause a thousand, so each check takes its turn. */
+  /**
+   * Checks a topic's name and the caller's right. Creating an error is slow, and one request may
+   * cause a thousand, so the checks are spread over turns of the event loop.
+   */
   #refusal(name: string, need: "admin" | "any"): Promise<Outcome | undefined> {
     return this.#context.budgets.turns
       .run(() => checkTopic(name, need, this.#call))
@@ -142,7 +157,9 @@ class TopicLookup {
       );
   }
 
-  /** Returns the named topics, or undefined if no majority confirms them in time. */
+  /**
+   * Returns all topics except the default log, or undefined if no majority confirms them in time.
+   */
   async #confirmed(): Promise<Topics | undefined> {
     const { budgets, node } = this.#context;
     while (!this.#scope.signal.aborted) {

@@ -31,13 +31,13 @@ import { OPERATION } from "./protocol/configs.ts";
 export interface TopicSetting {
   readonly name: string;
   readonly value: string | null;
-  /** By default, the value is set. */
+  /** One of `OPERATION`. The default is `set`. */
   readonly operation?: number;
 }
 
 type Changes = { -readonly [Name in SettingName]?: LogSettings[Name] };
 
-/** The settings of a log that Kafka has too, each with the name of its default at a broker. */
+/** Maps each log setting that Kafka also has to the broker setting that holds its default. */
 export const BROKER_KEYS: ReadonlyMap<SettingName, string> = new Map([
   ["segmentBytes", "log.segment.bytes"],
   ["segmentMs", "log.roll.ms"],
@@ -54,11 +54,14 @@ export const BROKER_KEYS: ReadonlyMap<SettingName, string> = new Map([
   ["maxMessageBytes", "message.max.bytes"],
 ]);
 
-/** An answer repeats only this much of an unknown key. */
+/** An error message quotes at most this many characters of a setting's name. */
 const MAX_SHOWN_KEY = 100;
 
-/** Release 0.2.0 took only this `max.message.bytes`, and meant Balsa's own limits by it. */
-const OWN_LIMITS = 4_194_304;
+/**
+ * This value of `max.message.bytes` means "no limit beyond Balsa's own", because release 0.2.0
+ * accepted only this value, with that meaning.
+ */
+const LEGACY_NO_LIMIT_BYTES = 4_194_304;
 
 type Fit = (value: number) => number | undefined;
 
@@ -71,7 +74,7 @@ const unlimitedAbove =
   (value) =>
     value > max ? undefined : Math.max(value, 1);
 
-/** Brings a number into the range of its setting. */
+/** For each numeric setting, a function that maps Kafka's wider range into the range of a log. */
 const FITS: Partial<Record<SettingName, Fit>> = {
   segmentBytes: atMost(MAX_SEGMENT_BYTES),
   segmentMs: unlimitedAbove(MAX_SETTING_MS),
@@ -92,11 +95,13 @@ export function logSettingsOf(given: readonly TopicSetting[], node: NodeApi): Pa
   const defaults = topicDefaults(node);
   const version = knownClusterVersion(node);
   const changes: Changes = { ...kafkaTopicChanges(version), ...changesOf(given, defaults, node) };
-  // A topic without the setting shows this value, so a copy of its settings must be accepted.
+  // An older cluster cannot store this setting. Its topics show this value as the default, so a
+  // client that copies a topic's settings must be able to send it.
   const isOld = version < SINCE_VERSION.topicSettings;
   if (isOld && changes.maxMessageBytes === MAX_KAFKA_MESSAGE_BYTES)
     changes.maxMessageBytes = undefined;
-  // Programs make compacted topics by themselves, and know nothing of the nodes' configuration.
+  // A compacted topic overrides two node defaults that conflict with compaction, because Kafka
+  // programs create such topics without knowing Balsa's settings.
   const isCompacted = compacts({ ...defaults, ...changes });
   return { ...(isCompacted && { keyIndex: false, remoteStorageEnable: false }), ...changes };
 }
@@ -105,7 +110,7 @@ function topicDefaults(node: NodeApi): LogSettings {
   return { ...node.catalogue.defaultSettings(), ...kafkaTopicChanges(knownClusterVersion(node)) };
 }
 
-/** Resets the settings that are not given. Those that Kafka's programs cannot know stay. */
+/** Adds a reset for each setting that is not given, except the settings that only Balsa has. */
 export function withOthersReset(given: readonly TopicSetting[]): readonly TopicSetting[] {
   const others = [...SETTING_NAMES].filter(
     ([key, name]) => BROKER_KEYS.has(name) && !given.some((one) => one.name === key),
@@ -153,7 +158,7 @@ function unknownSetting(key: string, fixedKeys: readonly string[]): InvalidValue
   return new InvalidValue(`Balsa has no such setting; ${advice}`);
 }
 
-/** Returns the text of a setting after an operation that does not reset it. */
+/** Returns a setting's new value, as text, after a set, append or subtract operation. */
 function textAfter(
   { name, operation = OPERATION.set, value }: TopicSetting,
   current: LogSettings,
@@ -167,7 +172,7 @@ function textAfter(
 }
 
 function valueOf(name: SettingName, text: string): LogSettings[SettingName] {
-  if (name === "maxMessageBytes" && Number(text) === OWN_LIMITS) return undefined;
+  if (name === "maxMessageBytes" && Number(text) === LEGACY_NO_LIMIT_BYTES) return undefined;
   const fit = FITS[name];
   if (fit !== undefined && /^\d+$/.test(text.trim())) return fit(Number(text));
   // Java writes a small ratio as 1.0E-4.
@@ -180,7 +185,10 @@ function valueOf(name: SettingName, text: string): LogSettings[SettingName] {
   return settingValueOf(name, text);
 }
 
-/** Resolves the combinations that Kafka takes and a log does not. No limit becomes stricter. */
+/**
+ * Returns the further changes that turn a combination of settings which only Kafka allows into one
+ * that a log accepts. No limit becomes stricter.
+ */
 function impliedBy(settings: LogSettings, clusterVersion: number): Changes {
   const { maxCompactionLagMs, minCompactionLagMs, retentionBytes = Infinity } = settings;
   const implied: Changes = {};

@@ -14,11 +14,16 @@ import {
   outcomeOf,
   RequestScope,
   textOf,
-  tooMany,
+  refusalIfTooMany,
   votersOf,
 } from "./admin-requests.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
-import { answerTopics, askController, notController, passesOn } from "./controller.ts";
+import {
+  collectTopicResults,
+  askController,
+  notController,
+  forwardsToController,
+} from "./controller.ts";
 import { describeLog } from "./described-settings.ts";
 import { type KafkaCode, kafkaCodeOf, KafkaError } from "./errors.ts";
 import type { RequestOf, ResponseOf } from "./protocol/api.ts";
@@ -60,10 +65,11 @@ export const createTopics: Handler<typeof CREATE_TOPICS> = async (context, reque
     };
     const logged = validateOnly ? undefined : "CreateLog";
     const outcome =
-      tooMany(topics) ?? (await administer(context, topic.name, logged, call, scope, change));
+      refusalIfTooMany(topics) ??
+      (await administer(context, topic.name, logged, call, scope, change));
     return { name: topic.name, ...outcome, ...created };
   });
-  return await answerTopics(call, answers);
+  return await collectTopicResults(call, answers);
 };
 
 async function create(
@@ -75,12 +81,12 @@ async function create(
 ): Promise<Created> {
   const { node } = context;
   const { name } = topic;
-  const isPassedOn = !validateOnly && passesOn(context);
-  const voters = await presentVoters(context, isPassedOn);
+  const isForwarded = !validateOnly && forwardsToController(context);
+  const voters = await currentVoters(context, isForwarded);
   const shape = { partitions: partitionsAskedFor(topic, voters) ?? context.topics.partitions };
   const changes = logSettingsOf(topic.settings, node);
   const wanted = { name, changes, ...shape };
-  const { id, settings } = isPassedOn
+  const { id, settings } = isForwarded
     ? await createAtController(context, wanted, scope)
     : await createHere(context, wanted, validateOnly, scope);
   return {
@@ -110,7 +116,8 @@ async function createHere(
 ): Promise<NewLog> {
   const { node, service } = context;
   const noRoom = refusedAs(context, "POLICY_VIOLATION");
-  // A check without the settings tells a full cluster from settings that do not fit.
+  // The first check omits the settings, so that a full cluster and invalid settings get different
+  // error codes.
   const [, settings] = await Promise.all([
     node.catalogue.check(name, {}, shape).catch(noRoom),
     node.catalogue.check(name, changes, shape).catch(refusedAs(context, "INVALID_CONFIG")),
@@ -136,18 +143,24 @@ async function createAtController(
   return { id: topicIdOf(id), settings: { ...catalogue.defaultSettings(), ...changes } };
 }
 
-/** @throws LogError NOT_LEADER if this node neither is the controller nor passes the change on */
-async function presentVoters(
+/**
+ * Returns the current voters of the default log.
+ * @throws LogError NOT_LEADER if this node is not the controller and does not forward the change
+ */
+async function currentVoters(
   context: KafkaContext,
-  isPassedOn: boolean,
+  isForwarded: boolean,
 ): Promise<readonly string[]> {
   const { catalogue, defaultLog } = context.node;
-  if (isPassedOn) await catalogue.list("linearizable");
+  if (isForwarded) await catalogue.list("linearizable");
   else if (!defaultLog.replica().proposals.open) throw notController(context);
   return votersOf(defaultLog);
 }
 
-/** Returns a handler that gives this code to an invalid argument, and passes other errors on. */
+/**
+ * Returns a catch handler that rethrows an invalid argument with `code`, and other errors
+ * unchanged.
+ */
 function refusedAs({ node }: KafkaContext, code: KafkaCode): (thrown: unknown) => never {
   return (thrown) => {
     if (kafkaCodeOf(thrown, node.defaultLog) !== "INVALID_REQUEST") throw thrown;
@@ -155,7 +168,10 @@ function refusedAs({ node }: KafkaContext, code: KafkaCode): (thrown: unknown) =
   };
 }
 
-/** Checks the shape of a new topic. Returns undefined if the client leaves the number open. */
+/**
+ * Validates a new topic's partitions and replicas, and returns the number of partitions. Returns
+ * undefined if the client asks for the default number.
+ */
 function partitionsAskedFor(
   { assignments, partitions, replicationFactor }: NewTopic,
   voters: readonly string[],
@@ -186,7 +202,7 @@ function partitionsAskedFor(
   return partitions === ANY ? undefined : partitions;
 }
 
-/** A log is on all voters, so it has at least the replicas that a valid assignment asks for. */
+/** Validates replica assignments. They have no other effect, because every log is on all voters. */
 function checkBrokers(
   assignments: NonNullable<LargerTopic["assignments"]>,
   voters: readonly string[],
@@ -220,10 +236,11 @@ export const createPartitions: Handler<typeof CREATE_PARTITIONS> = async (
     const change = () => extend(context, topic, validateOnly, scope, call);
     const logged = validateOnly ? undefined : "AddPartitions";
     const outcome =
-      tooMany(topics) ?? (await administer(context, topic.name, logged, call, scope, change));
+      refusalIfTooMany(topics) ??
+      (await administer(context, topic.name, logged, call, scope, change));
     return { name: topic.name, ...outcome };
   });
-  return await answerTopics(call, answers);
+  return await collectTopicResults(call, answers);
 };
 
 async function extend(
@@ -233,8 +250,8 @@ async function extend(
   scope: RequestScope,
   call: KafkaCall,
 ): Promise<void> {
-  const isPassedOn = !onlyChecks && passesOn(context);
-  const voters = await presentVoters(context, isPassedOn);
+  const isForwarded = !onlyChecks && forwardsToController(context);
+  const voters = await currentVoters(context, isForwarded);
   const logs = await confirmedPartitions(context, name);
   const added = partitions - logs.length;
   // Some clients send an empty list where they mean null.
@@ -243,7 +260,7 @@ async function extend(
   checkBrokers(assignments ?? [], voters);
   const { id } = logs[0];
   try {
-    if (isPassedOn)
+    if (isForwarded)
       await askController(context, scope, (channel, signal) =>
         channel.unary("AddPartitions", { id, partitions, token: "" }, signal, true),
       );
@@ -251,7 +268,7 @@ async function extend(
       await extendLog(context.service.context, id, { partitions, onlyChecks }, scope.signal, call);
   } catch (thrown) {
     // Another request may have added the partitions, which a follower may not have applied yet.
-    const isRefused = isPassedOn && LogError.from(thrown).code === "INVALID_ARGUMENT";
+    const isRefused = isForwarded && LogError.from(thrown).code === "INVALID_ARGUMENT";
     const { catalogue } = context.node;
     const listed = await (isRefused
       ? catalogue.list("linearizable")
@@ -278,7 +295,7 @@ export const deleteTopics: Handler<typeof DELETE_TOPICS> = async (context, reque
   const remove = async (name: string, known?: LogId) => {
     const change = async () => {
       const id = known ?? (await confirmedPartitions(context, name))[0].id;
-      if (passesOn(context))
+      if (forwardsToController(context))
         await askController(context, scope, (channel, signal) =>
           channel.unary("DeleteLog", { id }, signal, true),
         );
@@ -295,12 +312,12 @@ export const deleteTopics: Handler<typeof DELETE_TOPICS> = async (context, reque
         );
   const answers = topics.map(async (topic) => ({
     ...topic,
-    ...(tooMany(topics) ?? (await answer(topic))),
+    ...(refusalIfTooMany(topics) ?? (await answer(topic))),
   }));
-  return await answerTopics(call, answers);
+  return await collectTopicResults(call, answers);
 };
 
-/** A caller without a right to the topic does not learn its name. */
+/** Finds a topic's log by the topic id. To a caller without a right to it, the topic is unknown. */
 async function logWithTopicId(
   { node }: KafkaContext,
   { id, name }: DeletedTopic,

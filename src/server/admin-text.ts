@@ -1,13 +1,13 @@
 import { hostOf } from "../common/address.ts";
 
-/** What each call that needs the right `admin` asks for. */
+/** The words that describe each administrative call in the node's log output. */
 const REQUESTS: ReadonlyMap<string, string> = new Map([
   ["ChangeSettings", "change the settings"],
   ["Trim", "trim the log"],
   ["TriggerSnapshot", "take a snapshot"],
   ["Roll", "begin a new segment"],
   ["Upgrade", "raise the cluster version"],
-  // The line does not say whether the call was a dry run.
+  // This text covers both cases, because the log line does not say whether the call was a dry run.
   ["ChangeMember", "check or make a change of the members"],
   ["TransferLeadership", "hand over the leadership"],
   ["PreferLeaders", "set the preferred leaders"],

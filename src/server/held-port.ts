@@ -8,7 +8,8 @@ export interface HeldPort extends Disposable {
 }
 
 export async function holdFreePort(host: string): Promise<HeldPort> {
-  // A client that comes too early tries again, as it does when nothing listens.
+  // Connections are closed at once, so a client that comes too early retries as if nothing
+  // listened.
   const server = createServer((socket) => socket.destroy()).on("error", () => undefined);
   await once(server.listen(0, host), "listening");
   const { port } = server.address() as AddressInfo;

@@ -46,7 +46,7 @@ const ROUTINE_EVENTS: ReadonlySet<string | undefined> = new Set([
   "members.changed",
 ]);
 
-/** Of the offers of a snapshot that a follower does not take up, one in this many is shown. */
+/** While a follower does not accept a snapshot, only one in this many failed attempts is shown. */
 const OFFERS_PER_LINE = 100;
 
 /** Whether the node begins to take appends as the leader of the default log. */
@@ -57,7 +57,7 @@ export function isLeaderReady({ event, log }: LogLine): boolean {
 /** Returns the line in words, or `undefined` if it is only for the JSON log. */
 export function describeLine(line: LogLine): string | undefined {
   if (line.log !== undefined && ROUTINE_EVENTS.has(line.event)) return undefined;
-  if (isEarlyOffer(line)) return undefined;
+  if (isRepeatedSnapshotAttempt(line)) return undefined;
   const own = adminText(line) ?? deletionsText(line);
   const words = own === undefined ? wordsOf(line) : aboutLog(line, own);
   // A line that was read from a file may have a message of any type.
@@ -75,16 +75,20 @@ function aboutLog({ logId, log = logId }: LogLine, words: string): string | unde
 }
 
 /**
- * A leader offers its snapshot many times a second while the follower starts. A terminal shows the
- * first offer, and a failure only if it lasts.
+ * Whether the line is about a repeated attempt to send a snapshot, and should be hidden. A leader
+ * retries many times a second while a follower starts, so the terminal shows only the first attempt
+ * and an occasional failure.
  */
-function isEarlyOffer({ event, unanswered }: LogLine): boolean {
+function isRepeatedSnapshotAttempt({ event, unanswered }: LogLine): boolean {
   if (typeof unanswered !== "number" || unanswered === 0) return false;
   if (event === "snapshot.refused") return unanswered % OFFERS_PER_LINE !== 0;
   return event === "snapshot.sending";
 }
 
-/** Sums up the segments that were deleted together. The text is empty for all but the last. */
+/**
+ * Returns one summary for segments that were deleted together. The summary replaces the last
+ * segment's line, and the other segments' lines become empty.
+ */
 function deletionsText(line: LogLine): string | undefined {
   const { event, lastIndex, ordinal, segments, totalBytes, why } = line;
   if (event !== "segment.deleted" || typeof segments !== "number" || segments < 2) return undefined;

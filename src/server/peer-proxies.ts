@@ -2,13 +2,16 @@ import { readFile } from "node:fs/promises";
 import type { NodeId } from "../common/brand.ts";
 import type { PeerRoute } from "../transport/grpc-connection.ts";
 
-/** A supervisor that can cut links sets this variable to the path of a JSON list of its proxies. */
+/**
+ * The supervisor of a local cluster can cut links by routing them through proxies. It sets this
+ * environment variable to the path of a JSON file that lists the proxies.
+ */
 export const PROXIES_VARIABLE = "BALSA_SUPERVISOR_PROXIES";
 
 export interface PeerProxy {
   readonly from: NodeId;
   readonly to: NodeId;
-  /** The address on which `to` listens. A node that is joining knows only this. */
+  /** The address on which the node `to` listens. A joining node knows its peers only by address. */
   readonly peer: string;
   readonly proxy: string;
 }
@@ -28,7 +31,7 @@ export async function supervisedRoute(self: NodeId): Promise<PeerRoute | undefin
       return found?.proxy ?? address;
     },
     async refresh() {
-      // The last list stays valid, so that a deleted file does not end a partition.
+      // If the file cannot be read, the last list stays, so that a cut link does not come back.
       own = await read().catch(() => own);
     },
   };

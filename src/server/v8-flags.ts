@@ -38,14 +38,15 @@ const MANY_LOGS = 16;
 const LARGE_YOUNG_BYTES = 8 << 20;
 const CHECK_EVERY_MS = 1000;
 
-/** Keeps the sizes of the heap's generations fitted to what the node holds. */
+/** Tunes V8's garbage collector to the number of logs and queue workers on this node. */
 export function fitHeap(countLogs: () => number, hasWorkers: () => boolean): void {
   const [fitsYoung, fitsOld] = [!isGiven(YOUNG_GENERATION), !isGiven(HEAP_GROWTH)];
   const fitsMarking = !isGiven(MARKING);
   const fit = (): void => {
     const hasManyLogs = countLogs() >= MANY_LOGS;
-    // Marking a large heap at once stops a node with a CPU limit for longer than an election
-    // timeout. The flag stays on, because V8 may be in the middle of such a marking.
+    // With many logs the heap is large. Marking it in one pause would stop a node with a CPU limit
+    // for longer than an election timeout. Incremental marking is never turned off again, because
+    // V8 may be in the middle of it.
     if (fitsMarking && hasManyLogs) setFlagsFromString("--incremental-marking");
     const percent = hasManyLogs ? GROWTH_PERCENT.manyLogs : GROWTH_PERCENT.fewLogs;
     if (fitsOld) setFlagsFromString(`--heap-growing-percent=${percent}`);
@@ -56,9 +57,9 @@ export function fitHeap(countLogs: () => number, hasWorkers: () => boolean): voi
 }
 
 /**
- * Lets the young generation grow while the node has many logs or workers. What a log keeps from one
- * append to the next, or a queue from one deal to the next, would survive a small young generation.
- * That makes collections slow, and fills the old generation with garbage.
+ * Lets the young generation grow while the node has many logs or workers. In a small one, the
+ * objects that live from one append or job assignment to the next would survive collections. That
+ * makes collections slow, and fills the old generation with garbage.
  */
 function fitYoungGeneration(isLarge: boolean): void {
   const wantedBytes = isLarge ? LARGE_YOUNG_BYTES : 0;
@@ -67,13 +68,16 @@ function fitYoungGeneration(isLarge: boolean): void {
 }
 
 const OPTIMIZER = /\bopt\b|turbofan|jitless/;
-/** Logs may lack their first leader for long, and the other logs must not stay slow meanwhile. */
+/**
+ * The optimizer resumes after this time, even if some logs are still waiting for their first
+ * leader.
+ */
 const MAX_UNOPTIMIZED_MS = 10_000;
 let optimizeAgain: NodeJS.Timeout | undefined;
 
 /**
- * Keeps V8 from optimizing more code while many logs start. That code runs just often enough to be
- * optimized, which takes a tenth of the processor time, and then most of it is not needed again.
+ * Pauses V8's optimizing compiler while many logs start. Their startup code runs just often enough
+ * to be optimized, which takes a tenth of the processor time, and most of it never runs again.
  */
 export function pauseOptimizer(isPaused: boolean): void {
   if (isGiven(OPTIMIZER)) return;

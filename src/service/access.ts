@@ -168,7 +168,7 @@ export interface AdminAction {
   readonly call: string;
   /** The id of the named log that the call concerns. */
   readonly logId?: string;
-  /** The name of that log, if this node has it. */
+  /** The name of the log with `logId`, if this node has that log. */
   readonly log?: string;
   /** `OK`, or an error code. */
   readonly result: string;
@@ -201,7 +201,7 @@ export class AccessControl implements PortGuard {
    * @param log the name of the log, for a call that gives a name instead of an id
    */
   refusal(call: GuardedCall, log = DEFAULT_LOG_NAME): LogError | undefined {
-    if (this.#isPassedOn(call)) return undefined;
+    if (this.#isForwardedChange(call)) return undefined;
     const { rights, fault } = this.#identify(call);
     const named = NAMED_NEEDS.get(call.path);
     if (named !== undefined && rights.length > 0) return this.#refusalForLog(call, rights, named);
@@ -247,7 +247,10 @@ export class AccessControl implements PortGuard {
     return nameOf(call) === "Work" && call.headers[RIGHTS_KEY] !== this.rightsOf(call).join(" ");
   }
 
-  /** @param log the name of the log, for a call that gives a name instead of an id */
+  /**
+   * Logs a finished call if it needed the right `admin`.
+   * @param log the name of the log, for a call that gives a name instead of an id
+   */
   ended(call: GuardedCall, result: string, log?: string): void {
     const { path, connection } = call;
     if (NEEDS.get(path) !== "admin") return;
@@ -266,10 +269,11 @@ export class AccessControl implements PortGuard {
   }
 
   /**
-   * Whether a member passes on a change of settings, for which it has checked the rights of its
-   * Kafka client. A node that was removed keeps its certificate, and must not do that.
+   * Whether the call is a settings change that a member node forwards for a Kafka client, whose
+   * rights that node has checked. Membership is checked because a removed node keeps its
+   * certificate.
    */
-  #isPassedOn(call: GuardedCall): boolean {
+  #isForwardedChange(call: GuardedCall): boolean {
     const name = call.connection.caller?.name;
     if (name?.kind !== "node" || nameOf(call) !== "ChangeSettings") return false;
     const membership = this.node?.defaultLog.status().raft?.configuration.membership;

@@ -20,8 +20,8 @@ import { changeTopicSettings, requestedChanges, toWireSettings } from "./setting
 import type * as admin from "../wire/messages/admin-messages.ts";
 
 /**
- * Returns undefined until the log is recovered.
- * @throws LogError if this node has closed the log, which must not look like an empty one
+ * Returns the log's maintenance interface, or undefined until the log is recovered.
+ * @throws LogError if this node has closed the log, so that the log does not appear to be empty
  */
 function maintenanceOf(log: LogApi): MaintenanceApi | undefined {
   return (log.status().closed === undefined ? log.recoveredReplica : log.replica())?.maintenance;
@@ -74,7 +74,8 @@ export async function transferLeadership(
   // must not wait for that, because this node's disk may hang.
   if (to !== "" && !voters.includes(to)) await log.replica().reader.offsets("linearizable");
   const { ready, role } = log.status().raft ?? {};
-  // The transfer would fail for good, although it works a moment later.
+  // A leader that is not ready yet would refuse the transfer with a final error, so the client gets
+  // one that it can retry.
   if (role === "leader" && ready === false)
     throw new LogError("UNAVAILABLE", "the leader is not ready yet", { hint: "try again" });
   return log.replica().transfer.request(to === "" ? undefined : to);

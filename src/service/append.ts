@@ -94,8 +94,8 @@ export function appendStream(context: ServiceContext, pending: PendingAppends, c
   new AppendStream(context, pending, call).start();
 }
 
-/** This many appends of a stream, or this many bytes, cost the node about as much as a call. */
-const LIKE_A_CALL = { appends: 8, bytes: 32 << 10 };
+/** For the call queue, this many streamed appends or this many bytes count as one call. */
+const WORK_PER_CALL = { appends: 8, bytes: 32 << 10 };
 
 interface Opened extends OpenProducer {
   readonly term: Term;
@@ -124,7 +124,9 @@ class AppendStream {
   #opened: Opened | undefined;
   readonly #pending: PendingAppends;
   readonly #share: PendingShare = { bytes: 0 };
-  /** The appends that wait for a turn of the event loop, the oldest last. */
+  /**
+   * The appends that wait for their turn in the call queue. The oldest is at the end of the array.
+   */
   #untaken: StreamedAppend[] = [];
   readonly #turn: QueuedCall = { kind: AppendStream, begin: () => this.#take() };
   /** The reason why the stream accepts no more appends. Undefined while it accepts them. */
@@ -186,19 +188,22 @@ class AppendStream {
     else this.#awaitTurn();
   }
 
-  /** Passes appends on, as long as this turn has room. One message may hold seconds of work. */
+  /**
+   * Proposes waiting appends until the call queue's allowance for this turn of the event loop is
+   * used up. One message may hold seconds of work.
+   */
   #take(): void {
     const { queue } = this.#context;
     try {
       do {
         let bytes = 0;
-        for (let taken = 0; taken < LIKE_A_CALL.appends && bytes < LIKE_A_CALL.bytes; taken++) {
+        for (let taken = 0; taken < WORK_PER_CALL.appends && bytes < WORK_PER_CALL.bytes; taken++) {
           const append = this.#untaken.pop();
           if (append === undefined) break;
           bytes += append.batch.length;
           this.#append(append);
         }
-        queue.charge(Math.floor(bytes / LIKE_A_CALL.bytes));
+        queue.charge(Math.floor(bytes / WORK_PER_CALL.bytes));
       } while (this.#untaken.length > 0 && queue.mayBegin());
     } catch (thrown) {
       this.#break(thrown);
@@ -329,11 +334,13 @@ class AppendStream {
     this.#pauseOrResume();
   }
 
-  /** Decides whether the stream is read. It is called whenever one of the reasons may change. */
+  /**
+   * Pauses or resumes reading from the stream. It is called whenever a reason to pause may change.
+   */
   readonly #pauseOrResume = (): void => {
     if (this.#ended) return;
     const pending = this.#pending;
-    // The stream may have no answer of its own left that would wake it.
+    // The stream asks to be woken, as it may have no pending append whose answer would resume it.
     if (pending.full) pending.whenRoom(this.#pauseOrResume);
     const lacksRoom = pending.full || pending.isUsedUp(this.#share);
     const mustPause = lacksRoom || this.#writesBlocked || this.#untaken.length > 0;

@@ -114,7 +114,7 @@ type StreamKind = (typeof STREAM_KINDS)[number];
  * long-lived signal would keep the memory of every call.)
  */
 export class OpenCalls {
-  /** Called whenever a call begins to need a leader. */
+  /** Called whenever {@link needLeader} marks a call. */
   onLeaderNeeded: (() => void) | undefined;
   readonly #controllers = new Map<AbortSignal, AbortController>();
   readonly #streams = new Map<AbortSignal, StreamKind>();

@@ -2,12 +2,15 @@ import { LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
 import { LEADERLESS_PATIENCE_MS, type ServiceContext } from "./context.ts";
 
-/** A follower that gets committed entries this late is worse for a tail than any other node. */
+/**
+ * A follower that lags behind the leader's commits by more than this time ends its linearizable
+ * tails.
+ */
 const MAX_TAIL_LAG_MS = 2000;
 
 /**
- * Ends the calls that need a leader when this node does not get what the others commit. Without
- * that, a tail would wait in silence although another node could serve it.
+ * Ends linearizable tails when this node has no leader or lags behind the leader, so that their
+ * clients move to another node. Otherwise a tail would wait here without records or an error.
  */
 export class FollowerWatch {
   readonly #context: ServiceContext;
@@ -16,8 +19,11 @@ export class FollowerWatch {
   #cancelCheck: Cancel | undefined;
   /** Whether this node has lost its leader since the previous check. */
   #hasLostLeader = false;
-  /** The term at the previous check, if the node had lost its leader before that one, too. */
-  #unsteadyTerm: number | undefined;
+  /**
+   * The term at the previous check, if the node had lost its leader in the interval before that
+   * check.
+   */
+  #termOfLeaderLoss: number | undefined;
 
   constructor(context: ServiceContext) {
     this.#context = context;
@@ -58,7 +64,7 @@ export class FollowerWatch {
       this.#cancelCheck = undefined;
       this.#check();
       if (calls.isLeaderNeeded) this.#checkLater();
-      else this.#unsteadyTerm = undefined;
+      else this.#termOfLeaderLoss = undefined;
     });
   }
 
@@ -69,10 +75,11 @@ export class FollowerWatch {
     const term = this.#hasLostLeader ? log.status().raft?.currentTerm : undefined;
     if (healthy && lagMs > MAX_TAIL_LAG_MS)
       this.#endCalls("UNAVAILABLE", `is behind the leader: ${behind}`);
-    // Behind a clogged link, even the news of commits is old. The others keep their leader.
-    else if (term !== undefined && term === this.#unsteadyTerm)
+    // The node has lost its leader in two intervals in a row without a new term, so its own link is
+    // probably congested. `lagMs` misses this case, because the commit index arrives late too.
+    else if (term !== undefined && term === this.#termOfLeaderLoss)
       this.#endCalls("NO_QUORUM", "has no contact with a leader, or keeps losing it");
-    this.#unsteadyTerm = term;
+    this.#termOfLeaderLoss = term;
   }
 
   #endCalls(code: "NO_QUORUM" | "UNAVAILABLE", what: string): void {

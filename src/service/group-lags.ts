@@ -1,6 +1,9 @@
 import type { LogApi, NodeApi } from "../runtime/node-api.ts";
 
-/** Finds the ages that lists and metrics show for the groups of these logs. Never rejects. */
+/**
+ * Measures the lag in time of each consumer group in these logs, for lists and metrics. Never
+ * rejects.
+ */
 export async function measureLags(node: NodeApi, logs = node.logs()): Promise<void> {
   const measured = logs.map(async (log) => {
     const readerOf = (source = log.id) => node.of(source).replica().reader;
@@ -9,7 +12,10 @@ export async function measureLags(node: NodeApi, logs = node.logs()): Promise<vo
   await Promise.all(measured);
 }
 
-/** Finds the same for the queues of a log. Never rejects. */
+/**
+ * Refreshes what the queues of a log know about their source logs, for lists and metrics. Never
+ * rejects.
+ */
 export async function surveySources(node: NodeApi, log: LogApi): Promise<void> {
   await log.recoveredReplica?.queues.surveySources((id = log.id) => {
     const source = node.of(id);
@@ -18,7 +24,7 @@ export async function surveySources(node: NodeApi, log: LogApi): Promise<void> {
   });
 }
 
-/** Finds all ages that the metrics of a node show. Never rejects. */
+/** Refreshes the lags of all groups and queues, before the metrics are read. Never rejects. */
 export async function measureForMetrics(node: NodeApi): Promise<void> {
   await Promise.all([measureLags(node), ...node.logs().map((log) => surveySources(node, log))]);
 }

@@ -197,8 +197,8 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
 }
 
 /**
- * Returns the error with which a call ends, and reports it if it is unexpected. It adds the log's
- * name, because clients in other languages show errors unchanged.
+ * Returns the error with which a call ends, and logs it if it is unexpected. The error gets the
+ * log's name here, because clients in other languages show errors unchanged.
  */
 function failure({ log }: ServiceContext, thrown: unknown): unknown {
   log.unexpected(thrown);

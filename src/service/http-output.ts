@@ -75,7 +75,10 @@ export class RecordOutput {
     await once(this.#response, "drain", { signal: this.#signal });
   }
 
-  /** Ends an event stream with the id of its position, if its last event has another one. */
+  /**
+   * Sends the stream's position as a last event id, if the stream has skipped records since its
+   * last event.
+   */
   writePosition(): void {
     if (this.#scheduler !== undefined && this.#passed !== undefined)
       this.#response.write(this.#heartbeat());

@@ -11,12 +11,12 @@ import { type ReadFrom, readFromIn, type ReadUntil } from "../wire/read-from.ts"
 export interface Query {
   /** `newest` is the newest record of `key`. */
   readonly from: ReadFrom | "newest";
-  /** The time of the parameter `from`. It also holds for a stream that continues after an event. */
+  /** The time in the parameter `from`, if it has one. It also applies to a resumed event stream. */
   readonly startMs: number | undefined;
   readonly to: ReadUntil | undefined;
-  /** Whether the read continues after an event. */
+  /** Whether the client resumes an event stream after the last event that it has received. */
   readonly isResumed: boolean;
-  /** Says how a time was understood that depends on this node's time zone. */
+  /** A warning for the client if `from` or `to` was interpreted in this node's time zone. */
   readonly warning: string | undefined;
   readonly key: Buffer | undefined;
   readonly limit: number;

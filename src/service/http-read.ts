@@ -50,9 +50,11 @@ class HttpRead {
   readonly #output: RecordOutput;
   /** The offset before which the read ends, as far as that is known. */
   #end = Number.POSITIVE_INFINITY;
-  /** The time of `to`, as long as more records before it may come. */
+  /** The time in the parameter `to`, until it has been resolved to a final offset. */
   #endMs: number | undefined;
-  /** The time of `from`, until a record of that time has arrived. */
+  /**
+   * The time in the parameter `from`. It is cleared when the first record at or after it is found.
+   */
   #startMs: number | undefined;
   #position = 0;
   /** The number of records that `limit` still allows. */
@@ -89,11 +91,11 @@ class HttpRead {
       );
     if (!this.#follows) this.#end = Math.min(this.#end, start.highWatermark);
     this.#position = start.from;
-    // An `EventSource` reconnects after every stream, until it gets this status.
+    // A browser's `EventSource` reconnects whenever a stream ends. Status 204 tells it to stop.
     if (this.#follows && isResumed && start.from >= this.#end)
       return void this.#response.writeHead(204, SAFE_HEADERS).end();
     while (this.#follows && this.#endMs !== undefined) {
-      // No record may arrive to end the stream.
+      // A timer ends the stream at the time `to`, because no later record may arrive to end it.
       const waitMs = endWaitMs(this.#endMs, clock.wallMs());
       using untilEnd = new Scope().follow(this.#signal).limit(scheduler, waitMs);
       try {
@@ -147,7 +149,9 @@ class HttpRead {
     return records.slice(first).filter(({ offset }) => offset < this.#end);
   }
 
-  /** Resolves `to` as far as that is possible now, and returns the ends of the log. */
+  /**
+   * Converts `to` into an end offset if that is already known, and returns the log's start and end.
+   */
   async #findEnd(): Promise<{ readonly logStartOffset: number; readonly highWatermark: number }> {
     const { consistency, to } = this.#query;
     const { reader } = this.#context.log.replica();
@@ -192,7 +196,10 @@ class HttpRead {
   }
 }
 
-/** The record is not read again with the tail, because compaction may remove it meanwhile. */
+/**
+ * Starts a read with the newest record of a key. That record is sent from this lookup and not read
+ * again, because compaction may remove it in between.
+ */
 async function startAtNewest(
   context: ServiceContext,
   key: Uint8Array,

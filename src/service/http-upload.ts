@@ -117,7 +117,7 @@ export class Upload {
       if (lineNumber > 1) throw tooLarge(message);
       const ofArray = `${OBJECTS_PARAMETER} stores each object of an array, however long; or `;
       const mayBeArray = this.#json !== undefined || beginsArrayOfObjects(beginning);
-      throw mayBeJoined(tooLarge(message, mayBeArray ? ofArray : ""));
+      throw withJoinedLinesHint(tooLarge(message, mayBeArray ? ofArray : ""));
     };
     this.#splitter = query.objects ? new ObjectSplitter() : new LineSplitter(maxBytes, refuse);
   }
@@ -199,7 +199,9 @@ export class Upload {
     try {
       this.#take(body);
     } catch (thrown) {
-      throw thrown instanceof LogError && body.includes("}{") ? mayBeJoined(thrown) : thrown;
+      throw thrown instanceof LogError && body.includes("}{")
+        ? withJoinedLinesHint(thrown)
+        : thrown;
     }
   }
 
@@ -289,7 +291,7 @@ function runAtIn(headers: IncomingHttpHeaders, nowMs: number): number | undefine
   return timeMs;
 }
 
-function mayBeJoined(error: LogError): LogError {
+function withJoinedLinesHint(error: LogError): LogError {
   return copyError(error, { hint: `${JOINED_LINES}; otherwise, ${error.hint}` });
 }
 

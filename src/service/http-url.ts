@@ -1,4 +1,4 @@
-// This file finds the log that the URL of a request for records means.
+// Finds the log that a records URL names.
 import { DEFAULT_LOG_NAME, isDefaultLog } from "../common/log-id.ts";
 import {
   namesOnePartition,
@@ -11,7 +11,10 @@ import { countPartitions } from "./logs.ts";
 
 const RECORDS_PATH = /^(?:\/logs\/([^/?]*))?\/records(?:\?|$)/;
 
-/** Most libraries encode the `@` of a partition. No other character of a name needs that. */
+/**
+ * Returns the log name as the URL spells it. Only `%40` is decoded: most libraries encode the `@`
+ * before a partition number, and no other character of a name needs encoding.
+ */
 function nameInUrl(url = ""): string | undefined {
   const found = RECORDS_PATH.exec(url);
   return found === null ? undefined : (found[1]?.replace("%40", "@") ?? DEFAULT_LOG_NAME);
@@ -23,7 +26,10 @@ export function logOfUrl(url: string | undefined): string | undefined {
   return name && storedName(name);
 }
 
-/** Returns a warning if the URL names a topic, of which the request uses only partition 0. */
+/**
+ * Returns a warning if the URL names a topic with several partitions, because the request uses only
+ * partition 0.
+ */
 export async function otherPartitions(
   { log, node }: ServiceContext,
   url: string | undefined,

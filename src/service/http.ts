@@ -37,8 +37,8 @@ export interface HttpService {
 }
 
 /**
- * The connections that the system keeps until the node accepts them. Each is a request, and to
- * refuse one costs almost as much as to serve it. In a longer queue, all callers would give up.
+ * The backlog of the listening socket. Each waiting connection carries a request, and refusing one
+ * costs almost as much as serving it. With a longer backlog, all clients would time out.
  */
 const MAX_WAITING_CONNECTIONS = 64;
 
@@ -118,19 +118,22 @@ export async function startHttp(
   };
 }
 
-/** A request waits for the arrival of at most this many others. */
+/** A request is delayed until at most this many further connections have been accepted. */
 const MAX_AWAITED_ARRIVALS = 16;
 
 /**
- * Lets waiting connections in before a request is served. Node.js accepts only one connection in
- * each turn of the event loop. If each turn also served a request, no two appends would share a
- * sync, and probes would wait behind all of them.
+ * Delays a request until the waiting connections have been accepted. Node.js accepts only one
+ * connection in each turn of the event loop. If each turn also served a request, no two appends
+ * would share a sync, and health probes would wait behind all the appends.
  */
 class Arrivals {
   count = 0;
   #settled: Promise<void> | undefined;
 
-  /** Resolves after a turn without a new connection. */
+  /**
+   * Resolves after a turn of the event loop without a new connection, or after
+   * `MAX_AWAITED_ARRIVALS`.
+   */
   settled(): Promise<void> {
     return (this.#settled ??= this.#watch());
   }

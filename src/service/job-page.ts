@@ -37,7 +37,10 @@ function filterOf(status: QueueStatus, name: string | undefined): (job: OpenJob)
   });
 }
 
-/** @param isDetailed whether to include the job's key and error */
+/**
+ * Converts an open job to its wire form.
+ * @param isDetailed whether to include the job's key and error
+ */
 function jobOf(
   job: OpenJob,
   status: QueueStatus,

@@ -1,4 +1,5 @@
-// Tails that select keys sleep while other keys are written (docs/internals/wire.md).
+// A tail is a streaming read that follows a log. This file lets a tail that filters by key sleep
+// while only other keys are written (docs/internals/wire.md).
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { type Frame, payloadOf } from "../common/frame.ts";
@@ -26,13 +27,16 @@ interface Range {
   to: Offset;
 }
 
-/** The bytes whose keys are looked up in one step. */
+/** The dispatcher reads at most about this many bytes of the log in one step. */
 const READ_BYTES = 1 << 20;
 
-/** The reason for which a dispatcher stops. It is shared, as each new error captures a stack. */
+/**
+ * The abort reason when a dispatcher has no tails left. One error is reused, as each new one
+ * captures a stack.
+ */
 const NO_TAILS = new LogError("ABORTED", "no tail selects keys any more");
 
-/** Keeps a dispatcher for each log of a node that has tails which select keys. */
+/** Keeps one dispatcher for each log that has tails with a key filter. */
 export class KeyDispatchers {
   readonly #running = new Map<ReadApi, KeyDispatcher>();
   readonly #pacer: PositionPacer;
@@ -41,7 +45,9 @@ export class KeyDispatchers {
     this.#pacer = new PositionPacer(scheduler);
   }
 
-  /** Subscribes a tail to the commits that concern it, until the result is disposed of. */
+  /**
+   * Subscribes a tail to the commits that match its keys, until the subscription is disposed of.
+   */
   subscribe(log: Dispatched, interest: Interest, signal: AbortSignal): KeySubscription {
     const { reader } = log;
     const dispatcher =
@@ -63,9 +69,14 @@ class KeyDispatcher {
   readonly #pacer: PositionPacer;
   readonly #stopping = new AbortController();
   readonly #subscribers = new KeySubscribers<KeySubscription>();
-  /** The sleeping tails whose readers know the position. The others wait in the pacer. */
+  /**
+   * The sleeping tails whose clients know the current position. Other sleeping tails wait in the
+   * pacer.
+   */
   readonly #upToDate = new Set<KeySubscription>();
-  /** The sleeping tails that end at an offset, and a lower bound of these offsets. */
+  /**
+   * The sleeping tails that have an end offset. `#firstEnd` is a lower bound of their end offsets.
+   */
   readonly #ending = new Set<KeySubscription>();
   #firstEnd = Number.POSITIVE_INFINITY;
 
@@ -95,7 +106,7 @@ class KeyDispatcher {
     if (this.#subscribers.all.size === 0) this.#stopping.abort(NO_TAILS);
   }
 
-  /** Arranges that the tail wakes when its reader should hear the position. */
+  /** Registers a sleeping tail, to be woken when it should send its client a new position. */
   sleeps(tail: KeySubscription): void {
     if (tail.sent < this.position) this.#pacer.add(tail);
     else this.#upToDate.add(tail);
@@ -119,7 +130,7 @@ class KeyDispatcher {
         await this.#dispatchNext(signal);
       } catch (thrown) {
         this.#unexpected(thrown);
-        // Each tail that needs these records meets the error itself.
+        // All tails are woken to read these records themselves, so that each gets the error.
         this.#dispatchToAll(this.#reader.highWatermark);
       }
       this.#advanced();
@@ -131,7 +142,8 @@ class KeyDispatcher {
     const frames = [...iterateFrames(bytesOfRun(answer.run))];
     const { baseOffset = this.position, recordCount = 0 } = frames.at(-1)?.header ?? {};
     const end = answer.nextOffset ?? ((baseOffset + recordCount) as Offset);
-    // Compaction may have dropped a deletion here, which only a tail's own read reports.
+    // Compaction may have dropped a tombstone in this range. Each tail must read the range itself,
+    // because only its own read reports that to its client.
     if (this.position < (answer.compactedTo ?? 0)) return this.#dispatchToAll(end);
     for (const [tails, range] of this.#matches(frames))
       for (const tail of tails) tail.concerns(range);
@@ -172,7 +184,10 @@ class KeyDispatcher {
       else this.#firstEnd = Math.min(this.#firstEnd, tail.end);
   }
 
-  /** A reader that reconnected with a position before the log's start would get an error. */
+  /**
+   * Wakes the tails whose last sent position is before the new start of the log. They must send a
+   * new position, or their clients would get an error after reconnecting.
+   */
   #trimmed(): void {
     const { logStartOffset } = this.#reader;
     for (const tail of this.#subscribers.all) if (tail.sent < logStartOffset) tail.wake();
@@ -182,7 +197,7 @@ class KeyDispatcher {
 /** Tells one tail which offsets it can skip, and lets it sleep until it has something to send. */
 export class KeySubscription implements Disposable {
   readonly interest: Interest;
-  /** The position that the tail's reader knows. */
+  /** The position that the tail last sent to its client. */
   sent = 0 as Offset;
   readonly #dispatcher: KeyDispatcher;
   readonly #signal: AbortSignal;
@@ -201,7 +216,10 @@ export class KeySubscription implements Disposable {
     signal.addEventListener("abort", this.wake);
   }
 
-  /** The offset at which the reader ends the tail, if it has not reached that offset. */
+  /**
+   * The offset at which the client wants the tail to end. Infinity if there is none, or it was
+   * reached.
+   */
   get end(): number {
     const { toOffset = 0 } = this.interest;
     return toOffset > this.sent ? toOffset : Number.POSITIVE_INFINITY;
@@ -235,7 +253,10 @@ export class KeySubscription implements Disposable {
     if (!this.mustRead && this.#dispatcher.error !== undefined) throw this.#dispatcher.error;
   }
 
-  /** Notes that the range, and nothing else since the last such call, may have wanted records. */
+  /**
+   * Notes that the range may have records for this tail, and that there were none between the
+   * previous range and this one.
+   */
   concerns({ from, to }: Range): void {
     if (!this.mustRead) this.#next = Math.max(this.#next, from) as Offset;
     this.#quietFrom = to;

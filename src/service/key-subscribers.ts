@@ -9,7 +9,7 @@ export class KeySubscribers<T> {
   readonly all = new Set<T>();
   readonly #ofKey = new Map<string, Set<T>>();
   readonly #ofPrefix = new Map<string, Set<T>>();
-  /** The number of subscribers whose prefixes have each length. */
+  /** Maps each prefix length to the number of subscribers with a prefix of that length. */
   readonly #prefixLengths = new Map<number, number>();
 
   add(subscriber: T, selection: Selection): void {

@@ -7,13 +7,19 @@ import { iterateFrames } from "../wire/records/frame-records.ts";
 import { splitBatch } from "../wire/records/record-batch.ts";
 import type { ServiceContext } from "./context.ts";
 
-/** The most offsets that one step takes from the key index. */
+/** The most offsets that one call of {@link lastOfKey} takes from the key index. */
 const MAX_INDEXED = 4096;
-/** A step that reads the log ends after this many bytes, so that its call does not time out. */
+/**
+ * One call of {@link lastOfKey} stops reading the log after this many bytes, so that it does not
+ * time out.
+ */
 const STEP_BYTES = 2 << 20;
 /** The bytes that are searched in one turn of the event loop. */
 const READ_BYTES = 64 << 10;
-/** The number of offsets in the first range of a step. Each further range is twice as long. */
+/**
+ * The number of offsets in the first range that a search reads. Each further range is twice as
+ * long.
+ */
 const FIRST_RANGE = 8;
 
 /** The offsets of a key's records from `from` on, highest first. */
@@ -65,13 +71,15 @@ class BackwardSearch {
       const offsets = await keyIndex.offsetsBefore(this.#key, before as Offset, limit, options);
       return { offsets, from: offsets.length < limit ? 0 : (offsets.at(-1) ?? before) };
     } catch (thrown) {
-      // The node has given up a file of the index, and is building it again.
+      // The node is rebuilding a file of the key index, so the search reads the log instead.
       if (LogError.from(thrown).code === "UNAVAILABLE") return this.inLog(count, 0, before);
       throw thrown;
     }
   }
 
-  /** Reads ever longer ranges, because a log can only be read forwards. */
+  /**
+   * Searches backwards in ranges of doubling length. Each range is read forwards, as a log must be.
+   */
   async inLog(count: number, lowest: number, before: number): Promise<Found> {
     const { reader } = this.#context.log.replica();
     let found: Found = { offsets: [], from: before };
@@ -114,7 +122,7 @@ class BackwardSearch {
     return { offsets: offsets.reverse(), from: first };
   }
 
-  /** Returns undefined if the offset has been trimmed. */
+  /** Reads frames from the offset `from` on. Returns undefined if that offset has been trimmed. */
   async #read(
     from: number,
   ): Promise<{ readonly bytes: Uint8Array; readonly nextOffset: number } | undefined> {

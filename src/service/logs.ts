@@ -128,7 +128,8 @@ export async function resolveLog(
 
 /** Returns how many partitions of a named topic this node knows. */
 export async function countPartitions(node: NodeApi, topic: string): Promise<number> {
-  // The open logs may include deleted partitions, and the catalogue may lack new ones.
+  // Both sources are needed: the open logs may include deleted partitions, and this node's copy of
+  // the catalogue may lack new ones.
   const listed = new Set((await node.catalogue.list("local")).map((log) => log.id));
   return partitionsOf(await namedLogs(node, "local"), topic).filter(
     (log) => listed.has(log.id) || node.named(log.name) !== undefined,
@@ -153,7 +154,7 @@ export async function listLogs(
   const logs = [DEFAULT_LOG, ...shown].map(async (log) => {
     // A linearizable read of the catalogue has already confirmed the default log.
     const isConfirmed = isDefaultLog(log) ? !isLocal : confirmed.has(log.id);
-    const status = isLocal ? undefined : await statusElsewhere(context, log.id);
+    const status = isLocal ? undefined : await statusFromLeader(context, log.id);
     return {
       ...listed(context, log, brief),
       ...(status && { status }),
@@ -164,7 +165,7 @@ export async function listLogs(
 }
 
 /** Returns the leader's status of a log that this node has closed, if the leader answers. */
-async function statusElsewhere(
+async function statusFromLeader(
   { members, node }: ServiceContext,
   id: LogId,
 ): Promise<WireNodeStatus | undefined> {
@@ -231,7 +232,7 @@ export async function createNamedLog(
   creation?: Creation,
 ): Promise<LogId> {
   const log = await context.node.catalogue.create(name, settings, creation);
-  await untilLed(context, log, creation?.token, signal);
+  await waitForLeaders(context, log, creation?.token, signal);
   return log.id;
 }
 
@@ -268,7 +269,7 @@ export async function extendLog(
   if (settings === undefined)
     throw new LogError("UNAVAILABLE", `the log ${log.name} is still being created`);
   await node.catalogue.extend(id, settings, extension);
-  if (extension.onlyChecks !== true) await untilLed(context, log, extension.token, signal);
+  if (extension.onlyChecks !== true) await waitForLeaders(context, log, extension.token, signal);
 }
 
 /** The pauses double, because many logs may be created at once and keep the node busy. */
@@ -276,11 +277,11 @@ const FIRST_PAUSE_MS = 5;
 const LAST_PAUSE_MS = 100;
 
 /**
- * Waits until all partitions accept appends, as far as this node knows, or have been deleted. A
- * node that has lost the lead may be cut off and never know. So it sends the caller to the new
- * leader, if a token makes it safe to repeat the call.
+ * Waits until all partitions of a new log accept appends, or have been deleted. If this node stops
+ * leading the default log, it may be cut off and never see that happen. It then fails the call so
+ * that the client retries at the new leader, provided that a token makes the retry safe.
  */
-async function untilLed(
+async function waitForLeaders(
   { node, scheduler }: ServiceContext,
   first: NamedLog,
   token: string | undefined,

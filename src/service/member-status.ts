@@ -51,7 +51,8 @@ export class MemberStatusClient {
       return nodes[0] ?? downStatus(nodeId, address, "answered without a status");
     } catch (thrown) {
       const down = downStatus(nodeId, address, LogError.from(thrown).message);
-      // A node that is too slow to answer cannot say so itself.
+      // A member that timed out cannot report its own problems, so this node adds what it has
+      // observed.
       return limit.signal.aborted ? { ...down, problems: this.#node.problemsOfPeer(nodeId) } : down;
     } finally {
       cancel();

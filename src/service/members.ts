@@ -108,7 +108,8 @@ export async function changeMember(
   // change, and no client waits for an election.
   if (!wanted.voters.includes(log.nodeId))
     await replica.transfer.request().catch((thrown: unknown) => {
-      // No other node is fit to take over, so this one steps down when it is removed.
+      // ABORTED means that no other node can take over. This node then steps down when it is
+      // removed.
       if (LogError.from(thrown).code !== "ABORTED") throw thrown;
     });
   await replica.members.change(wanted);

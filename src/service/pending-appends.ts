@@ -4,7 +4,9 @@ import type { NodeLimits } from "../common/node-limits.ts";
 /** The memory counted for an append besides its batch. It bounds a flood of empty records. */
 const APPEND_OVERHEAD_BYTES = 128;
 
-/** Gives a reservation back when its append is answered. A second call does nothing. */
+/**
+ * Releases the bytes that an append has reserved, once it is answered. A second call does nothing.
+ */
 export type Release = () => void;
 
 /** The part of the unanswered appends that belongs to one stream. */
@@ -55,8 +57,9 @@ export class PendingAppends {
   }
 
   /**
-   * Counts an append that came in a call of its own. Such appends cannot wait in line, so busy
-   * streams would never leave them room. So together they may always have one stream's share.
+   * Reserves the bytes of an append that came as a unary call. Unlike a stream, such a call cannot
+   * be paused, so busy streams would starve it. Unary appends may therefore together use one
+   * stream's share even when the node is full.
    * @throws LogError BACKPRESSURE
    */
   reserveSingle(batch: Uint8Array): Release {

@@ -1,7 +1,9 @@
 import type { Cancel, Scheduler } from "../common/ports.ts";
 
 const TICK_MS = 50;
-/** The tails that each tick wakes. Their messages take well under a millisecond. */
+/**
+ * The number of tails that each tick wakes. Sending their positions takes well under a millisecond.
+ */
 const TAILS_PER_TICK = 10;
 /** If so many tails wait that one would wait longer than this, each tick wakes more of them. */
 export const MAX_POSITION_DELAY_MS = 10_000;
@@ -11,14 +13,14 @@ interface Sleeper {
 }
 
 /**
- * Lets the sleeping tails of a node take turns at sending their positions. The rate of these
- * messages does not depend on the rate of appends.
+ * Wakes sleeping tails in turn, so that each sends its client the offset up to which it has skipped
+ * records. This limits the rate of those messages, whatever the rate of appends.
  */
 export class PositionPacer {
   readonly #scheduler: Scheduler;
   /** The tails in the order in which they began to wait. */
   readonly #waiting = new Set<Sleeper>();
-  /** The most tails that have waited at once since none waited. */
+  /** The largest size of `#waiting` since it was last empty. */
   #peak = 0;
   #cancelTick: Cancel | undefined;
 

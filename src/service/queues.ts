@@ -114,7 +114,7 @@ async function describe(
   };
 }
 
-/** Handles `RetryJobs`: gives parked jobs new attempts, and ends delays. */
+/** Handles `RetryJobs`: lets parked jobs run again, and makes delayed jobs due at once. */
 export async function retryJobs(
   context: ServiceContext,
   { delayed = false, failed = false, offsets, parked, queue }: RetryJobsRequest,

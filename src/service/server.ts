@@ -84,8 +84,9 @@ export async function startService(options: ServiceOptions): Promise<Service> {
     tls: options.tls,
     guard: options.access,
     queue,
-    // An operator must be able to look at a node that others flood with the same call.
-    forEveryCaller: [Status.path, namedPath(Status.path) ?? Status.path],
+    // Status calls take turns by connection, so that an operator gets an answer even while other
+    // clients flood the node with status calls.
+    queuedPerConnection: [Status.path, namedPath(Status.path) ?? Status.path],
   });
   const service = new NodeService({
     node,

@@ -1,4 +1,4 @@
-/** Changes the settings of a log with all its partitions, for both ports. */
+/** Changes the settings of a log and all its partitions, for gRPC and Kafka clients. */
 import { LogError } from "../common/errors.ts";
 import { noOwnSettings } from "../common/log-errors.ts";
 import { partitionOf, partitionsOf } from "../common/partition-name.ts";
@@ -9,11 +9,17 @@ import type { ChangeSettingsRequest, WireLogSettings } from "../wire/messages/ad
 import { MILLION, UNLIMITED_SETTINGS } from "../wire/settings-fields.ts";
 import type { ServiceContext } from "./context.ts";
 
-/** How long a change waits for the further partitions. Their leaders look once a second. */
+/**
+ * How long a change waits for the other partitions to copy the settings of partition 0. Their
+ * leaders check for new settings once a second.
+ */
 const PARTITIONS_PATIENCE_MS = 4000;
 const PARTITIONS_POLL_MS = 50;
 
-/** Changes partition 0, which this node must lead, and waits until the others have followed. */
+/**
+ * Changes the settings of partition 0, which this node must lead, and waits until the other
+ * partitions have copied them.
+ */
 export async function changeTopicSettings(
   { clock, log, node, scheduler }: ServiceContext,
   changes: Partial<LogSettings>,
@@ -24,7 +30,7 @@ export async function changeTopicSettings(
   const changed = await maintenance.changeSettings(changes);
   const untilMs = clock.nowMs() + PARTITIONS_PATIENCE_MS;
   for (;;) {
-    // A later change may have overtaken this one.
+    // The current settings are compared, because a later change may have replaced this one.
     const wanted = maintenance.settings() ?? changed;
     const late = furtherPartitions(node, log).find(({ recoveredReplica }) => {
       const settings = recoveredReplica?.maintenance.settings();
@@ -40,7 +46,10 @@ export async function changeTopicSettings(
   }
 }
 
-/** Throws what {@link changeTopicSettings} would throw because of the values. Any node can ask. */
+/**
+ * Validates the changes as {@link changeTopicSettings} would, without making them. It works on any
+ * node.
+ */
 export function checkTopicSettings(
   node: NodeApi,
   log: LogApi,
@@ -50,7 +59,10 @@ export function checkTopicSettings(
   checkPartitions(node, log, changes);
 }
 
-/** The files of one partition may rule out settings that those of partition 0 allow. */
+/**
+ * Validates the changes for the other partitions, whose files may rule out settings that partition
+ * 0 allows.
+ */
 function checkPartitions(node: NodeApi, log: LogApi, changes: Partial<LogSettings>): void {
   const wanted = { ...log.replica().maintenance.settings(), ...changes };
   for (const { recoveredReplica } of furtherPartitions(node, log))

@@ -115,7 +115,8 @@ export async function* tailMessages(
         continue;
       }
       const answer = (history && (await history.read(from, maxBytes))) ?? (await search(from));
-      // A watch would take the deletions that were dropped among the skipped records for its own.
+      // Compaction has dropped tombstones among the skipped records, which have other keys. The
+      // position is sent first, or a watching client would think that it had missed a deletion.
       if (from > position && (answer.deletionsDroppedTo ?? 0) > position) {
         yield positionMessage(replica.reader, from);
         position = from;
@@ -128,7 +129,8 @@ export async function* tailMessages(
         context.metrics.fetched(Math.max(0, position - from), answer.run.byteLength);
     }
   } catch (thrown) {
-    // The reader continues at another node, where the skipped records may soon be trimmed.
+    // The position is sent before the error. The client resumes at another node, where the skipped
+    // records may soon be trimmed.
     if (subscription !== undefined && subscription.position > position)
       yield positionMessage(replica.reader, subscription.position);
     throw thrown;
@@ -137,7 +139,10 @@ export async function* tailMessages(
   }
 }
 
-/** The memory of an unsent message without records. It counts, or a stalled reader had no bound. */
+/**
+ * The memory counted for an unsent message without records. Without it, such messages could pile up
+ * without limit for a client that does not read.
+ */
 const EMPTY_MESSAGE_BYTES = 256;
 
 function withoutRecords(ends: Omit<TailResponse, "records" | "frames">): TailMessage {
@@ -205,7 +210,8 @@ class BoundedWriter {
         if (this.#pendingBytes < this.#maxPendingBytes) this.#room?.resolve();
       });
     }
-    // A tail that this node ends may still send its position.
+    // The abort is checked after the write, so that a tail which this node ends can send its last
+    // position.
     this.#signal.throwIfAborted();
     if (this.#pendingBytes < this.#maxPendingBytes) return;
     this.#room = deferred();

@@ -118,7 +118,7 @@ function storedError(text: string): string {
 const encoder = new TextEncoder();
 const scratch = new Uint8Array(MAX_JOB_ERROR_BYTES);
 
-/** Returns the beginning of the first line that is not empty, as the name of a client. */
+/** Returns the start of the first non-empty line, to be shown as a client's name. */
 export function firstLine(text: string): string {
   const [line = ""] = text.trimStart().split(/[\r\n]/, 1);
   return Buffer.from(scratch.subarray(0, encoder.encodeInto(line, scratch).written)).toString();

@@ -33,7 +33,7 @@ import type { ClusterIdentity, DiskIdentity, NamedIdentity } from "./types.ts";
  * first segment.
  */
 const NEW_LOG_BYTES = 20 << 10;
-/** The files and directories of a new log. */
+/** The number of files and directories that a new log creates. */
 const NEW_LOG_INODES = 10;
 
 /** The identity that is written into the directory of a new named log. */
@@ -52,8 +52,9 @@ export interface NamedDirectoriesOptions extends LogOptions {
   /** Gives the disk a new id after it has lost state, and resolves when the id is durable. */
   readonly diskForgot: (reason: string) => Promise<void>;
   /**
-   * Whether the cluster can do without this node's vote. If it cannot, a new disk id would stop all
-   * logs, so a log that has lost its files is not opened instead.
+   * Whether the cluster can do without this node's vote. If so, a node that has lost a log's files
+   * takes a new disk id, and loses its vote in all logs. If not, that would stop all logs, so the
+   * node leaves the affected log closed.
    */
   readonly maySpareVote: () => boolean;
 }
@@ -69,7 +70,10 @@ export class NamedDirectories {
   readonly #path: string;
   readonly #root: DataDirectory;
   readonly #options: NamedDirectoriesOptions;
-  /** The logs that have taken or saved their entries from the journal of the previous process. */
+  /**
+   * The logs that no longer need the previous process's journal, as they have recovered or saved
+   * their entries.
+   */
   readonly #recovered = new Set<LogId>();
   #list: PairedRecord<LogList> | undefined;
 
@@ -190,8 +194,8 @@ export class NamedDirectories {
   }
 
   /**
-   * Saves what the journal has of a log that stays closed, and frees the journal of it. The log
-   * must have stopped writing.
+   * Copies a closed log's entries from the shared journal into the log's directory, so that the
+   * journal can reuse their slots. The log must have stopped writing.
    * @returns false if that is not possible now. The journal then keeps the entries, and the other
    *   logs write directly to their segments when they cannot use it.
    */
@@ -201,8 +205,8 @@ export class NamedDirectories {
     const isNeeded = isInPrevious
       ? hardState.current.journalId !== undefined
       : journal.isNeededBy(id);
-    if (!isNeeded) await this.#repairSavedGroups(id).catch(unlessOutOfReach);
-    const isFree = !isNeeded || (await this.#saveGroups(id).catch(unlessOutOfReach));
+    if (!isNeeded) await this.#repairSavedGroups(id).catch(falseIfUnreadableOrFull);
+    const isFree = !isNeeded || (await this.#saveGroups(id).catch(falseIfUnreadableOrFull));
     if (isFree) {
       this.#recovered.add(id);
       journal.leave(id);
@@ -256,11 +260,13 @@ export class NamedDirectories {
     const { disks, journal, storedJournal } = this.#root;
     if (disks.current.clusterVersion < SINCE_VERSION.savedGroups) return false;
     if (!(await this.#wasUsed(id))) return false;
-    // A log with saved groups has not been open since, so a later journal has nothing of it.
+    // If entries were saved before, the log has not been open since, so the journal has no newer
+    // ones.
     const before = await readSavedGroups(fileSystem, path);
     if (before !== undefined && before.saved === undefined) return true;
     const source = journal.writer ? new StoredJournal(fileSystem, this.#path) : storedJournal;
-    // Saved groups are written again, because the process may have ended between the two copies.
+    // Entries that were already saved are written again, because a crash may have left only one
+    // copy.
     const saved = before?.saved ?? (await source.extract(id));
     if (saved === undefined) return false;
     await this.#list?.update((list) => (list.savesGroups ? list : { ...list, savesGroups: true }));
@@ -332,7 +338,8 @@ export class NamedDirectories {
     const problem = found && misplacedLog(id, found, this.#root.identity.current);
     if (problem !== undefined)
       throw new FatalError("config", `${path} ${problem}: move it out of ${this.#path}`);
-    // The identity never changes, and it was durable before the list named the log as ready.
+    // An intact identity needs no rewrite: it never changes, and was durable before the log became
+    // `ready`.
     if (founding === undefined && found?.log !== undefined && isWhole(pair))
       return { identity: found, log: found.log };
     const isNew = founding !== undefined && !isUsed(names);
@@ -345,8 +352,11 @@ export class NamedDirectories {
   }
 }
 
-/** Returns false if a file could not be read or had no room, and throws any other error. */
-function unlessOutOfReach(thrown: unknown): false {
+/**
+ * A catch handler that returns false for an unreadable file or a full disk, and rethrows other
+ * errors.
+ */
+function falseIfUnreadableOrFull(thrown: unknown): false {
   if (isNoRoom(thrown) || corruptionIn(thrown) !== undefined) return false;
   throw thrown;
 }

@@ -4,7 +4,10 @@ import fs from "node:fs/promises";
 import { promisify } from "node:util";
 import type { FreeSpace, Inodes } from "./disk/file-system.ts";
 
-/** A `bsize` up to this is the size of a block. A larger one may be the size of a transfer. */
+/**
+ * A `bsize` from `statfs` up to this value is the block size. A larger one may be the preferred I/O
+ * size.
+ */
 const USUAL_BLOCK_BYTES = 4096;
 const DF_TIMEOUT_MS = 5000;
 /** The `type` that Linux reports for all file systems in user space. */
@@ -29,8 +32,8 @@ export async function diskSizeOf(directory: string): Promise<DiskSize> {
 }
 
 /**
- * File systems without a limit report no inodes, or more free ones than they have. Some in user
- * space count their files, and always report 0 free ones.
+ * Returns undefined if the file system does not limit inodes. Such file systems report a total of
+ * 0, or more free inodes than the total. Some FUSE file systems always report 0 free inodes.
  */
 function inodesOf({ ffree, files, type }: StatsFs): Inodes | undefined {
   const hasLimit = files > 0 && ffree >= 0 && ffree <= files && (ffree > 0 || type !== FUSE);
@@ -38,8 +41,9 @@ function inodesOf({ ffree, files, type }: StatsFs): Inodes | undefined {
 }
 
 /**
- * Blocks are counted in units of `frsize`, which only new releases of Node report. `bsize` is
- * usually the same, but it is 256 times as large in a folder that Docker Desktop shares.
+ * Returns the unit of the block counts of `statfs`. That is `frsize`, which only new releases of
+ * Node report. `bsize` is usually the same, but is 256 times as large in a folder that Docker
+ * Desktop shares.
  */
 async function blockBytesOf(directory: string, stats: StatsFs): Promise<number> {
   const { frsize = 0 } = stats as { readonly frsize?: number };
@@ -50,12 +54,13 @@ async function blockBytesOf(directory: string, stats: StatsFs): Promise<number> 
   return asked;
 }
 
-/** Derives the size of a block from the size of the whole file system. */
+/** Computes the block size by dividing the total size that `df` reports by the number of blocks. */
 async function askDf(directory: string, { blocks, bsize }: StatsFs): Promise<number> {
   const options = { timeout: DF_TIMEOUT_MS };
   const { stdout } = await promisify(execFile)("df", ["-Pk", "--", directory], options);
   const [, kibibytes] = /\s(\d+)\s+\d+\s+-?\d+\s+\d+%/.exec(stdout) ?? [];
-  // Some file systems change their size all the time, so the quotient is not exact.
+  // The result is rounded to a power of two, because some file systems change their size all the
+  // time.
   const bytes = 2 ** Math.round(Math.log2((1024 * Number(kibibytes)) / blocks));
   return bytes > 0 && bytes < bsize ? bytes : bsize;
 }

@@ -235,7 +235,9 @@ export class NodeFile implements File {
   }
 }
 
-/** No record of the journal is larger than this, so only the filling of a new journal is split. */
+/**
+ * The largest single write to the journal. Every record fits, so only the initial fill is split.
+ */
 const JOURNAL_PIECE_BYTES = 256 << 10;
 
 /**
@@ -246,7 +248,8 @@ const JOURNAL_PIECE_BYTES = 256 << 10;
 class NodeJournalFile extends NodeFile {
   override writeAndSync(chunks: readonly Uint8Array[], position: number): Promise<void> {
     if (byteLengthOf(chunks) <= JOURNAL_PIECE_BYTES) return super.writeAndSync(chunks, position);
-    // Through the file's own descriptor, each piece would cost a sync.
+    // The pieces go through a second descriptor, because the file's own one syncs after every
+    // write.
     return withFile(bareFileSystem, this.path, "write", async (unsynced) => {
       await writeInPieces(unsynced, chunks, position);
       await unsynced.sync();

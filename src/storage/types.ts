@@ -123,7 +123,9 @@ export interface LogTail extends LogEnd {
 
 /** The settings that decide where segments end; replicated by a `control: settings` entry. */
 export interface RollSettings {
-  /** Entries without records end no segment below this size. */
+  /**
+   * Up to this size, a segment does not roll merely because it has many entries without records.
+   */
   readonly minBytes?: number;
   readonly segmentBytes: number;
   /** The age at which a segment rolls. If undefined, segments do not roll by age. */
@@ -164,7 +166,10 @@ export interface SegmentStatus {
   readonly lastTimestamp: number;
   /** The size of the compressed file on this disk. Undefined if the file is not compressed. */
   readonly storedBytes?: number | undefined;
-  /** The bytes of the entries without records, if the segment is remote and the log says so. */
+  /**
+   * The total size of the entries without records. It is set only for a remote segment whose upload
+   * recorded it.
+   */
   readonly nonDataBytes?: number | undefined;
   /** The id of the key that encrypts a compacted file. Undefined for other or unencrypted files. */
   readonly keyId?: string | undefined;

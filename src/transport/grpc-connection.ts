@@ -57,11 +57,11 @@ export const SERVER_OPTIONS: ChannelOptions = {
   "grpc.max_concurrent_streams": 2 * MAX_CALLS,
 };
 
-/** Leads the connections to other nodes through proxies. */
+/** Routes the connections to other nodes through proxies. */
 export interface PeerRoute {
   /** Returns the address of the node's proxy, or `address` if it has none. */
   targetOf(nodeId: NodeId, address: string): string;
-  /** Learns of new proxies. It never rejects. */
+  /** Reloads the list of proxies. It never rejects. */
   refresh(): Promise<void>;
 }
 
@@ -176,7 +176,7 @@ export class PeerConnection {
     return this.#route?.targetOf(this.nodeId, this.address) ?? this.address;
   }
 
-  /** Moves to the proxy of a peer that has got one since this node last looked. */
+  /** Reloads the list of proxies, and reconnects if the route to this peer has changed. */
   async #checkRoute(client: Client, target: string): Promise<void> {
     await this.#route?.refresh();
     if (this.#client === client && this.#target() !== target) this.reconnect();

@@ -76,7 +76,10 @@ export interface Handshake {
   readonly formed: boolean;
   /** The sender's wall clock, in milliseconds since 1970. Undefined if it is not known. */
   readonly wallMs?: number | undefined;
-  /** How much of the recent time the sender has lost to its own delays. */
+  /**
+   * The percentage of recent time in which the sender's process was stalled, such as by a lack of
+   * CPU.
+   */
   readonly lostPercent?: number | undefined;
   /** The version with which the cluster was founded. Undefined means the first version. */
   readonly initialVersion?: number | undefined;
@@ -100,15 +103,20 @@ export interface Handshake {
   readonly isMember?: boolean | undefined;
   /** The named logs, as far as the sender has applied the default log. Only answers have it. */
   readonly catalogue?: CatalogueIds | undefined;
-  /** Set in a request that only measures links. Its answer has `linkReport`. */
+  /**
+   * Set if the handshake is sent only to measure link speed. The response then has `linkReport`.
+   */
   readonly linkProbe?: LinkProbe | undefined;
   readonly linkReport?: LinkReport | undefined;
-  /** Set in a request that only asks the leader for a topic. Its answer may have `topicRefusal`. */
+  /**
+   * Set if the handshake is sent only to ask the leader to create a topic. The response may then
+   * have `topicRefusal`.
+   */
   readonly wantedTopic?: WantedTopic | undefined;
   readonly topicRefusal?: string | undefined;
 }
 
-/** A topic that is created because a client has used it. */
+/** A topic to be created automatically, because a client has used its name. */
 export interface WantedTopic {
   readonly name: string;
   readonly partitions: number;
@@ -117,7 +125,9 @@ export interface WantedTopic {
 export interface LinkProbe {
   /** Asks the receiver to measure its links to the other voters before it answers. */
   readonly survey: boolean;
-  /** The number of bytes that the transport adds to the request. */
+  /**
+   * The number of padding bytes that the transport adds to the request, to test the link's speed.
+   */
   readonly paddingBytes: number;
 }
 
@@ -161,7 +171,7 @@ export interface PeerHandler extends LogPeerHandler {
   strangerCalled?(): void;
   /** Called when a peer has refused this node. */
   refusedBy?(peer: NodeId, reason: string): void;
-  /** Called with whatever has failed the call of a peer, so that a bug leaves a trace. */
+  /** Called with any exception that fails a peer's call, so that unexpected ones are logged. */
   unexpected?(thrown: unknown): void;
 }
 
@@ -170,8 +180,9 @@ export interface LogPeerHandler {
   /** The name of the log in tracing spans. Undefined for the default log. */
   readonly logName?: string | undefined;
   /**
-   * True if the named log only listens. Its peers are told that it is not open on this node, and
-   * of their streams only `received` is called.
+   * True if this node has closed the named log because of corruption. Peers are told that the log
+   * is not open here. Their Raft messages still reach `received`, but no other stream callback
+   * runs.
    */
   readonly isClosed?: boolean;
   /**
@@ -245,10 +256,13 @@ export interface RestPlan {
   readonly peers: readonly NodeId[];
   /** The followers that do not answer. */
   readonly silent: readonly NodeId[];
-  /** Whether the node of a silent follower may have the log open, so that its pulse matters. */
+  /**
+   * Whether a silent follower's node may have this log open. If not, a pulse from that node does
+   * not wake the log.
+   */
   mayAnswer(peer: NodeId): boolean;
   readonly pulseEveryMs: number;
-  /** Returns how much longer a peer may stay silent that was last heard at `heardMs`. */
+  /** Returns the time left until a peer that was last heard at `heardMs` counts as unreachable. */
   leftMs(heardMs: number): number;
   /** Called when one of `peers` has been silent for too long, or one of `silent` answers. */
   wake(): void;

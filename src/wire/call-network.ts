@@ -151,7 +151,10 @@ export function visibleError(thrown: unknown): LogError {
   return new LogError("UNAVAILABLE", message, { outcome: "unknown" });
 }
 
-/** Whether it is a LogError, and does not stem from an unexpected exception. */
+/**
+ * Whether `thrown` is a LogError that was raised on purpose, and does not wrap an unexpected
+ * exception.
+ */
 export function isOwnError(thrown: unknown): thrown is LogError {
   return thrown instanceof LogError && reasonOf(thrown) !== "unexpected";
 }

@@ -58,7 +58,10 @@ export function nodeTooOld(unknownMethod: string): LogError | undefined {
   return earlierNode(isOfQueue ? "has no queues" : "has only the default log");
 }
 
-/** @param lack what that version does not do, such as `has no queues` */
+/**
+ * Returns the error for a call that the node's older version cannot serve.
+ * @param lack what that version does not do, such as `has no queues`
+ */
 export function earlierNode(lack: string): LogError {
   const message = `the node is of an earlier version, which ${lack}`;
   const hint = "upgrade every node, then run `balsa upgrade`, which cannot be undone";

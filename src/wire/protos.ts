@@ -29,7 +29,7 @@ export const RAFT_PROTO = "balsa/raft/v1/raft.proto";
 
 const OPTIONS: Options = { longs: Number, enums: String, defaults: true };
 
-/** Loads the library on demand, because most processes never need it. */
+/** Loads `@grpc/proto-loader` on demand, because most processes never need it. */
 export function protoLoader(): typeof loaderLibrary {
   return createRequire(import.meta.url)("@grpc/proto-loader") as typeof loaderLibrary;
 }
@@ -53,8 +53,9 @@ function withRawBatches(schema: Schema): Schema {
 }
 
 /**
- * Returns the calls of a service as protobufjs encodes them, with batches as bytes. proto-loader
- * would also build the descriptors of all messages, which slows the start of every process.
+ * Returns the gRPC method definitions of a service, with protobufjs as the codec and with record
+ * batches left as bytes. It avoids proto-loader, which would build descriptors for all messages and
+ * slow the start of every process.
  */
 export function stockService(
   file: string,

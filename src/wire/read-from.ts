@@ -9,7 +9,7 @@ export type ReadFrom =
   | { readonly last: number }
   | { readonly timestamp: number };
 
-/** Where a read ends: before an offset, or before the first record of a time. */
+/** Where a read ends: before an offset, or before the first record at or after a time. */
 export type ReadUntil = { readonly offset: number } | { readonly timestamp: number };
 
 /**
@@ -32,7 +32,9 @@ type SearchStep = (
   before: number,
 ) => Promise<LastOfKeyResponse & { readonly logStartOffset: number }>;
 
-/** Returns the offset from which a read up to `end` has the newest `count` records of a key. */
+/**
+ * Returns the offset at which a read must start to get a key's last `count` records before `end`.
+ */
 export async function startOfLast(count: number, end: number, step: SearchStep): Promise<number> {
   let start = end;
   for (let left = count, before = end; left > 0; ) {
@@ -51,7 +53,7 @@ export async function startOfLast(count: number, end: number, step: SearchStep):
  */
 const MAX_END_WAIT_MS = 600_000;
 
-/** Returns when to look again whether the end time of a read has come. */
+/** Returns how long a read should wait before it checks again whether its end time has come. */
 export function endWaitMs(endMs: number, nowMs: number): number {
   return Math.min(Math.max(0, endMs - nowMs), MAX_END_WAIT_MS);
 }

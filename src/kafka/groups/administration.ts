@@ -24,7 +24,7 @@ import {
 /** Kafka's name for the protocol of all groups here. */
 const GROUP_TYPE = "classic";
 
-/** The number of Kafka's operation that each right allows on a group. */
+/** Maps each right to the code of the Kafka ACL operation that it allows on a group. */
 const OPERATIONS = [
   ["read", 3],
   ["admin", 6],
@@ -96,7 +96,7 @@ export const listGroups: Handler<typeof LIST_GROUPS> = async (context, request, 
   }
 };
 
-/** An empty filter lets everything pass. Clients differ in the case of the words. */
+/** Returns a filter that ignores case, because clients differ in it. An empty list matches all. */
 function filterOf(words: readonly string[]): (word: string) => boolean {
   const wanted = new Set(words.map((word) => word.toLowerCase()));
   return (word) => wanted.size === 0 || wanted.has(word.toLowerCase());

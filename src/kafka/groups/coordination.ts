@@ -19,7 +19,7 @@ const EXPIRY_INTERVAL_MS = 600_000;
  * all positions are old, and their consumers need time to come back.
  */
 const EXPIRY_GRACE_MS = 86_400_000;
-/** A client id may have 32 kB, which would make the list of groups too large to send. */
+/** Lists of groups show only this much of a client id. Ids of 32 kB would make them too large. */
 const CLIENT_ID_SHOWN = 100;
 
 type Ports = Pick<ServiceContext, "node" | "clock" | "scheduler"> & { readonly random: Random };
@@ -113,7 +113,10 @@ export class RunningCoordinator implements KafkaMemberships {
     return { revision: view.revision, text: () => encodeRoster(group, view) };
   }
 
-  /** Resolves when a majority has confirmed this coordinator, and has the group's last change. */
+  /**
+   * Resolves when a majority has confirmed that this node is still the coordinator, and the group's
+   * latest membership is committed.
+   */
   async store(group: string): Promise<void> {
     if (this.#hasEnded) throw notCoordinator();
     await this.positions.storeMembers(group);
@@ -174,7 +177,7 @@ export class RunningCoordinator implements KafkaMemberships {
       this.#waiting.delete(answer.ticket);
     }
     if (this.#hasEnded) return;
-    // If this fails, the first answer that depends on the change stores it.
+    // If storing fails here, it is tried again before any response that depends on the change.
     for (const group of this.#core.takeChanged())
       this.store(group).catch(this.#ports.node.defaultLog.unexpected);
     const atMs = this.#core.wakeMs;

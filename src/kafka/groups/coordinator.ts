@@ -26,8 +26,9 @@ export const GROUP_LIMITS = {
 };
 
 /**
- * Members that were not stored go on reading until their next heartbeat, which stock clients
- * send every 3 s. A new coordinator waits as long before it gives their topics to others.
+ * How long a new coordinator waits before it assigns partitions, once it has heard from a member of
+ * its predecessor that was not stored. Such members keep reading until their next heartbeat, which
+ * standard clients send every 3 s.
  */
 export const TAKEOVER_MS = 3000;
 
@@ -93,7 +94,7 @@ export class Coordinator {
     return answers;
   }
 
-  /** Whether the caller was a member at an earlier coordinator, and is none here. */
+  /** Whether the caller was a member under an earlier coordinator, and is unknown to this one. */
   #isForgotten({ group, memberId }: Pick<Claim, "group" | "memberId">): boolean {
     if (memberId === "" || memberId.startsWith(`${this.#name}-`)) return false;
     return this.#groups.get(group)?.members.has(memberId) !== true;

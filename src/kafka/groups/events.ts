@@ -25,7 +25,7 @@ export interface Profile {
   readonly protocols: readonly Protocol[];
   /** The topics to which the member subscribes, each with the log of its partition 0, if any. */
   readonly topics: ReadonlyMap<string, LogId | undefined>;
-  /** The number of partitions that these topics had. */
+  /** The total number of partitions that the subscribed topics had when the member joined. */
   readonly partitions: number;
 }
 
@@ -89,7 +89,7 @@ export interface Joined {
     readonly instanceId: string | null;
     readonly metadata: Uint8Array;
   }[];
-  /** The former id of a static member that has got its place back without a rebalance. */
+  /** The previous member id of a static member that has rejoined without a rebalance. */
   readonly formerId?: string;
 }
 
@@ -107,7 +107,7 @@ export type Phase = "PreparingRebalance" | "CompletingRebalance" | "Stable";
 
 /** A group that has members, as `DescribeGroups` and the checks of rights see it. */
 export interface GroupView {
-  /** Names the latest change that has to be stored. Undefined if there was none. */
+  /** Identifies the group's latest change that must be stored. Undefined if there was none. */
   readonly revision: string | undefined;
   readonly phase: Phase;
   readonly generation: number;

@@ -95,8 +95,8 @@ export class Group implements GroupView {
   }
 
   /**
-   * Gives the place of a static member to its next run, and fences the former one. The others
-   * notice nothing, unless the old assignments may not fit any more.
+   * Replaces a static member by its restarted instance, and fences the old instance. The group
+   * rebalances only if it is not stable, or the old assignments may no longer be valid.
    */
   replace(nowMs: number, ticket: Ticket, formerId: string, id: string, profile: Profile): void {
     const former = this.members.get(formerId) as Member;
@@ -108,7 +108,7 @@ export class Group implements GroupView {
     this.hasChanged = true;
     const [leader = member] = members;
     const isSame =
-      readsTheSame(former.profile, profile) &&
+      hasSameSubscription(former.profile, profile) &&
       commonProtocol(leader.profile, members) === this.protocol;
     if (this.phase !== "Stable" || !isSame) return this.join(nowMs, ticket, id, profile);
     this.#wait(nowMs, member, ticket);
@@ -116,14 +116,14 @@ export class Group implements GroupView {
     this.#release(nowMs, member, { verdict: "NONE", joined });
   }
 
-  /** Checks that the caller is a member, and that no later run has taken its place. */
+  /** Checks that the caller is a member, and that no restarted instance has replaced it. */
   identify({ instanceId, memberId }: Pick<Claim, "instanceId" | "memberId">): Verdict {
     const member = instanceId ? staticMember(this, instanceId) : this.members.get(memberId);
     if (member === undefined) return "UNKNOWN_MEMBER_ID";
     return member.id === memberId ? "NONE" : "FENCED_INSTANCE_ID";
   }
 
-  /** Checks the claim of a request, and counts a valid one as a heartbeat. */
+  /** Checks the member id and generation of a request. A valid request counts as a heartbeat. */
   hear(nowMs: number, claim: Claim): Verdict {
     const verdict = this.identify(claim);
     if (verdict !== "NONE") return verdict;
@@ -138,7 +138,10 @@ export class Group implements GroupView {
     return this.phase === "CompletingRebalance" && this.members.keys().next().value === memberId;
   }
 
-  /** Notes the topics that were created since the joins, because the leader may assign them. */
+  /**
+   * Records the log ids of subscribed topics that were created after the members joined, because
+   * the group's leader may assign these topics.
+   */
   learnLogs(logs: Profile["topics"]): void {
     for (const member of this.members.values()) {
       const topics = new Map(member.profile.topics);
@@ -172,7 +175,9 @@ export class Group implements GroupView {
     this.#rebalance(nowMs);
   }
 
-  /** Removes all members. The seek or the deletion that asks for this stores it. */
+  /**
+   * Removes all members, for a seek or a deletion of the group. That operation stores the change.
+   */
   reset(nowMs: number): void {
     for (const member of this.members.values())
       this.#release(nowMs, member, { verdict: "UNKNOWN_MEMBER_ID" });
@@ -273,7 +278,7 @@ export function staticMember(
   return [...(group?.members.values() ?? [])].find((one) => one.profile.instanceId === instanceId);
 }
 
-function readsTheSame(one: Profile, other: Profile): boolean {
+function hasSameSubscription(one: Profile, other: Profile): boolean {
   return (
     one.protocolType === other.protocolType &&
     one.partitions === other.partitions &&

@@ -1,38 +1,47 @@
-// A consumer without membership must not commit an offset of a deleted topic in a new one of the
-// same name. So its connection remembers which log each topic meant at its last fetch or commit of
-// a position. For a member, `checkedMember` does this.
+// A consumer outside a group's membership must not commit an offset of a deleted topic to a new
+// topic of the same name. So each connection remembers the log id that a topic had when the
+// connection last fetched or committed an offset for it. For group members, `checkedMember` makes
+// the same check.
 import type { LogId } from "../../common/log-id.ts";
 import type { Handler, KafkaCall, KafkaSession } from "../context.ts";
 import type { Api } from "../protocol/api.ts";
 import { knownTopics, type Topics } from "./shared.ts";
 
-const LOGS_MEANT = new WeakMap<KafkaSession, Map<string, LogId | undefined>>();
+const LAST_SEEN_LOG_IDS = new WeakMap<KafkaSession, Map<string, LogId | undefined>>();
 
 export function rememberTopic({ session }: KafkaCall, topics: Topics, topic: string): void {
-  const logs = LOGS_MEANT.get(session) ?? new Map<string, LogId | undefined>();
-  LOGS_MEANT.set(session, logs.set(topic, topics.get(topic)));
+  const logs = LAST_SEEN_LOG_IDS.get(session) ?? new Map<string, LogId | undefined>();
+  LAST_SEEN_LOG_IDS.set(session, logs.set(topic, topics.get(topic)));
 }
 
-export function meansEarlierTopic({ session }: KafkaCall, topics: Topics, topic: string): boolean {
-  const meant = LOGS_MEANT.get(session)?.get(topic);
+export function refersToDeletedTopic(
+  { session }: KafkaCall,
+  topics: Topics,
+  topic: string,
+): boolean {
+  const meant = LAST_SEEN_LOG_IDS.get(session)?.get(topic);
   return meant !== undefined && meant !== topics.get(topic);
 }
 
 /**
- * Forgets the topics that have been deleted. An admin client's commit looks like a consumer's, so
- * this follows the calls that only an admin client makes.
+ * Makes the connection forget the topics that were deleted, so that it may commit offsets to their
+ * successors. This is for admin clients. Their commits look like a consumer's, so they are
+ * recognized by the other requests that they send.
  */
-export function forgetEarlierTopics({ session }: KafkaCall, topics: Topics): void {
-  const logs = LOGS_MEANT.get(session);
+export function forgetDeletedTopics({ session }: KafkaCall, topics: Topics): void {
+  const logs = LAST_SEEN_LOG_IDS.get(session);
   for (const [topic, meant] of logs ?? []) if (meant !== topics.get(topic)) logs?.delete(topic);
 }
 
-/** Wraps a call that creates or deletes topics, so that its caller can set offsets afterwards. */
-export function replacingTopics<A extends Api>(handler: Handler<A>): Handler<A> {
+/**
+ * Wraps a handler that creates or deletes topics, so that its client may afterwards commit offsets
+ * to a topic that was created again.
+ */
+export function forgettingDeletedTopics<A extends Api>(handler: Handler<A>): Handler<A> {
   return async (context, request, call) => {
     const answer = await handler(context, request, call);
     if (context.coordination.running !== undefined)
-      forgetEarlierTopics(call, await knownTopics(context));
+      forgetDeletedTopics(call, await knownTopics(context));
     return answer;
   };
 }

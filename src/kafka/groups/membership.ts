@@ -21,7 +21,7 @@ import {
   type SYNC_GROUP,
 } from "../protocol/groups.ts";
 import { DURING_ELECTION } from "../refusals.ts";
-import { knowsLeader, sendsAway } from "../topic-lookup.ts";
+import { knowsLeader, closeIfCutOff } from "../topic-lookup.ts";
 import type { RunningCoordinator } from "./coordination.ts";
 import type { Claim, MemberView, Profile } from "./events.ts";
 import { NO_BYTES, staticMember } from "./group.ts";
@@ -48,7 +48,7 @@ type Found = Omit<ResponseOf<typeof FIND_COORDINATOR>, "coordinators">;
 
 /** Handles FindCoordinator. The leader of the default log coordinates all groups. */
 export const findCoordinator: Handler<typeof FIND_COORDINATOR> = async (context, request, call) => {
-  if (!knowsLeader(context) && (await sendsAway(context, call))) return undefined;
+  if (!knowsLeader(context) && (await closeIfCutOff(context, call))) return undefined;
   const found = await coordinatorFor(context, request.keyType, call);
   return { ...found, coordinators: request.keys.map((key) => ({ ...found, key })) };
 };
@@ -93,11 +93,13 @@ export const joinGroup: Handler<typeof JOIN_GROUP> = async (context, request, ca
     const join = { type: "join", group, memberId, profile } as const;
     const { verdict, joined } = await coordinator.ask(join, call.session.signal);
     requireAccepted(verdict);
-    // A later coordinator that knew only the former id of a static member would fence the new one.
+    // The new id of a static member is stored before it is sent. Otherwise the next coordinator
+    // would know only the old id, and would fence the member.
     if (profile.instanceId !== null) await coordinator.store(group);
     const answer = { ...usual, ...none, ...joined };
     if (joined?.formerId === undefined || joined.leader !== joined.memberId) return answer;
-    // The leader has restarted, and must not assign. An older client must think that another leads.
+    // The group's leader has restarted, and must keep the existing assignments. An older client
+    // cannot be told so, and is told instead that another member is the leader.
     if (call.version >= SKIP_ASSIGNMENT_VERSION) return { ...answer, skipsAssignment: true };
     return { ...answer, leader: joined.formerId, members: [] };
   } catch (thrown) {
@@ -155,7 +157,8 @@ export const syncGroup: Handler<typeof SYNC_GROUP> = (context, request, call) =>
     const sync = { type: "sync", ...request, assignments, logs } as const;
     const { verdict, assignment = NO_BYTES } = await coordinator.ask(sync, call.session.signal);
     requireAccepted(verdict);
-    // A later coordinator must not accept a commit from the former owner of a partition.
+    // The assignments are stored first, so that the next coordinator refuses commits from a
+    // partition's former owner.
     await coordinator.store(request.group);
     return { error: verdict, ...own, assignment };
   }).then((answer) => ({ protocolType: null, protocol: null, assignment: NO_BYTES, ...answer }));
@@ -176,7 +179,7 @@ export const leaveGroup: Handler<typeof LEAVE_GROUP> = async (context, request, 
     const topics = await knownTopics(context);
     const coordinator = coordinatorOf(context, group, call);
     const view = coordinator.groups.get(group);
-    // A tool names a static member by its instance alone.
+    // An admin tool may identify a static member by its instance id alone.
     const idOf = ({ instanceId, memberId }: (typeof named)[number]): string =>
       memberId || (staticMember(view, instanceId)?.id ?? "");
     for (const memberId of new Set(named.map(idOf)))

@@ -17,7 +17,7 @@ import {
   type OFFSET_DELETE,
   type OFFSET_FETCH,
 } from "../protocol/groups.ts";
-import { forgetEarlierTopics, meansEarlierTopic, rememberTopic } from "./logs-meant.ts";
+import { forgetDeletedTopics, refersToDeletedTopic, rememberTopic } from "./logs-meant.ts";
 import {
   checkedMember,
   confirmedFailure,
@@ -32,7 +32,7 @@ import {
   unknownGroup,
 } from "./shared.ts";
 
-/** The length of a commit's metadata, which is Kafka's default. */
+/** The maximum length of the metadata of a committed offset. It is the same as Kafka's default. */
 const MAX_COMMIT_METADATA = 4096;
 /** OffsetFetch answers this many groups in one turn of the event loop. */
 const GROUPS_AT_ONCE = 16;
@@ -81,7 +81,7 @@ async function commit(
   call: KafkaCall,
 ): Promise<ResponseOf<typeof OFFSET_COMMIT>> {
   const topics = await knownTopics(context);
-  // Nothing may be awaited between the last verdict and the commit. Then the commit is ordered
+  // Nothing may be awaited between the last membership check and the commit. This orders the commit
   // before every OffsetFetch of a later generation.
   const coordinator = coordinatorOf(context, request.group, call);
   const isMember = checkedMember(coordinator, request, topics, call) !== undefined;
@@ -96,8 +96,8 @@ async function commit(
     if (log.id === undefined) return log;
     if (offset > MAX_RECEIVED_NUMBER) return { index, error: "OFFSET_OUT_OF_RANGE" };
     if (text.length > MAX_COMMIT_METADATA) return { index, error: "OFFSET_METADATA_TOO_LARGE" };
-    if (isMember || !meansEarlierTopic(call, topics, topic)) rememberTopic(call, topics, topic);
-    // The offset 0 skips nothing, whichever topic the caller means.
+    if (isMember || !refersToDeletedTopic(call, topics, topic)) rememberTopic(call, topics, topic);
+    // The topic was created again. A commit of offset 0 is still safe, as it skips no record.
     else if (offset !== 0) return { index, ...EARLIER_TOPIC };
     // Some clients reset a group by committing a negative offset.
     offsets.set(log.id, offset < 0 ? undefined : offset);
@@ -158,13 +158,14 @@ export const offsetFetch: Handler<typeof OFFSET_FETCH> = async (context, request
   const answer = (asked: AskedGroup): Promise<FetchedGroup> =>
     fetchOffsets(context, asked, call).catch((thrown: unknown) => {
       const failure = failureOf(thrown, context, asked.group);
-      // Version 1 has errors only for partitions. Later ones have no partitions with this error.
+      // Version 1 can report an error only per partition. Later versions report it for the group,
+      // with no partitions.
       const named = call.version < 2 ? (asked.topics ?? []) : [];
       const topics = mapPartitions(named, (index) => ({ index, ...NO_POSITION, ...failure }));
       return { group: asked.group, ...failure, topics };
     });
   if (call.version < MANY_GROUPS_VERSION) return { ...(await answer(request)), groups: [] };
-  // All positions of a group are sent once, however often the request asks for them.
+  // Repeated requests for all positions of the same group are answered only once.
   const distinct = new Map(request.groups.map((one) => [one.topics ?? one.group, one]));
   const waiting = [...distinct.values()];
   const groups: FetchedGroup[] = [];
@@ -183,7 +184,7 @@ async function fetchOffsets(
   const stored = coordinatorOf(context, group, call).positions;
   const positions = new Map((await stored.positions(group)).map((one) => [one.source, one]));
   const topics = await knownTopics(context);
-  if (asked === null) forgetEarlierTopics(call, topics);
+  if (asked === null) forgetDeletedTopics(call, topics);
   const fits = stored.roomFor(group);
   const wanted = asked ?? visiblePartitions(topics, positions, call);
   const answers = mapPartitions(wanted, (index, topic) => {
@@ -193,7 +194,8 @@ async function fetchOffsets(
     if (id === undefined) return error === "UNKNOWN_TOPIC_OR_PARTITION" ? none : { ...none, error };
     if (asked !== null) rememberTopic(call, topics, topic);
     const position = positions.get(id);
-    // Clients hide a failed automatic commit, so a consumer that cannot commit must not begin.
+    // If there is no room to store a new position, the consumer is refused now. Clients hide the
+    // failure of an automatic commit, so it would not notice later.
     if (position === undefined) return fits(id) ? none : { ...none, ...REFUSALS.full };
     const { metadata = "", next, stopped } = position;
     return stopped ? { ...none, ...REFUSALS.stopped } : { ...none, offset: next, metadata };

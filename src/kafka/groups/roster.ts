@@ -1,4 +1,5 @@
-// A roster is a group as the default log stores it (docs/internals/formats.md).
+// A roster is the membership of a consumer group, in the form that the default log stores
+// (docs/internals/formats.md).
 import { KafkaError } from "../errors.ts";
 import {
   array,
@@ -36,7 +37,10 @@ const ROSTER = struct({
   ),
 });
 
-/** Leaves out what the members send again before the coordinator needs it. */
+/**
+ * Encodes a group's membership. It omits the metadata and assignments that the members send again
+ * in the next rebalance.
+ */
 export function encodeRoster(group: string, view: GroupView): string {
   const { generation, protocol } = view;
   const isStable = view.phase === "Stable";
@@ -56,7 +60,10 @@ export function encodeRoster(group: string, view: GroupView): string {
   return writer.bytes.toString("base64", 0, writer.at);
 }
 
-/** Returns undefined if the text is not a roster. Its members then join again. */
+/**
+ * Decodes a group's membership. Returns undefined if the text is invalid, in which case the group's
+ * members must join again.
+ */
 export function decodeRoster(text: string, revision: string): StoredGroup | undefined {
   try {
     const roster = ROSTER.read(new Reader(Buffer.from(text, "base64"), text.length), 0);

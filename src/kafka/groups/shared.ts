@@ -9,7 +9,7 @@ import { CONSUMER } from "../protocol/groups.ts";
 import { notCoordinator, type RunningCoordinator } from "./coordination.ts";
 import type { GroupView, MemberView, Verdict } from "./events.ts";
 
-/** A code for the client, and its cause for the node's output. */
+/** An error code for the client, and a message that explains it in the node's log output. */
 export interface Outcome {
   readonly error: KafkaCode;
   readonly message?: string;
@@ -25,14 +25,14 @@ const CAUSES: Readonly<Record<Exclude<Verdict, "NONE">, string>> = {
   UNKNOWN_MEMBER_ID: "the caller is not a member, or has been removed",
 };
 
-/** After these codes a client gives up its partitions, or ends. */
+/** The error codes that make a consumer give up its partitions or shut down. */
 const DISMISSALS: ReadonlySet<KafkaCode> = new Set([
   "FENCED_INSTANCE_ID",
   "ILLEGAL_GENERATION",
   "UNKNOWN_MEMBER_ID",
 ] as const);
 
-/** The id of each log, by its name. A topic is the same as long as its partition 0 is. */
+/** Maps the name of each log to its id. The id of partition 0 identifies a topic. */
 export type Topics = ReadonlyMap<string, LogId>;
 
 /** Returns the logs that this node knows. The coordinator knows all, unless it was replaced. */
@@ -116,15 +116,16 @@ export function unknownGroup(): KafkaError {
   return new KafkaError("GROUP_ID_NOT_FOUND", "there is no such group");
 }
 
-/** Describes what a call about a group has thrown. */
+/** Converts an exception from a group request into an error code and a message. */
 export function failureOf(thrown: unknown, context: KafkaContext, group: string): Outcome {
   const cause = thrown instanceof Error ? thrown.message : String(thrown);
   return { error: groupCodeOf(thrown, context), message: `the group ${group}: ${cause}` };
 }
 
 /**
- * Describes what a member's call has thrown. Only a confirmed coordinator dismisses a member,
- * because a replaced one does not know who has joined at its successor.
+ * Converts an exception from a member's request into an error code and a message. Before it returns
+ * a code that expels the member, it confirms that this node is still the coordinator. A deposed
+ * coordinator does not know the members that have joined its successor.
  */
 export async function confirmedFailure(
   thrown: unknown,

@@ -15,7 +15,9 @@ export interface Api<Request = unknown, Response = unknown> {
   readonly name: string;
   readonly key: number;
   readonly versions: readonly [min: number, max: number];
-  /** The first flexible version, if the port serves one. */
+  /**
+   * The first version with Kafka's "flexible" encoding (varint lengths and tagged fields), if any.
+   */
   readonly flexibleFrom?: number;
   /** The limit for the array elements of a request, if it is not the usual one. */
   readonly maxElements?: number;
@@ -39,14 +41,17 @@ export const requestHeader = struct({
   clientId: nullableString,
 });
 
-/** The header of this answer has no tagged fields, so that a client of any version can read it. */
+/**
+ * The key of ApiVersions. Its response header never has tagged fields, so that a client of any
+ * version can read it.
+ */
 export const API_VERSIONS_KEY = 18;
 
 export function isFlexible({ flexibleFrom = Infinity }: Api, version: number): boolean {
   return version >= flexibleFrom;
 }
 
-/** Reads what follows {@link requestHeader}. */
+/** Decodes the part of a request that follows {@link requestHeader}. */
 export function readRequest<Request>(api: Api<Request>, version: number, reader: Reader): Request {
   reader.maxElements = api.maxElements ?? reader.maxElements;
   reader.isFlexible = isFlexible(api, version);

@@ -1,4 +1,4 @@
-/** The calls about settings. */
+/** The layouts of Kafka's requests and responses that describe and change settings. */
 import type { Api } from "./api.ts";
 import {
   array,
@@ -18,7 +18,7 @@ import {
 /** The kinds of things that have settings. */
 export const RESOURCE = { topic: 2, broker: 4 } as const;
 
-/** Where the value of a setting comes from. Tools show only the topic's own by default. */
+/** Kafka's codes for where a setting's value comes from. By default, tools show only `topic`. */
 export const SOURCE = { topic: 1, brokerFile: 4, default: 5 } as const;
 
 export const VALUE_TYPE = { boolean: 1, string: 2, long: 5, double: 6, list: 7 } as const;

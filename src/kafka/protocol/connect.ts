@@ -57,7 +57,7 @@ export const SASL_AUTHENTICATE = {
 /** The value of a set of allowed operations that the client did not ask for. */
 export const OPERATIONS_NOT_ASKED = -(2 ** 31);
 
-// Only from version 12 on may a client ask by the id.
+// The id is ignored, because clients may ask for a topic by its id only from version 12 on.
 const namedTopic = struct({ id: fixed(topicId, NO_TOPIC_ID, 10), name: string });
 const topicName: Field<string> = {
   read: (reader, version) => namedTopic.read(reader, version).name,

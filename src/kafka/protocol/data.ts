@@ -27,7 +27,7 @@ export const INIT_PRODUCER_ID = {
   request: struct({
     transactionalId: nullableString,
     transactionTimeoutMs: fixed(int32, 0),
-    // A producer without transactions gets a new id, whichever it had.
+    // These fields are ignored, because a producer without transactions always gets a new id.
     producerId: fixed(int64, -1, 3),
     producerEpoch: fixed(int16, -1, 3),
   }),
@@ -132,7 +132,7 @@ export const FETCH = {
 /** The times with which ListOffsets asks for the two ends of a log. */
 export const LATEST = -1;
 export const EARLIEST = -2;
-/** With this time it asks for the record that has the highest timestamp. */
+/** This special timestamp makes ListOffsets return the record with the highest timestamp. */
 export const MAX_TIMESTAMP = -3;
 
 export const LIST_OFFSETS = {

@@ -149,7 +149,10 @@ const varint: Field<number> = {
   },
 };
 
-/** A length, or -1 for null. The versions that are not flexible store it in `plain`. */
+/**
+ * Returns the field for a length, where -1 means null. Flexible versions encode it as a varint, and
+ * older versions as `plain`.
+ */
 function lengthIn(plain: Field<number>): Field<number> {
   return {
     read: (reader, version) =>

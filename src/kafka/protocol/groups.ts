@@ -23,7 +23,9 @@ import {
 /** The type of key that names a group. The other types name transactions and share groups. */
 export const GROUP_KEY = 0;
 
-/** Tools ask for all groups in one request. */
+/**
+ * The limit on array elements in a group request. It is high, as tools ask for all groups at once.
+ */
 const MAX_LISTED_GROUPS = 4096;
 
 export const FIND_COORDINATOR = {
@@ -198,7 +200,7 @@ const position = struct({
   metadata: nullableString,
   error: errorCode,
 });
-/** The answer repeats a partition if the request does. */
+/** If a request names a partition twice, the response has it twice too. */
 const positions = array(struct({ name: string, partitions: array(position) }));
 
 export const OFFSET_FETCH = {
@@ -211,7 +213,7 @@ export const OFFSET_FETCH = {
     group: until(MANY_GROUPS_VERSION - 1, string, ""),
     topics: until(MANY_GROUPS_VERSION - 1, askedTopics, null),
     groups: since(MANY_GROUPS_VERSION, array(struct({ group: string, topics: askedTopics })), []),
-    // Without transactions, every position is stable.
+    // This flag is ignored. It asks to wait for open transactions, and Balsa has none.
     requiresStable: fixed(boolean, false, 7),
   }),
   response: struct({

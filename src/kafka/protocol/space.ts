@@ -1,4 +1,4 @@
-/** The calls that show and free the space of partitions. */
+/** The layouts of Kafka's requests and responses that show disk usage and delete records. */
 import type { Api } from "./api.ts";
 import {
   array,
@@ -48,7 +48,8 @@ export const DESCRIBE_LOG_DIRS = {
           struct({
             index: int32,
             bytes: int64,
-            // These two describe a copy that moves to another directory of the same broker.
+            // These two fields describe a replica that is moving between directories, which never
+            // happens in Balsa.
             lag: fixed(int64, 0),
             isFuture: fixed(boolean, false),
           }),

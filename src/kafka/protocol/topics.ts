@@ -1,4 +1,4 @@
-/** The calls that create, extend and delete topics. */
+/** The layouts of Kafka's requests and responses that create, extend and delete topics. */
 import { MAX_LOGS } from "../../common/limits.ts";
 import type { Api } from "./api.ts";
 import {
@@ -19,7 +19,10 @@ import {
   until,
 } from "./fields.ts";
 
-/** One request can fill a cluster, with an assignment and several settings for each log. */
+/**
+ * This limit on array elements lets one request create the maximum number of logs, each with a
+ * replica assignment and several settings.
+ */
 const MAX_CREATION_ELEMENTS = 16 * MAX_LOGS;
 
 const TOPIC_ID_BYTES = 16;
@@ -92,7 +95,7 @@ export const CREATE_PARTITIONS = {
     topics: array(
       struct({
         name: string,
-        // The number includes the existing partitions, and the assignments do not.
+        // `partitions` is the new total. `assignments` covers only the added partitions.
         partitions: int32,
         assignments: nullableArray(struct({ brokers: array(int32) })),
       }),

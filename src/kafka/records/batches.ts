@@ -47,7 +47,10 @@ export interface KafkaBatch {
   readonly baseOffset: number;
   /** The offset at which a reader continues. A batch without records spans a gap up to it. */
   readonly nextOffset: number;
-  /** The time of the records without a `createTime`. In a batch that was read, the highest time. */
+  /**
+   * The timestamp for records without a `createTime`. In a decoded batch, it is the highest
+   * timestamp.
+   */
   readonly timestamp: number;
   readonly producer: KafkaProducer | undefined;
   readonly records: readonly BatchRecord[];
@@ -55,7 +58,10 @@ export interface KafkaBatch {
 
 /** A batch whose header and checksum are verified, and whose records are not read yet. */
 export interface SealedBatch extends Omit<KafkaBatch, "records"> {
-  /** The time from which those of the records count. Undefined if they have the time of the log. */
+  /**
+   * The base to which each record's timestamp delta is added. Undefined if the batch uses the log's
+   * append time.
+   */
   readonly baseTime: number | undefined;
   readonly codec: Codec | undefined;
   readonly recordCount: number;
@@ -104,7 +110,7 @@ export function writeBatches(batches: readonly KafkaBatch[]): Buffer {
 
 /** The most offsets that one batch can span. */
 const MAX_SPAN = 2 ** 31 - 1;
-/** What gzip makes of no bytes. */
+/** The gzip encoding of an empty input, in hex. */
 const EMPTY_GZIP = "1f8b080000000000000303000000000000000000";
 
 /** Encodes a batch without records, which moves a reader from `from` to `nextOffset`. */
@@ -192,8 +198,8 @@ export function openBatch(records: Uint8Array): SealedBatch {
   };
 }
 
-/** Whether a batch, which is not checked yet, says that it has an idempotent producer. */
-export function isNumbered(bytes: Uint8Array | null): boolean {
+/** Whether the header of a batch has a producer id. The batch need not have been validated. */
+export function hasProducerId(bytes: Uint8Array | null): boolean {
   return (bytes?.[PRODUCER_ID_AT] ?? 0xff) < 0x80;
 }
 

@@ -46,8 +46,8 @@ class RecordReader extends ProtoReader {
 }
 
 /**
- * Decodes exactly `count` records. Their offsets are dropped, because the leader decides them.
- * @param baseTime the time from which their timestamps count; without it, they are dropped too
+ * Decodes exactly `count` records. Their offsets are dropped, because the leader assigns offsets.
+ * @param baseTime the base of the records' timestamp deltas; if omitted, timestamps are dropped too
  * @throws KafkaError INVALID_RECORD | INVALID_TIMESTAMP | MESSAGE_TOO_LARGE
  */
 export function readRecords(body: Uint8Array, count: number, baseTime?: number): BatchRecord[] {

@@ -13,12 +13,17 @@ const NULL = -1;
 
 /** How the records of a batch get their timestamps. */
 export interface BatchTime {
-  /** The time of the entry. It stands in for a producer's time that is absent or not used. */
+  /**
+   * The timestamp of the log entry. A record gets it if the producer's time is absent or not used.
+   */
   readonly timestamp: number;
   readonly usesCreateTime: boolean;
 }
 
-/** Lengths have their own `zigzag`, which stays fast because it sees only small integers. */
+/**
+ * Zigzag-encodes a length. It is separate from `zigzag`, because V8 keeps a function fast if it
+ * sees only small integers.
+ */
 function zigzagLength(length: number): number {
   return length === NULL ? 1 : 2 * length;
 }
@@ -29,7 +34,10 @@ class Pair {
   firstLength = NULL;
   secondAt = 0;
   secondLength = NULL;
-  /** It is NaN and not undefined if there is none, so that setting it allocates nothing. */
+  /**
+   * The producer's timestamp, or NaN if there is none. With undefined, V8 would allocate for each
+   * value.
+   */
   createTime = Number.NaN;
   /** The last time that was decoded, and where its bytes are. */
   #lastTime = Number.NaN;
@@ -71,7 +79,10 @@ class Pair {
     return headers;
   }
 
-  /** Most records have the time of the one before, and comparing is faster than decoding. */
+  /**
+   * Skips a timestamp whose bytes equal the previous record's, and returns whether it did. That is
+   * the usual case, and comparing is faster than decoding.
+   */
   #skipRepeatedTime(reader: ProtoReader): boolean {
     const { at, bytes } = reader;
     const length = this.#lastTimeLength;
@@ -150,7 +161,9 @@ export class RecordsWriter {
     if (headers > 0) this.#forHeaders(from, end, (header) => this.#writePair(header));
   }
 
-  /** Notes the time of the record, and returns its distance from the first one in zigzag form. */
+  /**
+   * Updates the batch's first and highest timestamp, and returns the record's zigzag-encoded delta.
+   */
   #takeTime(): number {
     let time = this.#record.createTime;
     if (Number.isNaN(time)) time = this.#time.timestamp;

@@ -99,7 +99,8 @@ async function copyAll(
       failures.push({ ...logRef, why: thrown.message });
     }
   }
-  // The partitions that were copied before a deletion would be restored as a smaller topic.
+  // A topic that was deleted during the backup is left out entirely. Otherwise the partitions that
+  // were already copied would be restored as a smaller topic.
   const logs = copies.filter(exists).sort(byCreation);
   const missing = failures.filter(exists);
   if (missing.length === 0)
@@ -133,7 +134,9 @@ function withoutFiles(previous: Backup | undefined): BackupLog {
   return { nodeId: "-", start: end, end, newBytes: 0, files: [] };
 }
 
-/** @returns Undefined if the log has been deleted meanwhile. */
+/**
+ * Copies one named log into the backup. Returns undefined if the log has been deleted meanwhile.
+ */
 async function copyNamed(
   options: CreateOptions,
   log: LogToCopy,

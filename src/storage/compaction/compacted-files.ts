@@ -35,8 +35,11 @@ export class CompactedFiles {
     this.#pool = pool;
   }
 
-  /** Whether a removed file still waits for its last reader. */
-  get hasLeaving(): boolean {
+  /**
+   * Whether a file that is no longer in the manifest is still on disk, because a reader is using
+   * it.
+   */
+  get hasRemovedFilesInUse(): boolean {
     return this.#leaving.size > 0;
   }
 

@@ -156,7 +156,7 @@ export class CompactedLog {
 
   /** Whether files of an older manifest are still on the disk, because somebody reads them. */
   get hasReplacedFiles(): boolean {
-    return this.#files.hasLeaving;
+    return this.#files.hasRemovedFilesInUse;
   }
 
   get counters(): CompactionCounters {
@@ -403,7 +403,8 @@ export class CompactedLog {
   ): Promise<{ readonly at: number; readonly frames: CompactedFrames } | undefined> {
     this.#checkManifestIsKnown();
     const first = firstEndingAfter(files, from);
-    // The first file may end in a hole. A compaction must not delete the next one meanwhile.
+    // The first file may have no record at or after `from`. So the following files are pinned, to
+    // keep a compaction from deleting them before this read gets there.
     let last = first + 1;
     while (files[last]?.frameBytes === 0) last++;
     const later = files.slice(first + 1, last + 1).map(({ name }) => name);

@@ -29,7 +29,10 @@ export interface MergeStep {
   readonly smallBelow: number;
   /** If true, later plans do not merge the resulting files again. */
   readonly settles: boolean;
-  /** Only neighbours with the same number are joined. If omitted, any neighbours may be. */
+  /**
+   * Adjacent inputs are joined into one file only if this function gives them the same number. If
+   * it is omitted, any adjacent inputs may be joined.
+   */
   readonly partOf?: (input: MergeInput) => number;
 }
 

@@ -217,7 +217,10 @@ function everything(inputs: readonly MergeInput[], rules: CompactionRules): Step
   return mergeOf(inputs, rules.segmentBytes / 2);
 }
 
-/** Merges everything. Time windows stay in separate files, so that retention can delete each. */
+/**
+ * Plans a merge of all files. Time windows stay in separate files, so that retention can delete
+ * each.
+ */
 function purgeOf({ inputs, order }: CompactionTask): Step {
   const { segmentBytes, strategy } = order.rules;
   const merge = { inputs, smallBelow: segmentBytes / 2, settles: false };

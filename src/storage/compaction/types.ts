@@ -42,9 +42,15 @@ export interface CompactionOrder {
   readonly periodStarts?: readonly LogIndex[] | undefined;
   readonly logStartOffset: Offset;
   readonly rules: CompactionRules;
-  /** If true, all files are compared with each other, whatever the strategy and the dirty ratio. */
+  /**
+   * If true, all files are merged to drop every outdated record, whatever the strategy and dirty
+   * ratio.
+   */
   readonly isPurge?: boolean;
-  /** A snapshot that this node may have missed. Tombstones age from it as from an own cover. */
+  /**
+   * A snapshot for which this node may have missed the compaction. Tombstones below it expire as if
+   * this node had compacted at that snapshot.
+   */
   readonly cover?: Cover | undefined;
   /** The id of the key that encrypts the new files. If omitted, they are not encrypted. */
   readonly keyId?: string | undefined;

@@ -21,13 +21,14 @@ export const FAULT_WORDS: Readonly<Record<FrameFault, string>> = {
 const RESCUE =
   "see what `balsa rescue DIR --dry-run` would keep, or restore a backup and lose later records";
 /**
- * The advice for corruption that cannot be repaired in place. It needs its condition: with an empty
- * directory, a single node founds a new cluster, and one of two voters never votes again.
+ * The advice for corruption that cannot be repaired in place. It recommends an empty directory only
+ * if other nodes have a leader. Otherwise a single node would found a new cluster, and one of two
+ * voters would never vote again.
  */
 export const START_EMPTY: string =
   "keep this data directory; if other nodes have a leader, start the node with an empty one, " +
   `which votes only after \`balsa members replace NODE\`; if not, ${RESCUE}`;
-/** The same advice for the only node of a cluster. */
+/** The advice for corruption that cannot be repaired, if the cluster has only one node. */
 export const RESCUE_ALONE: string = `keep this data directory, and ${RESCUE}`;
 const WITH_PEERS = `next: ${START_EMPTY}`;
 const WITHOUT_PEERS = `next: ${RESCUE_ALONE}`;
@@ -51,8 +52,11 @@ export class CorruptionError extends FatalError {
 }
 
 const READING_ACTIONS: readonly string[] = ["open", "read", "list", "look at"];
-/** These codes concern one file. Others, such as a lack of descriptors, concern the process. */
-const CODES_OF_FILE: readonly unknown[] = ["EIO", "ENOENT", "EISDIR", "ENOTDIR"];
+/**
+ * The error codes that point to a problem with one file. Other codes, such as running out of file
+ * descriptors, concern the whole process.
+ */
+const FILE_ERROR_CODES: readonly unknown[] = ["EIO", "ENOENT", "EISDIR", "ENOTDIR"];
 
 /**
  * Returns the place and the cause if the error means that a file is corrupt, missing or unreadable.
@@ -61,7 +65,7 @@ const CODES_OF_FILE: readonly unknown[] = ["EIO", "ENOENT", "EISDIR", "ENOTDIR"]
 export function corruptionIn(thrown: unknown): string | undefined {
   if (thrown instanceof CorruptionError) return thrown.fact;
   if (thrown instanceof IoError) {
-    const isOfFile = CODES_OF_FILE.includes(codeOf(thrown.cause));
+    const isOfFile = FILE_ERROR_CODES.includes(codeOf(thrown.cause));
     return isOfFile && READING_ACTIONS.includes(thrown.action) ? thrown.fact : undefined;
   }
   if (thrown instanceof FatalError)

@@ -12,7 +12,9 @@ export const LOGS_DIRECTORY = "logs";
 export const LOG_LIST_FILE = "log-list";
 /** The journal holds small groups of entries of all logs that are not yet in a segment. */
 export const JOURNAL_FILE = "journal";
-/** This pair of files holds what the journal had of a named log when that log was closed. */
+/**
+ * When a named log is closed, its entries in the node's journal are saved in this pair of files.
+ */
 export const SAVED_GROUPS_FILE = "saved-journal";
 /** This directory caches the data that readers have fetched from the remote store. */
 export const REMOTE_CACHE_DIRECTORY = "remote-cache";

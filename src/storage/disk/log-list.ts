@@ -25,13 +25,16 @@ export interface LogList {
    */
   readonly created: number;
   readonly logs: ReadonlyMap<LogId, ListedState>;
-  /** True once a log of this disk has had entries of the journal saved in its directory. */
+  /** True once the journal entries of any closed log have been saved in that log's directory. */
   readonly savesGroups?: true;
 }
 
 export const EMPTY_LOG_LIST: LogList = { created: 0, logs: new Map() };
 
-/** Only cluster version 9 has longer lists. They need the denser form to fit into the file. */
+/**
+ * A list with more logs than this is stored in the denser format 3, to fit into its file. Only a
+ * cluster of version 9 or later can have so many logs.
+ */
 const MAX_SHORT_LIST = 2 * MAX_EARLY_LOGS;
 
 /**
@@ -44,7 +47,7 @@ export const LOG_LIST_FORMAT: RecordFormat<LogList> = {
   version: 3,
   versionOf({ logs, savesGroups }) {
     if (logs.size > MAX_SHORT_LIST) return 3;
-    // An older program would open a log without its saved entries.
+    // Version 2 keeps older programs out, which would open a log without its saved journal entries.
     return savesGroups === true ? 2 : 1;
   },
   // This size leaves room for twice as many logs as a cluster may have.
@@ -56,7 +59,7 @@ export const LOG_LIST_FORMAT: RecordFormat<LogList> = {
       logs.size > MAX_SHORT_LIST ? byState(logs) : [...logs].map(([id, state]) => ({ id, state })),
   }),
   decode({ created, logs: stored, savesGroups }) {
-    const logs = isPlainObject(stored) ? oneByOne(stored) : stored;
+    const logs = isPlainObject(stored) ? expandStates(stored) : stored;
     if (!isCount(created) || !Array.isArray(logs)) return undefined;
     const listed = new Map<LogId, ListedState>();
     for (const log of logs as readonly unknown[]) {
@@ -74,8 +77,11 @@ function byState(logs: LogList["logs"]): JsonFields {
   return Object.fromEntries(STATES.map((one) => [one, ids.filter((id) => logs.get(id) === one)]));
 }
 
-/** A state without a list of ids yields an element that is not valid. */
-function oneByOne(stored: JsonFields): readonly unknown[] {
+/**
+ * Expands the ids by state into `{id, state}` elements. A missing list yields `undefined`, which
+ * the caller rejects as invalid.
+ */
+function expandStates(stored: JsonFields): readonly unknown[] {
   return STATES.flatMap((state): readonly unknown[] => {
     const ids = stored[state];
     return Array.isArray(ids) ? ids.map((id: unknown) => ({ id, state })) : [undefined];

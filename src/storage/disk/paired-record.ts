@@ -104,7 +104,7 @@ export class PairedRecord<T> {
   #current: T;
   /** The newest update. Undefined once it has been written. */
   #last: Promise<void> | undefined;
-  /** The changes that wait for the write in `#last`, which has not begun. */
+  /** The changes for the next write, which is queued in `#last` and has not begun. */
   readonly #waiting: ((current: T) => T)[] = [];
   #closed = false;
 
@@ -208,7 +208,8 @@ async function openBoth<T>(
   const open = async (which: 0 | 1) => {
     const mode = files[which].kind === "absent" ? "create" : "write";
     const file = await fileSystem.open(paths[which], mode, "synced");
-    // A valid file has the right size, and an absent one has just been created.
+    // Only a corrupt file can be too long: a valid one has the right size, and an absent one is
+    // new.
     const isTooLong = files[which].kind === "corrupt" && (await file.size()) > fileBytes;
     if (isTooLong) await file.truncate(fileBytes);
     return file;

@@ -22,7 +22,9 @@ export const DEFAULT_SPACE_MARKS: SpaceMarks = {
 
 const PIECE_BYTES = 1 << 20;
 
-/** With this many inodes, each log can still end a segment and save a checkpoint. */
+/**
+ * The low mark for free inodes. It leaves each log enough to seal a segment and save a checkpoint.
+ */
 const LOW_INODES = 1024;
 
 /** Returns the number of free inodes below which a disk with `total` inodes counts as low. */
@@ -30,17 +32,20 @@ export function lowInodes(total: number): number {
   return Math.min(LOW_INODES, total / 4);
 }
 
-/** A disk stays low up to this multiple of that mark, so that its state does not flap. */
-const RECOVERED_INODES = 17 / 16;
+/**
+ * A disk that is low on inodes recovers only at this multiple of the low mark, so that its state
+ * does not flap.
+ */
+const INODE_RECOVERY_FACTOR = 17 / 16;
 
-/** Whether the inodes keep a low disk low. */
+/** Whether there are too few free inodes for a low disk to count as recovered. */
 export function lacksInodes({ inodes }: Pick<FreeSpace, "inodes">): boolean {
-  return inodes !== undefined && inodes.free < RECOVERED_INODES * lowInodes(inodes.total);
+  return inodes !== undefined && inodes.free < INODE_RECOVERY_FACTOR * lowInodes(inodes.total);
 }
 
 /**
- * Returns the free space by which a node judges its disk. Scarce inodes count as the same share of
- * `lowBytes` as they are of their own mark, so that all rules for a low disk hold for them too.
+ * Returns the free bytes, reduced if inodes are scarce, so that the rules for a low disk cover
+ * inodes too. For example, half the low mark of inodes counts as half of `lowBytes`.
  */
 export function usableBytes(space: FreeSpace, lowBytes: number): number {
   const { freeBytes, inodes } = space;
@@ -59,7 +64,9 @@ export interface DiskSpace extends FreeSpace {
  * changes nothing on disk before the first check.
  */
 export class DirectorySpace {
-  /** Returns the space that the next large checkpoints need. It raises the low mark. */
+  /**
+   * Returns the bytes to keep free for the next large checkpoints. They are added to `lowBytes`.
+   */
   claimedBytes: () => number = () => 0;
   readonly #fileSystem: FileSystem;
   readonly #directory: string;
@@ -69,7 +76,10 @@ export class DirectorySpace {
   #reserved: boolean | undefined;
   #freeBytes = Number.POSITIVE_INFINITY;
   #takenSinceCheck = 0;
-  /** These bytes still count, because the check may have come before they were written. */
+  /**
+   * The spare bytes that were handed out in the interval before the last check. They still count as
+   * used, because they may have been written after that check.
+   */
   #takenBeforeCheck = 0;
 
   constructor(fileSystem: FileSystem, directory: string, marks: SpaceMarks) {
@@ -104,15 +114,15 @@ export class DirectorySpace {
   }
 
   /**
-   * The number of bytes that compactions and key files may use, as of the last check. The log needs
-   * them to go on, so they may go below `lowBytes`, but they must leave it half of `lowBytes`.
+   * The number of bytes that compactions and key index files may use, as of the last check. The log
+   * depends on this work, so it may use the disk until only half of `lowBytes` is free.
    */
   get spareBytes(): number {
     const takenBytes = this.#takenBeforeCheck + this.#takenSinceCheck + this.claimedBytes();
     return Math.max(0, this.#freeBytes - takenBytes - this.#marks.lowBytes / 2);
   }
 
-  /** Returns whether there are so many spare bytes, and counts them as used if so. */
+  /** Reserves `bytes` of the spare bytes. Returns false if there are not enough. */
   takeSpare(bytes: number): boolean {
     if (bytes > this.spareBytes) return false;
     this.#takenSinceCheck += bytes;

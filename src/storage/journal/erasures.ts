@@ -3,9 +3,14 @@ import type { Cancel, Scheduler } from "../../common/ports.ts";
 import { maxRecordSlots, type SlotRange } from "./format.ts";
 import type { JournalRing } from "./ring.ts";
 
-/** Removals in this time share their erasures, and a busy ring overwrites many slots by itself. */
+/**
+ * An erasure waits this long, so that it covers several removals. In a busy journal, new records
+ * overwrite many of the slots meanwhile.
+ */
 const ERASE_AFTER_MS = 1000;
-/** Appends wait for an erasure, so they have the journal to themselves between two of them. */
+/**
+ * The pause between two erasures. An erasure blocks appends, which can proceed during this pause.
+ */
 const PAUSE_MS = 20;
 
 /** The entries first..last of one log. */
@@ -15,22 +20,22 @@ export interface LogEntries {
   readonly last: number;
 }
 
-/** The slots of a record, and the entries in them. */
+/** The slots that one journal record occupies, and the log entries that it holds. */
 interface WrittenRecord extends SlotRange {
   readonly groups: readonly LogEntries[];
 }
 
 /**
- * Knows which entries the ring still has, and plans the erasure of those that their logs have
- * removed. Otherwise a deleted value would stay in the file until the ring comes round.
+ * Tracks which log entries are still in the journal, and schedules overwriting those that their
+ * logs have deleted. Otherwise a deleted value would stay in the file until the ring wraps around.
  */
 export class Erasures {
   readonly #ring: JournalRing;
   readonly #scheduler: Scheduler;
   readonly #due: (before: number) => void;
-  /** The records without removed entries, oldest first. */
+  /** The journal records whose entries are all still in their logs, oldest first. */
   #kept: WrittenRecord[] = [];
-  /** The records with removed entries, oldest first. */
+  /** The journal records that hold deleted entries and must be erased, oldest first. */
   #unwanted: SlotRange[] = [];
   #state: "idle" | "waiting" | "due" | "erasing" | "stopped" = "idle";
   #cancelTimer: Cancel | undefined;
@@ -42,7 +47,7 @@ export class Erasures {
     this.#due = due;
   }
 
-  /** Records that the newest record begins at slot `from` and has these entries. */
+  /** Notes that a journal record with these entries was just written, beginning at slot `from`. */
   written(from: number, groups: readonly LogEntries[]): void {
     if (groups.length > 0) this.#kept.push({ from, to: this.#ring.next, groups });
     this.#dropOverwritten(this.#kept);
@@ -59,7 +64,10 @@ export class Erasures {
     if (this.#state === "idle") this.#wait(ERASE_AFTER_MS);
   }
 
-  /** Whether an erasure should begin, if the slots from `oldest` on are needed. */
+  /**
+   * Whether an erasure should begin now. The slots from `oldest` on are still needed, and must
+   * stay.
+   */
   isDue(oldest: number): boolean {
     if (this.#state !== "due") return false;
     this.#dropOverwritten(this.#unwanted);
@@ -69,8 +77,9 @@ export class Erasures {
   }
 
   /**
-   * Returns the slots of the erasure that {@link isDue}. They include the records between the
-   * unwanted ones, because one write is cheaper than several. No record is larger than an erasure.
+   * Begins the erasure that {@link isDue}, and returns its slots. The range also covers the records
+   * between the unwanted ones, because one write is cheaper than several. An erasure may be as
+   * large as the largest record, so it always covers at least one.
    */
   begin(oldest: number): SlotRange {
     const from = this.#unwanted[0]?.from ?? oldest;

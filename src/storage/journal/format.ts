@@ -41,10 +41,16 @@ export const JOURNAL_COPY_BYTES = 4096;
 export const SLOT_BYTES = 2 * JOURNAL_COPY_BYTES;
 /** The bytes of a record that fit into one slot. */
 export const PART_BYTES = JOURNAL_COPY_BYTES - SLOT_HEADER_BYTES;
-/** A new file is filled with these, so that zeros are never taken for slots that were not used. */
+/**
+ * A new journal is filled with this pattern. Zeros then indicate corruption, and not an unused
+ * slot.
+ */
 export const BLANK_COPY: Buffer = Buffer.alloc(JOURNAL_COPY_BYTES, "BALSAJN-");
 
-/** One write holds about 128 KiB of frames. A longer one would delay the groups behind it. */
+/**
+ * A record has at most this many slots, about 128 KiB. A longer write would delay the appends
+ * behind it.
+ */
 const MAX_RECORD_SLOTS = 32;
 /** A small journal has smaller records, so that at least this many fit into it. */
 const MIN_RECORDS = 8;
@@ -71,9 +77,15 @@ export interface SlotHeader {
   readonly recordBytes: number;
   /** The number of slots of the same record before this one. */
   readonly part: number;
-  /** The most slots that the next record may have. Earlier releases announce nothing, with 0. */
+  /**
+   * The most slots that the next record may have, which bounds a torn write. Earlier releases write
+   * 0.
+   */
   readonly nextSlots: number;
-  /** The released slots that are overwritten before the next record. This record is empty. */
+  /**
+   * Set in an empty record that announces an erasure: these slots are overwritten before the next
+   * record.
+   */
   readonly erases?: SlotRange | undefined;
 }
 
@@ -195,7 +207,10 @@ function erasureIn(view: DataView): SlotRange | undefined {
   return range.from < range.to ? range : undefined;
 }
 
-/** Whether most of the magic is there, as it is after a flipped bit but not after an overwrite. */
+/**
+ * Whether most bytes of the magic number are intact, as after a flipped bit but not after an
+ * overwrite.
+ */
 export function resemblesCopy(copy: Uint8Array): boolean {
   return MAGIC.filter((byte, at) => copy[at] === byte).length > MAGIC.length / 2;
 }

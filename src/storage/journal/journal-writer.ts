@@ -32,7 +32,10 @@ export class JournalWriter {
   #writing: Promise<void> | undefined;
   /** Whether the newest record says that some slots are needed. */
   #declaresPins = false;
-  /** Whether the newest record announces an erasure, which hides corruption in those slots. */
+  /**
+   * Whether the newest record announces an erasure. While it does, recovery cannot detect
+   * corruption in the erased slots.
+   */
   #declaresErasure = false;
   #isFull = false;
   #timesFull = 0;
@@ -102,7 +105,7 @@ export class JournalWriter {
   /** The write is deferred, so that all logs that work in this turn of the event loop share it. */
   #plan(): void {
     if (this.#isPlanned || this.#writing !== undefined || this.#failure !== undefined) return;
-    const isIdle = this.#waiting.length === 0 && !this.#isRestDue() && !this.#isErasureDue();
+    const isIdle = this.#waiting.length === 0 && !this.#isEmptyRecordDue() && !this.#isErasureDue();
     if (isIdle) return this.pins.makeRoom();
     this.#isPlanned = true;
     this.#scheduler.defer(() => {
@@ -112,10 +115,11 @@ export class JournalWriter {
   }
 
   /**
-   * Whether an empty record should say that all entries have moved. Corruption of the older records
-   * is then harmless. An empty record also ends an erasure if no group does.
+   * Whether an empty record should be written. One is due when all entries have moved to their
+   * segments, to record that the older records are no longer needed. One is also due after an
+   * erasure, to mark its end if no other record does.
    */
-  #isRestDue(): boolean {
+  #isEmptyRecordDue(): boolean {
     if (this.#declaresErasure) return true;
     return this.#declaresPins && !this.#isStopping && this.pins.oldest === this.ring.next;
   }
@@ -137,8 +141,9 @@ export class JournalWriter {
     this.#isFull = first !== undefined && first.bytes > room;
     if (this.#isFull && !wasFull) this.#timesFull++;
     if (this.#isFull) return this.#waitForRoom();
-    if (first === undefined && !this.#isRestDue()) return;
-    // If the first group is larger than was announced, this record is empty and announces it.
+    if (first === undefined && !this.#isEmptyRecordDue()) return;
+    // Each record announces the maximum size of the next one. If the first waiting group exceeds
+    // that size, this record stays empty and only announces a larger size.
     const taken = this.#take(Math.min(room, ring.announcedBytes));
     for (const { user } of taken) pins.add(user);
     this.#declaresPins = taken.length > 0 || oldest < ring.next;
@@ -149,7 +154,10 @@ export class JournalWriter {
     this.erasures.written(from, entries);
   }
 
-  /** No record is written meanwhile, so a crash tears either a record or an erasure. */
+  /**
+   * Overwrites the slots of deleted entries. No record is written meanwhile, so a crash can tear a
+   * record or an erasure, but not both.
+   */
   #erase(): void {
     const { erasures, ring } = this;
     const { oldest } = this.pins;
@@ -164,7 +172,7 @@ export class JournalWriter {
     return this.#waiting.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** Answers the groups of a write when it has ended, and plans the next write. */
+  /** When the write has finished, resolves the groups that it holds and plans the next write. */
   #follow(write: Promise<void>, taken: readonly Waiting[]): void {
     this.#writing = write.then(
       () => {

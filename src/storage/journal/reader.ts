@@ -126,7 +126,10 @@ function addGroups(groups: Map<LogId, JournaledGroup[]>, parts: readonly Copy[])
   return true;
 }
 
-/** Yields the slots from the oldest that `newest` needs, up to the sequence number before `end`. */
+/**
+ * Yields the slots from `newest.oldest`, the oldest that is still needed, up to but not including
+ * `end`.
+ */
 async function* slotsOf(file: File, newest: SlotHeader, end: number): AsyncIterable<Slot> {
   const { slots, oldest } = newest;
   for (let sequence = oldest; sequence < end; ) {

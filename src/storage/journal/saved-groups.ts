@@ -21,7 +21,7 @@ const FRAMES_AT = 4;
 const COPIES = pairOf(SAVED_GROUPS_FILE);
 const UNFINISHED = `${SAVED_GROUPS_FILE}.tmp`;
 
-/** What one journal held of one log. */
+/** The entries of one log that were copied out of the journal with the id `journalId`. */
 export interface SavedGroups {
   readonly journalId: number;
   /** The groups, newest first. */
@@ -36,14 +36,15 @@ export interface SavedFile {
   readonly corruptFile?: string | undefined;
 }
 
-/** Whether a directory with these names has saved groups. */
+/** Whether a directory listing includes a file of saved journal entries. */
 export function hasSavedGroups(names: readonly string[]): boolean {
   return COPIES.some((name) => names.includes(name));
 }
 
 /**
- * Returns the first intact copy, or undefined if nothing is saved in the directory.
- * @throws IoError if no copy is intact and one cannot be read, because that may pass
+ * Reads the journal entries that were saved in a log's directory, from the first intact copy.
+ * Returns undefined if nothing is saved there.
+ * @throws IoError if no copy is intact and one cannot be read, because that error may be temporary
  */
 export async function readSavedGroups(
   fileSystem: FileSystem,
@@ -69,7 +70,9 @@ export async function readSavedGroups(
   return corrupt;
 }
 
-/** Writes both copies. Each gets its name only when it is durable, so neither is ever torn. */
+/**
+ * Writes both copies. Each is renamed into place only when it is durable, so neither is ever torn.
+ */
 export async function writeSavedGroups(
   fileSystem: FileSystem,
   directory: string,
@@ -82,7 +85,10 @@ export async function writeSavedGroups(
     await replaceFile(fileSystem, join(directory, name), beside, (file) => file.write([bytes], 0));
 }
 
-/** Removes the files durably, because they would hide the log's groups in a later journal. */
+/**
+ * Removes the saved entries durably. If the files came back after a crash, recovery would use them
+ * in place of the log's entries in a newer journal.
+ */
 export async function removeSavedGroups(
   fileSystem: FileSystem,
   directory: string,
@@ -113,7 +119,8 @@ function decode(bytes: Buffer): SavedGroups | undefined {
     const start = at + FRAMES_AT;
     if (start > bytes.length) return undefined;
     at = start + bytes.readUInt32LE(at);
-    // Recovery checks that the first frame continues the log.
+    // The first frame's checksum chain is not checked here. Recovery checks that it continues the
+    // log.
     const frames = framesOfGroup(bytes.subarray(start, at), undefined);
     if (frames === undefined || at > bytes.length) return undefined;
     groups.push({ frames, positionOf: (byte) => start + byte });

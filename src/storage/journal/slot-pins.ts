@@ -37,13 +37,15 @@ export class SlotPins {
   readonly #released: () => void;
   /** All pins, oldest first. */
   readonly #all = new Set<Pin>();
-  /** The pin of each log that covers its next groups too, because its move has not begun. */
+  /**
+   * For each log, the pin that its new writes join: the one whose entries it has not begun to move.
+   */
   readonly #open = new Map<JournalUser, Pin>();
-  /** The pins whose move is due or has begun. */
+  /** The pins whose logs have been asked to move the entries into segments, or are doing so. */
   readonly #moving = new Set<Pin>();
   /** The position of the ring at the latest move. */
   #movedAt = 0;
-  /** The slots before this one wait to be erased. */
+  /** An erasure is waiting for the slots before this sequence number to be released. */
   #wantedBefore = 0;
   #cancelTimer: Cancel | undefined;
 
@@ -90,13 +92,16 @@ export class SlotPins {
     for (const pin of this.#all) if (pin.user.logId === logId) this.#release(pin);
   }
 
-  /** Makes the moves due that free the slots before `sequence`. */
+  /** Asks the logs that pin slots before `sequence` to move their entries into segments now. */
   hurry(sequence: number): void {
     this.#wantedBefore = sequence;
     this.makeRoom();
   }
 
-  /** Asks for the moves that the progress of the ring or an erasure has made due. */
+  /**
+   * Asks logs to move their entries into segments, if the ring is filling up or an erasure needs
+   * their slots.
+   */
   makeRoom(): void {
     const { capacity, next } = this.#ring;
     const round = capacity * ROUND_SHARE;

@@ -23,7 +23,10 @@ export interface LeftGroups {
   readonly file: string;
   /** The groups, newest first. */
   readonly groups: readonly JournaledGroup[];
-  /** True if the groups were saved in the directory of the log, and no other log needs them. */
+  /**
+   * True if the entries come from the files in the log's own directory, and not from the shared
+   * journal.
+   */
   readonly isSaved?: boolean;
   /** The copy of the saved groups that is corrupt, if the other one is intact. */
   readonly corruptFile?: string | undefined;
@@ -38,7 +41,7 @@ export interface LeftGroups {
   faultAt(last: number): JournalFault | undefined;
 }
 
-/** Returns a sentence about the corruption that a start has passed over, if there is any. */
+/** Returns a warning if the journal had corrupt copies that recovery could do without. */
 export function corruptionNotes({ file, corruptCopies = [] }: LeftGroups): readonly string[] {
   const [byte] = corruptCopies;
   if (byte === undefined) return [];
@@ -108,7 +111,7 @@ export class StoredJournal {
     return root.journalId !== journalId && (await this.#savedGroups(log, use)) === undefined;
   }
 
-  /** Returns all that the file has of one log, or undefined if some of it may be lost. */
+  /** Returns all of one log's entries in the journal, or undefined if some of them may be lost. */
   async extract(logId: LogId): Promise<SavedGroups | undefined> {
     const found = await this.#read();
     if (!("groups" in found) || found.lost !== undefined) return undefined;
@@ -144,7 +147,10 @@ export class StoredJournal {
     return { oldJournal: false, journalId: "groups" in found ? found.id : undefined };
   }
 
-  /** Returns the groups in the log's own directory, unless they are from another journal. */
+  /**
+   * Returns the journal entries that were saved in the log's directory, unless they came from
+   * another journal than the one that the hard state names.
+   */
   async #savedGroups(
     log: JournaledLog,
     { journalId }: JournalUse,

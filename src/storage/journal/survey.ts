@@ -16,10 +16,12 @@ import type { JournalFault } from "./replay.ts";
 const PIECE_BYTES = 1 << 20;
 const ZEROS = Buffer.alloc(JOURNAL_COPY_BYTES);
 
-/** What the file holds at the place of one copy. */
+/**
+ * What one copy of a slot holds: the header if the copy is intact, or else the kind of its bytes.
+ */
 type Found = SlotHeader | "blank" | "corrupt" | "zeros" | "garbage";
 
-/** The state of all copies in a journal, without the contents of its records. */
+/** The result of checking both copies of every slot in the journal. It has no record contents. */
 export interface Survey {
   /** The newest slot that has an intact copy. */
   readonly newest: SlotHeader;
@@ -34,7 +36,9 @@ export interface Survey {
 interface SlotState {
   /** The positions of the copies that are neither intact nor blank. */
   readonly bad: readonly number[];
-  /** Whether a copy is intact, and not left from an earlier round of the ring. */
+  /**
+   * Whether at least one copy is intact, and was not left over from the previous lap of the ring.
+   */
   readonly isWritten: boolean;
   /** Whether zeros or garbage have replaced a copy. */
   readonly isOverwritten: boolean;
@@ -42,7 +46,10 @@ interface SlotState {
   readonly mayBeErasing: boolean;
 }
 
-/** Reads all copies, and tells torn ones from corrupt ones. Returns undefined if none is intact. */
+/**
+ * Reads both copies of every slot, and distinguishes torn writes from corruption. Returns undefined
+ * if no copy is intact.
+ */
 export async function surveyJournal(file: File, fileBytes: number): Promise<Survey | undefined> {
   const copies: Found[] = [];
   let newest: SlotHeader | undefined;
@@ -69,9 +76,12 @@ function foundIn(copy: Uint8Array, position: number): Found {
   return headerAt(copy, position) ?? (resemblesCopy(copy) ? "corrupt" : "garbage");
 }
 
-/** Goes round the ring once, from the first slot of the newest record. */
+/**
+ * Returns the state of every slot in ring order, beginning with the first slot of the newest
+ * record.
+ */
 function slotsFromNewestRecord(newest: SlotHeader, copies: readonly Found[]): readonly SlotState[] {
-  // Earlier releases announce nothing, and create the file with zeros instead of blank copies.
+  // A journal of an earlier release has `nextSlots` 0, and its unused slots hold zeros.
   const beganAsZeros = newest.nextSlots === 0;
   const { from = 0, to = 0 } = newest.erases ?? {};
   return Array.from({ length: Math.min(newest.slots, copies.length) }, (_, after) => {
@@ -95,12 +105,14 @@ function slotsFromNewestRecord(newest: SlotHeader, copies: readonly Found[]): re
 }
 
 /**
- * A crash tears one record: the newest or, if it is whole, the next. The journal ends at the first
- * slot that is not written. An old or blank copy there proves that its write was never completed.
- * Two bad copies prove nothing, so they count as torn only if the rest of the file agrees.
+ * Decides which bad copies a torn write explains. A crash tears at most one record: the newest or,
+ * if the newest is complete, the next. The journal ends at the first slot that is not written. An
+ * old or blank copy in that slot proves that its write never completed. Two bad copies prove
+ * nothing, so they count as torn only if no slot out of a torn write's reach is destroyed or
+ * overwritten.
  *
- * A crash may tear an erasure instead. The slot at the end is then untouched, so an announced
- * erasure never excuses a lost end.
+ * A crash may tear an erasure instead. An erasure does not touch the slot at the journal's end, so
+ * it never explains the loss of that slot.
  */
 function judge(newest: SlotHeader, slots: readonly SlotState[]): Survey {
   const recordSlots = slotsFor(newest.recordBytes);
@@ -109,11 +121,12 @@ function judge(newest: SlotHeader, slots: readonly SlotState[]): Survey {
   const isWhole = end >= recordSlots;
   const reach = isWhole ? recordSlots + nextSlots : recordSlots;
   const beyond = slots.slice(reach);
-  // The next record is begun only when both copies of the newest are durable.
+  // A complete newest record cannot be torn, because the next write begins only when both its
+  // copies are durable.
   const untorn = isWhole ? [...slots.slice(0, recordSlots), ...beyond] : beyond;
-  const hasExtent = untorn.some((slot) => slot.isOverwritten || isDestroyed(slot));
+  const hasWiderCorruption = untorn.some((slot) => slot.isOverwritten || isDestroyed(slot));
   const atEnd = slots[end];
-  const isEndLost = atEnd !== undefined && isDestroyed(atEnd) && hasExtent;
+  const isEndLost = atEnd !== undefined && isDestroyed(atEnd) && hasWiderCorruption;
   const unexplained = beyond.filter(({ mayBeErasing }) => isEndLost || !mayBeErasing);
   const what = "more is corrupt than a torn write explains, and the newest records may be lost";
   return {

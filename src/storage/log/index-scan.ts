@@ -95,7 +95,8 @@ async function checkSlots(
     knownCommit,
     isIntact,
     load: (at) => window.load(at),
-    // The bytes may have been read a second time, so they are checked again.
+    // The slot is checked again, because the window may have been read from disk again since the
+    // scan.
     indexEntry: (at) => (isIntact(at) && window.isIntact(at) ? window.indexEntry(at) : undefined),
   };
 }
@@ -110,7 +111,7 @@ class IndexWindow {
   #view: DataView;
   #first = 0;
 
-  /** @param bytes The first window. */
+  /** @param bytes The buffer, already filled with the first slots of the file. */
   constructor(file: File | undefined, start: SegmentStart, bytes: Uint8Array, slots: number) {
     this.#file = file;
     this.#start = start;

@@ -54,7 +54,7 @@ export class LogHalt {
     this.fail(thrown);
   }
 
-  /** Resolves with `writes`, or when a writer fails. */
+  /** Resolves when `writes` does, or as soon as a writer fails. */
   orWritingFailed(writes: Promise<void>): Promise<void> {
     return Promise.race([writes, this.#writingFailed.promise]);
   }

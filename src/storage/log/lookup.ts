@@ -26,10 +26,16 @@ import type { SegmentFiles } from "./segment-files.ts";
 
 const NO_BYTES = new Uint8Array(0);
 
-/** The size of a read for the state. It is small, because all logs may read at the same time. */
+/**
+ * The size of each read when a log's state is rebuilt from its entries. It is small, because all
+ * logs may do so at the same time.
+ */
 export const STATE_READ_BYTES = 128 << 10;
 
-/** Yields the entries of a run that change more than the high watermark, one at a time. */
+/**
+ * Yields the entries that the state machine must apply: those without records, and those of named
+ * producers and groups.
+ */
 export function* changesIn({ chunks }: FrameRun): Generator<Frame, void, undefined> {
   const [first] = chunks;
   const bytes = first !== undefined && chunks.length === 1 ? first : Buffer.concat(chunks);

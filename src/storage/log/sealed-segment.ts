@@ -14,7 +14,7 @@ import type { SegmentStatus } from "../types.ts";
 import { indexEntrySeed, type SegmentStart } from "./index-entry.ts";
 import { BLOCK_BYTES, SegmentDigest } from "./segment.ts";
 
-/** What the footer needs to list one entry without records. */
+/** The bytes that a segment's footer uses to list one entry that has no records. */
 export const LISTED_ENTRY_BYTES = 8;
 
 /** A sealed segment in memory. It takes only a few numbers, whatever the segment's size. */
@@ -34,7 +34,10 @@ export class SealedSegment {
   readonly fileBytes: number;
   /** The size of the compressed file on this disk. Undefined if the file is not compressed. */
   storedBytes: number | undefined;
-  /** The bytes of the entries without records. After a start, it is undefined until measured. */
+  /**
+   * The total size of the segment's entries that have no records. For a segment that was sealed
+   * before the node started, it is undefined until measured.
+   */
   nonDataBytes: number | undefined;
   #status: SegmentStatus | undefined;
 
@@ -137,12 +140,15 @@ export interface Footer {
   readonly sha256: Uint8Array;
 }
 
-/** A footer without the lists that grow with its segment. It may be kept for every segment. */
+/**
+ * A segment footer without its lists, which grow with the segment. It is small enough to keep in
+ * memory for every segment.
+ */
 export type FooterSummary = Omit<Footer, "nonData" | "blockCrcs">;
 
 export function withoutLists(footer: Footer): FooterSummary {
   const { nonData: _nonData, blockCrcs: _blockCrcs, ...summary } = footer;
-  // The hash may be a view of the whole footer's bytes.
+  // The hash is copied, because a view would keep all of the footer's bytes in memory.
   return { ...summary, sha256: Buffer.from(summary.sha256) };
 }
 

@@ -149,8 +149,9 @@ export class WriteAheadLog {
   }
 
   /**
-   * Returns the bytes of the entries without records in the segment that begins with this entry.
-   * For a segment that was sealed before the start, they are unknown until it is measured.
+   * Returns the total size of the entries without records in the segment that begins at
+   * `firstIndex`. For a segment that was sealed before the node started, it is undefined until
+   * {@link measureNonData} has run.
    */
   nonDataBytes(firstIndex: LogIndex): number | undefined {
     return this.#beginningAt(firstIndex)?.nonDataBytes;
@@ -324,7 +325,8 @@ export class WriteAheadLog {
 
   /**
    * Works like `nonDataFrames`, but also yields the entries of named producers and groups. It reads
-   * the whole log from `from` on. A frame that is kept holds all bytes that were read with it.
+   * the whole log from `from` on. Each frame is a view, so keeping it keeps the whole read buffer
+   * in memory.
    */
   stateFrames(from: LogIndex, leftOut: (index: LogIndex) => void): AsyncIterable<Frame> {
     return this.#lookup.stateFrames(from, leftOut);
@@ -379,7 +381,8 @@ export class WriteAheadLog {
   async close(): Promise<void> {
     if (!this.#halt.close()) return;
     if (!this.#halt.failed) await this.#halt.orHalted(this.#writer.idle());
-    // The node outlives a corrupt log, so its writes must end and its files must be closed.
+    // The node keeps running after a log turns out corrupt, so that log must still finish its
+    // writes and close its files.
     if (this.#halt.isCorrupt) await this.#halt.orWritingFailed(this.#writer.idle());
     await this.#sealer.stop();
     await this.#sealedRepair.idle();

@@ -262,7 +262,8 @@ export class LogWriter {
   }
 
   async #carryOutCut({ from, dropped, kept, keptBytes }: SuffixCut): Promise<void> {
-    // A client may append a truncated value again at a lower index, and delete it there.
+    // The journal erases truncated entries now. A client may append the same value again at a lower
+    // index, and deleting that entry would not erase this copy.
     this.#journal?.erase(from, Infinity);
     await this.#indexEntries.idle();
     for (const [at, segment] of dropped.entries()) {

@@ -121,7 +121,7 @@ async function lookAt(
   needed.add(nameOf(path));
   const bytes = await unlessDeleted(fileSystem, path, () => readWhole(fileSystem, path));
   const manifest = bytes && manifestIn(path, bytes, index, findings);
-  // Only the manifest says which files are left over.
+  // Without a manifest it is unknown which files are left over, so all count as needed.
   if (manifest === undefined) for (const name of names.filter(isCompactionName)) needed.add(name);
   if (bytes === undefined) {
     findings.push(absentManifest(path, index));

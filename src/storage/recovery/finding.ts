@@ -87,7 +87,7 @@ const REPLACE_DISK = `stop the node; ${START_EMPTY}`;
 const REPLACE_LOG =
   "the node runs without this log; start it, and `balsa check` says how to get the log back";
 const FILE_BACK = `put the file back, or ${REPLACE_DISK}`;
-/** An old hard state may lack a vote, and may not name the journal with the newest entries. */
+/** The advice for a lost hard state. An older copy may lack a vote, or name an outdated journal. */
 const NO_OLD_COPY =
   "put no older copy back, which could lose records; start the node, and ask `balsa check`";
 const AT_START = "nothing: the next start repairs it";
@@ -134,7 +134,9 @@ function finding(
   return { kind, file, byte, index, what, means, next };
 }
 
-/** Adapts the advice to a named log, for which nobody has to give up the whole disk. */
+/**
+ * Adapts a finding's advice to a named log, whose corruption does not require replacing the disk.
+ */
 export function inNamedLog(found: VerifyFinding): VerifyFinding {
   // The journal belongs to the node, so its loss stops all logs.
   if (found.means === JOURNAL_LOST) return found;
@@ -143,7 +145,7 @@ export function inNamedLog(found: VerifyFinding): VerifyFinding {
   return { ...found, next: withoutEmptyDisk(found.next) };
 }
 
-/** Adapts the advice in a text to the only node of a cluster, which has nobody to ask. */
+/** Adapts the advice in a text to a cluster of one node, which has no peer to repair from. */
 export function withoutPeers(text: string): string {
   const replacements = [
     [FROM_PEERS, FROM_BACKUP],
@@ -241,7 +243,7 @@ export function brokenJournalCopy(file: string, byte: number): VerifyFinding {
   return finding("torn", { file, byte, what }, means, AT_START);
 }
 
-/** Reports bad copies in the journal that no torn write explains, and that no start needs. */
+/** Reports corrupt copies of journal slots, in the case that recovery can do without them. */
 export function corruptJournalCopies(file: string, positions: readonly number[]): VerifyFinding {
   const what = `corrupt in ${positions.length} of its blocks, which no torn write explains`;
   const means = "every record that is needed has an intact copy, so nothing is lost";

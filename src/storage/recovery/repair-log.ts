@@ -68,7 +68,7 @@ export async function repairLog(
       else await repairClosed(repair, disk, part, at < lastSealed);
   } catch (thrown) {
     if (!(thrown instanceof FatalError) || thrown.kind === "io") throw thrown;
-    // The advice to start with an empty disk is not meant for a named log.
+    // For a named log the error's advice is left out, because it says to start with an empty disk.
     const isNamed = isLogId(nameOf(directoryOf(directory)));
     const fact = isNamed ? corruptionIn(thrown) : undefined;
     repair.report("stuck", directory, fact ?? thrown.message);

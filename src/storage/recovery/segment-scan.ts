@@ -32,7 +32,9 @@ import { OpenSegment } from "../log/segment.ts";
 import type { FaultyEntry } from "../types.ts";
 import { isSameEntry, type SegmentEvidence, walkSegment } from "./segment-rules.ts";
 
-/** The index entries that a scan holds at once. A whole index can have 36 MiB. */
+/**
+ * The number of index entries that a scan keeps in memory at once. A whole index can have 36 MiB.
+ */
 export const WINDOW_SLOTS = 8192;
 
 /** The result of scanning a segment that has no footer. */

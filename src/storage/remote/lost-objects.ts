@@ -3,7 +3,7 @@ import type { RemoteSegment } from "../../common/remote-segment.ts";
 import { FileCorruption } from "../compaction/types.ts";
 
 interface Loss {
-  /** The place and the cause. */
+  /** The message that names the lost object and the cause. */
   readonly what: string;
   /** Repeats the read that found the loss. */
   readonly retry: () => Promise<unknown>;

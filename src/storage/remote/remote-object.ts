@@ -67,7 +67,10 @@ export async function footerOf(
   return footer;
 }
 
-/** The size of each read of a whole object or checkpoint. Each must end within a time limit. */
+/**
+ * Objects and checkpoints are transferred in pieces of this size, because each call to the store
+ * has a time limit.
+ */
 const PIECE_BYTES = 4 << 20;
 
 /** Fetches the checkpoint that begins at `position`. Returns undefined if the object is missing. */

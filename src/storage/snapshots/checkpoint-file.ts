@@ -23,7 +23,9 @@ import type { Checkpoint, LogStart } from "../types.ts";
 const CHECKPOINT_HEADER_BYTES = 56;
 const CHECKPOINT_SUM_BYTES = 32;
 const CHECKPOINT_VERSION = 1;
-/** A file is hashed in pieces, between which the node sends its heartbeats. */
+/**
+ * A checkpoint is hashed in pieces of this size, so that the node can send heartbeats in between.
+ */
 const PIECE_BYTES = 1 << 20;
 
 const MAGIC = Buffer.from("BALSACKP");

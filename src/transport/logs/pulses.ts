@@ -117,11 +117,12 @@ export class Pulses {
 }
 
 /**
- * Nodes whose clocks agree send their pulses at the same moments. A node then handles all pulses
- * and answers in one go, and waking a process costs more than that work.
+ * Returns the time until the next pulse, the one heartbeat that a node sends for all its idle logs.
+ * Pulses are aligned to the wall clock, so that a node handles those of all peers in one wake-up.
+ * Waking a process costs more than handling a pulse.
  */
 function msUntilPulse(wallMs: number, everyMs: number): number {
   const leftMs = everyMs - (Math.max(0, wallMs) % everyMs);
-  // A timer may fire a little early.
+  // A timer may fire a little early. The pulse that is almost due then counts as already sent.
   return leftMs < everyMs / 10 ? everyMs : leftMs;
 }

@@ -2,7 +2,7 @@ import { LogError } from "../../common/errors.ts";
 import type { WireNodeStatus } from "../messages/log-messages.ts";
 
 /**
- * Checks whether it is pointless to wait for one of these nodes to serve their log.
+ * Throws if one of these nodes reports that the log is lost, so that a client stops waiting for it.
  * @throws LogError CORRUPT if corruption has stopped the log, and no node can repair it
  */
 export function throwIfLost(nodes: readonly WireNodeStatus[]): void {

@@ -44,7 +44,10 @@ export interface QueueInfo {
   readonly rate?: QueueRate;
   /** True if an operator has paused the queue, so that it starts no job. */
   readonly paused: boolean;
-  /** True if the queue opens no further job, because all queues together have too many. */
+  /**
+   * True if the queue opens no further job, because the node's queues together have too many open
+   * jobs.
+   */
   readonly overBudget: boolean;
   /** The jobs that are not closed: the open ones, and the records from `nextOffset` on. */
   readonly lag: number;
@@ -57,11 +60,14 @@ export interface QueueInfo {
   readonly waiting: number;
   readonly parked: number;
   /**
-   * The waiting jobs whose time has not come, or that wait behind such a job of their key.
-   * Undefined if a node of an earlier release has answered.
+   * The number of waiting jobs that are not due yet, or that wait behind such a job with the same
+   * key. Undefined if a node of an earlier release has answered.
    */
   readonly delayed?: number;
-  /** The earliest time since which a waiting job is due. Undefined if none is known to be due. */
+  /**
+   * The time at which the longest overdue waiting job became due. Undefined if no job is known to
+   * be due.
+   */
   readonly oldestDueTimestamp?: number;
   /** How many jobs retention or a trim has deleted, whose loss nobody has accepted yet. */
   readonly trimmed: number;
@@ -95,7 +101,9 @@ export interface OpenJob {
    * it shows them only to a caller that may read the source.
    */
   readonly key?: Uint8Array;
-  /** The offset of the earlier job with its key that holds it back. Only the leader knows it. */
+  /**
+   * The offset of the earlier job with the same key that blocks this job. Only the leader knows it.
+   */
   readonly waitsFor?: number;
   /** Why its latest attempt has failed. */
   readonly lastError?: string;

@@ -46,7 +46,9 @@ interface Filter {
   matches(record: LogRecord): boolean;
 }
 
-/** Reads from `from` towards `end`. It stops early if a page is full, or after enough work. */
+/**
+ * Reads records from `from` towards `end`. It stops early when a page is full or its time is up.
+ */
 type Read = (from: number, end: number) => Promise<Found>;
 
 /** Returns one page of records, or the result of one step of a search. @throws LogError */

@@ -5,7 +5,7 @@ import type { LogRecord, WireHeader } from "../messages/log-messages.ts";
 
 /** A key or value that is longer than this is cut off in a table. */
 const SHOWN_BYTES = 256;
-/** A row shows this much of a key or value before the text that was found in it. */
+/** In the table of records, an excerpt begins this many bytes before the match of a search. */
 const LEAD_BYTES = 24;
 /** Bytes that are not text are written like this: `0x 00 ff`. */
 const HEX_FORM = /^0x( [\da-f]{2})+$/;
@@ -77,7 +77,10 @@ export class TextFinder {
   }
 }
 
-/** Returns the row of a record. It shows the part in which `finder` finds its text. */
+/**
+ * Returns a record's row for the table of records. In a search, the row shows the part that
+ * matches.
+ */
 export function rowOf(record: LogRecord, finder?: TextFinder): RecordPicture {
   const { offset, index, timestamp, key, value } = record;
   const isInValue = finder?.isInBytes(value) === true;
@@ -95,10 +98,12 @@ export function rowOf(record: LogRecord, finder?: TextFinder): RecordPicture {
   };
 }
 
-/** A row is narrow, so even a short text must begin shortly before the match. */
+/**
+ * Returns the text from shortly before the match on. A row is narrow, so even a short text is cut.
+ */
 function excerpt(bytes: Uint8Array, finder: TextFinder | undefined): string {
   let from = Math.max(0, (finder?.indexIn(bytes) ?? 0) - LEAD_BYTES);
-  // The part must not begin inside a character.
+  // The start moves back over UTF-8 continuation bytes, so that it does not split a character.
   for (let left = 3; left > 0 && from > 0 && (bytes[from] ?? 0) >> 6 === 2; left--) from--;
   return bytesText(bytes, SHOWN_BYTES, from);
 }

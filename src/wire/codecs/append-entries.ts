@@ -112,7 +112,10 @@ const DISK_LOW = 0x28;
 const WALL_MS = 0x38;
 const READERS_WAIT = 0x40;
 
-/** Encodes a response that reports no conflict, corrupt entry or handicap. */
+/**
+ * Encodes the usual AppendEntries response quickly. Returns undefined if the response reports a
+ * conflict, a corrupt entry, or a reason why the follower is unfit to lead.
+ */
 export function encodePlainResult(message: AppendEntriesResponse): Buffer | undefined {
   const { term, matchIndex, readRound, conflict, diskLow, firstFaulty, wallMs, readersWait } =
     message;

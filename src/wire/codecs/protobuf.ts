@@ -161,7 +161,8 @@ export function varintSize(value: number): number {
 export function writeVarint(bytes: Uint8Array, at: number, value: number): number {
   let rest = value | 0;
   let next = at;
-  // Shifts see only 32 bits, and are much faster than a division for each byte.
+  // A shift works on only 32 bits, but is much faster than a division. So a large value is split
+  // once, at bit 28.
   if (value >= TWO_28) {
     for (let shift = 0; shift < 28; shift += 7) bytes[next++] = (rest >> shift) | 0x80;
     rest = (value / TWO_28) | 0;

@@ -95,7 +95,7 @@ export class NodeConnections implements CallNetwork {
     if (known !== undefined) return known;
     const connection = new RenewingConnection((counting) => this.#connect(address, counting));
     clients.set(address, connection);
-    // Nobody else would close the connection of a call that begins after the end.
+    // A call may begin after `close()`. Its new connection is closed here, or it would stay open.
     if (this.#isClosed) backgroundScheduler.after(0, () => this.close());
     return connection;
   }
@@ -132,7 +132,10 @@ export class NodeConnections implements CallNetwork {
   }
 }
 
-/** A proxy's loopback is another machine, and a token would travel there in plain text. */
+/**
+ * Disables the HTTP proxy for loopback addresses. The proxy would reach its own machine instead,
+ * and a token would travel to the proxy in plain text.
+ */
 function proxyOptions(address: string): ClientOptions {
   return { "grpc.enable_http_proxy": isLoopback(address) ? 0 : 1 };
 }

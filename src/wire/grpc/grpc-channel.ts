@@ -109,7 +109,10 @@ function methodOf<Name extends CallName>(name: Name): MethodOf<Name> {
   return (service as unknown as Record<Name, MethodOf<Name>>)[name];
 }
 
-/** @param clientFor returns the connection for the next call of this name */
+/**
+ * Returns a channel that makes its calls over gRPC.
+ * @param clientFor returns the connection to use for the next call of the given method
+ */
 export function grpcChannel(
   clientFor: (name: CallName) => Client,
   clusterId: string | undefined,

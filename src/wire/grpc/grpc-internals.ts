@@ -172,7 +172,10 @@ export function tapRequest(stream: ServerHttp2Stream, tap: RequestTap): boolean 
   return true;
 }
 
-/** Reports each piece of a stream, even if nobody reads it, until the result is called. */
+/**
+ * Calls `listener` for each chunk that arrives on a stream, even if nobody reads the stream.
+ * Returns a function that removes the listener.
+ */
 export function onArrival(stream: Readable, listener: (piece: Buffer) => void): () => void {
   const push = stream.push.bind(stream);
   stream.push = (piece: Buffer | null, encoding) => {
@@ -191,8 +194,8 @@ export function onRequestPiece(call: Readable, listener: () => void): void {
 }
 
 /**
- * Whether the stream of a server's call is closed. When a connection breaks, the library first
- * reports a regular end of the requests, and calls the call cancelled only afterwards.
+ * Whether the HTTP/2 stream of a server's call is closed. When a connection breaks, grpc-js first
+ * reports a normal end of the requests, and marks the call as cancelled only afterwards.
  */
 export function isStreamClosed(call: Readable): boolean {
   return streamOf(call).closed;
@@ -226,8 +229,8 @@ export const STATUS_WORDING = {
 } as const;
 
 /**
- * Returns the address of the proxy that the environment names for `address`, if there is one. The
- * library does not publish its rules for the variables.
+ * Returns the address of the proxy that the environment variables name for `address`, if any. It
+ * uses an internal function, because grpc-js does not export its rules for these variables.
  */
 export function proxyFor(address: string, options: ChannelOptions): string | undefined {
   const { target } = mapProxyName({ path: address }, options);

@@ -63,16 +63,22 @@ interface GrpcPortOptions extends PortAddress {
   /** If this is set, every connection must use TLS. */
   readonly tls?: TlsCredentials | undefined;
   readonly guard?: PortGuard | undefined;
-  /** If this is set, calls wait in it, and are refused when the node is too busy. */
+  /** If set, calls wait in this queue for their turn, and are refused when the node is too busy. */
   readonly queue?: CallQueue;
-  /** Paths of the methods whose calls take turns by connection, so that every caller gets some. */
-  readonly forEveryCaller?: readonly string[];
+  /**
+   * The paths of methods whose calls are queued per connection and not per method, so that one
+   * client cannot starve the others.
+   */
+  readonly queuedPerConnection?: readonly string[];
 }
 
 /** How long the library may take to tell clients that their connections close. */
 const GOAWAY_MS = 100;
 
-/** The answer is made once, because a refusal must cost much less than a call. */
+/**
+ * The response for a node that is too busy. It is built once, so that a refusal costs much less
+ * than a call.
+ */
 const TOO_BUSY = headersOf(
   new LogError("BACKPRESSURE", "the node gets more calls than it can serve", {
     hint: "make fewer calls, or give the nodes more processor time",
@@ -206,7 +212,7 @@ export class GrpcPort {
   /** Adds the checks of `calls` before and after the library's own listener. */
   #guardCalls(http2Server: Http2Server): void {
     const streaming = new Set<unknown>(this.#options.streaming);
-    const { forEveryCaller, queue, scheduler } = this.#options;
+    const { queuedPerConnection, queue, scheduler } = this.#options;
     interceptStreams(http2Server, ({ stream, headers, rawHeaders, serve }) => {
       if (!this.calls.admit(stream, rawHeaders)) return;
       const connection = stream.session && this.#connectionOf.get(stream.session);
@@ -221,7 +227,7 @@ export class GrpcPort {
       };
       if (queue === undefined || queue.mayBegin()) return begin();
       this.calls.wait(queue, stream, {
-        kind: forEveryCaller?.includes(path) === true ? connection : path,
+        kind: queuedPerConnection?.includes(path) === true ? connection : path,
         begin,
         refuse: () => refuse(stream, TOO_BUSY, scheduler),
       });

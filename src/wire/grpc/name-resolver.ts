@@ -18,11 +18,11 @@ const SCHEME = "balsa-dns";
 /** The channel option through which a resolver learns the state of its channel. */
 const STATE_OPTION = "balsa.channel_state";
 
-/** The time between two lookups while a node is not reached. The library's default is 30 s. */
+/** The time between two DNS lookups while a node is unreachable. The default of grpc-js is 30 s. */
 const LOOKUP_MS = 500;
 /**
- * A cache may answer with an old address, which another node has taken meanwhile. So the name of a
- * new connection is looked up a few more times, for longer than such caches usually last.
+ * A DNS cache may return an old address, which now belongs to another node. So after connecting,
+ * the name is looked up `RECHECKS` more times at this interval, which outlasts the usual caches.
  */
 const RECHECK_MS = 5000;
 const RECHECKS = 12;
@@ -42,8 +42,8 @@ export function clientFollowingName(
 }
 
 /**
- * Repeats the lookups of a name. The library's resolver asks again only when a connection has
- * failed, which takes two minutes if the packets to the old address are dropped.
+ * A resolver that repeats its DNS lookups. The resolver of grpc-js looks a name up again only when
+ * a connection has failed, which takes two minutes if packets to the old address are dropped.
  */
 class NameResolver implements experimental.Resolver {
   readonly #dns: experimental.Resolver;
@@ -55,7 +55,7 @@ class NameResolver implements experimental.Resolver {
     listener: experimental.ResolverListener,
     options: ChannelOptions,
   ) {
-    // An address that arrives late would make a closed channel connect again, for ever.
+    // Results are dropped once the channel is closed, as they would make it reconnect for ever.
     const unlessClosed: experimental.ResolverListener = (...result) =>
       this.#state() === connectivityState.SHUTDOWN || listener(...result);
     this.#dns =
@@ -91,11 +91,14 @@ class NameResolver implements experimental.Resolver {
   }
 }
 
-/** Asks the system for a name. Unlike the library's resolver, it withdraws a waiting lookup. */
+/**
+ * Resolves a name through the operating system. Unlike the resolver of grpc-js, it cancels a queued
+ * lookup when it is destroyed.
+ */
 class SystemResolver implements experimental.Resolver {
   readonly #address: string;
   readonly #listener: experimental.ResolverListener;
-  /** Set during a lookup, and during the pause that limits their rate. */
+  /** Set during a lookup, and during the pause that follows it to limit the rate of lookups. */
   #busy: AbortController | undefined;
   #isWanted = false;
 
@@ -109,7 +112,7 @@ class SystemResolver implements experimental.Resolver {
     if (!this.#isWanted) void this.#resolve((this.#busy = new AbortController()).signal);
   }
 
-  /** The library also calls this when the channel becomes idle, and uses the resolver again. */
+  /** grpc-js also calls this when the channel becomes idle, so the resolver must stay usable. */
   destroy(): void {
     this.#busy?.abort();
     this.#busy = undefined;

@@ -1,26 +1,33 @@
-// A cancelled call resets its HTTP/2 stream. Against floods, Node's server allows each connection
-// 1000 resets and 33 more every second, and then fails all its calls with "error code 2". Node 20
-// has no option for that. So both ends count the resets, and leave a connection in time.
+// A cancelled call resets its HTTP/2 stream. To stop floods, Node's server allows each connection
+// 1000 resets, plus 33 per second. Beyond that it fails all calls of the connection with "error
+// code 2", and Node 20 has no option to change this. So client and server both count the resets,
+// and move to a new connection before the limit.
 import { constants, type Http2Session, type ServerHttp2Stream } from "node:http2";
 import { type Client, InterceptingCall, type Interceptor, status } from "@grpc/grpc-js";
 import type { Scheduler } from "../../common/ports.ts";
 import { systemClock } from "../../common/system-ports.ts";
 import { closeClient } from "./grpc-internals.ts";
 
-/** The server forgives 33, but only at each full second. */
+/**
+ * The rate at which the count of resets decays. Node's is 33, but applies only at each full second.
+ */
 const FORGIVEN_PER_SECOND = 30;
-/** A client begins no call on a connection that has this many resets and open calls. */
+/**
+ * A client begins no call on a connection whose recent resets and open calls add up to this number.
+ */
 const CLIENT_RESETS = 800;
-/** Open calls count only up to here, so that they alone never cause another connection. */
+/**
+ * At most this many open calls are counted, so that open calls alone never cause a new connection.
+ */
 const COUNTED_OPEN_CALLS = 700;
-/** After this many resets, a node asks the caller to leave when its next call begins. */
-const NODE_RESETS = 900;
-/** After this many, the node does not wait for a call. */
-const NODE_LAST_RESETS = 950;
-/** How long the open calls may take after that. */
+/** After this many resets, the server sends GOAWAY when the connection's next call begins. */
+const GOAWAY_AT_NEXT_CALL_RESETS = 900;
+/** After this many resets, the server sends GOAWAY at once. */
+const GOAWAY_AT_ONCE_RESETS = 950;
+/** How long open calls may continue after GOAWAY, if the client has closed its session. */
 const DRAIN_MS = 3000;
 
-/** Counts the resets that the server still holds against a connection. */
+/** Estimates how many resets Node's server still counts against a connection's limit. */
 class RecentResets {
   #count = 0;
   #countedMs = 0;
@@ -36,12 +43,12 @@ class RecentResets {
   }
 }
 
-/** Makes a client whose calls pass `counting`. */
+/** Creates a gRPC client whose calls go through the interceptor `counting`. */
 type Connect = (counting: Interceptor) => Client;
 
 /**
- * A caller's connection to one node. After many cancelled calls, new calls get another connection,
- * and the open ones stay where they are.
+ * A client's connection to one node. After many cancelled calls, new calls use another connection,
+ * while open calls continue on the old one.
  */
 export class RenewingConnection {
   readonly #connect: Connect;
@@ -55,7 +62,8 @@ export class RenewingConnection {
 
   /** Returns the client for the next call. */
   client(): Client {
-    // Older connections recover and are used again, so long calls cannot keep ever more of them.
+    // An older connection is reused once its count has decayed, so long calls cannot pile up
+    // connections.
     for (const one of this.#clients) {
       if (one.hasRoom || this.#isClosed) return one.client;
       if (one.openCalls > 0) continue;
@@ -82,7 +90,10 @@ class CountingClient {
     this.client = connect(this.#counting);
   }
 
-  /** Open calls count too, because each of them may still be cancelled. */
+  /**
+   * Whether another call may begin. Open calls count like resets, because each may still be
+   * cancelled.
+   */
   get hasRoom(): boolean {
     return this.#resets.count + Math.min(this.openCalls, COUNTED_OPEN_CALLS) < CLIENT_RESETS;
   }
@@ -103,8 +114,9 @@ class CountingClient {
 }
 
 /**
- * Sends a graceful GOAWAY to a caller that is near the limit, so that its open calls can finish. A
- * flood gains nothing, because the connection takes no further call.
+ * Sends a graceful GOAWAY to a client that is near the limit of resets, so that its open calls can
+ * finish. This does not weaken the flood protection, because the connection accepts no further
+ * call.
  */
 export function drainBeforeResetLimit(session: Http2Session, scheduler: Scheduler): void {
   const resets = new RecentResets();
@@ -113,19 +125,21 @@ export function drainBeforeResetLimit(session: Http2Session, scheduler: Schedule
     if (isDraining || session.destroyed || resets.count < limit) return;
     isDraining = true;
     session.goaway(constants.NGHTTP2_NO_ERROR);
-    // A caller on Node.js answers by closing the session, which then allows no keepalive.
+    // A Node.js client answers GOAWAY by closing the session. A closed session cannot send pings to
+    // detect a dead peer, so it is destroyed after a while.
     const cancel = scheduler.after(DRAIN_MS, () => {
       if (session.closed) session.destroy();
     });
     session.once("close", cancel);
   };
   session.on("stream", (stream: ServerHttp2Stream) => {
-    // This moment is best, because a caller that makes one call at a time has none on the way.
-    drainAt(NODE_RESETS);
+    // GOAWAY is best sent when a call has just arrived, because a client that makes one call at a
+    // time then has no other call in transit.
+    drainAt(GOAWAY_AT_NEXT_CALL_RESETS);
     stream.once("close", () => {
       if (stream.rstCode !== constants.NGHTTP2_CANCEL) return;
       resets.add();
-      drainAt(NODE_LAST_RESETS);
+      drainAt(GOAWAY_AT_ONCE_RESETS);
     });
   });
 }

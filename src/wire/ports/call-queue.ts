@@ -1,23 +1,35 @@
 import type { Clock, Scheduler } from "../../common/ports.ts";
 
-/** The calls that begin in one turn of the event loop. The number follows the node's speed. */
+/**
+ * The bounds and the initial value of the number of calls that may begin in one turn of the event
+ * loop. The number adapts to the node's speed.
+ */
 const CALLS_PER_TURN = { least: 2, first: 32, most: 256 };
 const GROWTH = 1.125;
-/** A longer turn has had too many calls. A CPU limit alone stops a process for up to 100 ms. */
+/**
+ * If a turn of the event loop takes longer than this, the calls per turn are halved. A CPU limit
+ * alone can stop a process for up to 100 ms.
+ */
 const LONG_TURN_MS = 200;
-/** A longer turn counts as this long, because a pause says nothing about the load. */
+/**
+ * A turn of the event loop adds at most this much to waiting times, because a pause of the process
+ * says nothing about the load.
+ */
 const MAX_COUNTED_TURN_MS = 300;
-/** Calls that have waited without a break for this long are more than a burst. */
+/** If calls of one kind have been queued without a break for this long, the node is overloaded. */
 const BURST_MS = 1000;
-/** After a burst, a call waits at most this long. */
+/** While the node is overloaded, a call that has waited longer than this is refused. */
 const MAX_WAIT_MS = 400;
 
 /** A call that has arrived. Exactly one of its functions is called, unless it is withdrawn. */
 export interface QueuedCall {
-  /** The kinds take turns, so that a flood of one kind does not hold up the others. */
+  /**
+   * Calls of the same kind share a line. The lines are served in rotation, so that a flood of one
+   * kind does not hold up other kinds.
+   */
   readonly kind: unknown;
   readonly begin: () => void;
-  /** If this is omitted, the call waits as long as it takes. */
+  /** Refuses the call under overload. If this is omitted, the call waits as long as it takes. */
   readonly refuse?: () => void;
 }
 
@@ -39,9 +51,14 @@ export class CallQueue {
   readonly #lines = new Map<unknown, Line>();
   #perTurn = CALLS_PER_TURN.first;
   #begun = 0;
-  /** Undefined unless a call has arrived or begun in this turn. */
+  /**
+   * When the current turn of the event loop was first used. Undefined if no call has arrived or
+   * begun in it.
+   */
   #turnSinceMs: number | undefined;
-  /** The sum of the turns so far. Waiting times are measured on this clock. */
+  /**
+   * The total duration of the turns so far, each capped. Waiting times are measured on this clock.
+   */
   #countedMs = 0;
 
   constructor(clock: Clock, scheduler: Pick<Scheduler, "defer">) {
@@ -49,7 +66,7 @@ export class CallQueue {
     this.#scheduler = scheduler;
   }
 
-  /** Takes a place in this turn for a call that has just arrived, if there is one. */
+  /** Returns whether a new call may begin at once, without queueing. If so, the call is counted. */
   mayBegin(): boolean {
     this.#watchTurn();
     if (this.#lines.size > 0 || this.#begun >= this.#perTurn) return false;
@@ -57,7 +74,7 @@ export class CallQueue {
     return true;
   }
 
-  /** Counts further work in this turn, in the unit of a small call. */
+  /** Counts extra work against this turn's allowance, as if `calls` small calls had begun. */
   charge(calls: number): void {
     this.#begun += calls;
   }
@@ -94,7 +111,8 @@ export class CallQueue {
     if (this.#lines.size === 0) return;
     this.#watchTurn();
     for (const line of this.#lines.values()) this.#refuseOverdue(line);
-    // A line that is put back is visited again.
+    // A line that still has calls is inserted again at the end of the map, so this loop goes round
+    // robin.
     for (const [kind, line] of this.#lines) {
       if (this.#begun >= this.#perTurn) return;
       const [call] = line.arrivalsMs.keys();

@@ -25,16 +25,16 @@ const LONGEST_TICK_MS = 2 * TICK_MS;
 /** This many bytes in one tick count as data, because pings and their answers take fewer. */
 const DATA_BYTES = 512;
 /**
- * A process that is short of processor time answers pings late, too. So a late ping shows a slow
- * link only if this many bytes were ahead of it or of its answer.
+ * A late ping indicates a slow link only if at least this many bytes were queued ahead of the ping
+ * or its answer. Otherwise the cause may be a peer that is short of processor time.
  */
 const QUEUE_BYTES = 16 << 10;
 /**
- * A very slow link shows sooner, by bytes that move in this many ticks while one ping waits. A slow
- * process would have answered the ping when it sent the first of them.
+ * A link also counts as slow if bytes move in this many ticks while one ping is unanswered. A peer
+ * that was only short of processor time would have answered the ping with its first bytes.
  */
 const TRICKLE_TICKS = 4;
-/** If a ping takes this long behind such a queue, it has waited for the link. */
+/** A ping that takes this long behind `QUEUE_BYTES` of data indicates a congested link. */
 const SLOW_PING_MS = 100;
 /**
  * How long a slow link may seem to stand still. TCP waits before it repeats lost packets, and the
@@ -68,11 +68,14 @@ export interface ConnectionWatchers {
 interface Ping {
   /** The time since the ping was sent or a byte last moved. */
   silentMs: number;
-  /** The bytes written since the previous ping, and those read from the tick before this one on. */
+  /**
+   * An estimate of the bytes queued ahead of this ping or its answer: those written since the
+   * previous ping, and those read since the tick before this ping.
+   */
   bytesAhead: number;
   /** The number of ticks in which bytes have moved while the ping waited for its answer. */
   movingTicks: number;
-  /** True if a queue of bytes has moved while the ping waited for its answer. */
+  /** True if the ping seems to be waiting behind data that is still moving over the link. */
   isBehindData: boolean;
   /** True if the link was known to be slow while the ping waited for its answer. */
   isOnSlowLink: boolean;
@@ -104,7 +107,10 @@ export function keepAlive(
   backgroundScheduler.after(TICK_MS, tick);
 }
 
-/** All connections tick at the same moments, because waking the process costs more than a tick. */
+/**
+ * Returns the time until the next tick. All connections tick together, because waking the process
+ * costs more than a tick.
+ */
 function msUntilSharedTick(): number {
   const nowMs = systemClock.nowMs();
   return Math.round(nowMs / TICK_MS + 1) * TICK_MS - nowMs;

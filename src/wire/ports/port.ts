@@ -17,7 +17,7 @@ interface PortOptions extends PortAddress {
   readonly serve: (connection: Connection) => void;
   /** Whether a client may end its half first and still read, as HTTP/1 allows. */
   readonly allowHalfOpen?: boolean;
-  /** Replaces {@link MAX_BACKLOG}. */
+  /** The backlog of the listening socket. The default is {@link MAX_BACKLOG}. */
   readonly backlog?: number;
 }
 

@@ -1,21 +1,29 @@
-/** The time that a producer gives a record, in milliseconds since 1970. */
+/**
+ * Encodes and decodes `createTime`, the timestamp that a producer gives a record, in milliseconds
+ * since 1970.
+ */
 import type { ProtoReader } from "../codecs/protobuf.ts";
 
 /** The tag of `Record.create_time`. */
 export const TIME_FIELD = 0x20;
-/** Within this distance from 1970, the zigzag form of the difference of two times is exact. */
+/**
+ * The largest absolute `createTime`. It keeps the zigzag-encoded difference of any two times a safe
+ * integer.
+ */
 export const MAX_CREATE_TIME = 2 ** 51 - 1;
 
 export function isCreateTime(value: unknown): value is number {
   return Number.isInteger(value) && Math.abs(value as number) <= MAX_CREATE_TIME;
 }
 
-/** Returns the form in which a varint holds a signed number. */
+/** Zigzag-encodes a signed number for a varint: 0, -1, 1, -2 become 0, 1, 2, 3. */
 export function zigzag(value: number): number {
   return value < 0 ? -2 * value - 1 : 2 * value;
 }
 
-/** Reads a signed varint. One beyond 2^52 is rounded, and stays beyond. */
+/**
+ * Reads a zigzag-encoded varint. A value beyond 2^52 may be rounded, but still fails a range check.
+ */
 export function readSigned(reader: ProtoReader): number {
   const { at: first, bytes } = reader;
   reader.skipVarint();
@@ -27,7 +35,10 @@ export function readSigned(reader: ProtoReader): number {
   return low & 1 ? -half - 1 : half;
 }
 
-/** Older nodes store any number in this field, so an impossible one must not stop a reader. */
+/**
+ * Reads a `createTime`. A value out of range yields undefined and no error, because older nodes
+ * stored this field without checking it.
+ */
 export function readCreateTime(reader: ProtoReader): number | undefined {
   const time = readSigned(reader);
   return Math.abs(time) <= MAX_CREATE_TIME ? time : undefined;

@@ -191,7 +191,10 @@ export class JsonRecords {
   }
 }
 
-/** A `createTime` that is no number of milliseconds is one of the user's own fields. */
+/**
+ * Whether a JSON field maps to a field of the record. `createTime` does so only if it is a valid
+ * time in milliseconds.
+ */
 function isStored(name: string, source: string): boolean {
   if (name === "createTime") return isCreateTime(Number(source));
   return name === "key" || name === "value" || name === "headers";

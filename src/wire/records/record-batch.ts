@@ -227,7 +227,10 @@ function walkBatch(bytes: Uint8Array, from: number, to: number, checksTimes: boo
   return count;
 }
 
-/** Makes a record a job for the given time, if there is one. That replaces an earlier time. */
+/**
+ * Sets the header that tells queues when to run the record as a job, and replaces any such header.
+ * Without `runAtMs`, the record is returned unchanged.
+ */
 export function withRunAt(record: BatchRecord, runAtMs: number | undefined): BatchRecord {
   if (runAtMs === undefined) return record;
   const others = record.headers.filter(({ name }) => name !== RUN_AT_HEADER);

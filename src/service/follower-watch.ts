@@ -9,8 +9,8 @@ import { LEADERLESS_PATIENCE_MS, type ServiceContext } from "./context.ts";
 const MAX_TAIL_LAG_MS = 2000;
 
 /**
- * Ends linearizable tails when this node has no leader or lags behind the leader, so that their
- * clients move to another node. Otherwise a tail would wait here without records or an error.
+ * Ends the calls that need a leader, such as linearizable tails, when this node has no leader or
+ * lags behind it. Their clients then move to another node, and do not wait here in silence.
  */
 export class FollowerWatch {
   readonly #context: ServiceContext;

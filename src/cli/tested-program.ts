@@ -10,31 +10,38 @@ import { endGroup, RUN_VARIABLE } from "./queues/end-group.ts";
 import { DEFAULT_PATH } from "./queues/find-program.ts";
 import { GuardProcess } from "./queues/guard-process.ts";
 
-/** These variables belong to another cluster, and would keep `balsa` from reaching the nodes. */
-const OF_OTHER_CLUSTER = /^BALSA_(CONTEXT|TOKEN_FILE|TLS_(CA|CERT|KEY))$/;
+/**
+ * Matches variables with the context or credentials of another cluster. They would keep the tested
+ * program's `balsa` commands from reaching the test nodes.
+ */
+const OTHER_CLUSTER_VARIABLES = /^BALSA_(CONTEXT|TOKEN_FILE|TLS_(CA|CERT|KEY))$/;
 
 export interface ProgramOptions {
   readonly words: readonly [program: string, ...args: string[]];
   readonly timeoutMs: number | undefined;
-  /** If true, the program's stdout goes to stderr, because a script reads the report. */
-  readonly sparesStdout: boolean;
+  /**
+   * If true, the program's stdout is redirected to stderr, so that stdout has only the JSON report.
+   */
+  readonly redirectsStdout: boolean;
   readonly signal: AbortSignal;
   readonly log: (line: string) => void;
 }
 
 type Addresses = Readonly<Record<"client" | "http" | "kafka", string>>;
 
-/** Returns the `PATH` of the program, in which it finds `balsa` even if that is not installed. */
+/**
+ * Returns the `PATH` for the tested program. It includes `balsa`, even if that is not installed.
+ */
 export function programPath(): string {
   return [process.env["PATH"] ?? DEFAULT_PATH, packagePath("bin")].join(delimiter);
 }
 
 /**
- * The command of `balsa chaos run`. It runs without a shell and in a process group of its own, so
- * that its children can be ended with it.
+ * The user's program that `balsa chaos run -- COMMAND` tests. It runs without a shell and in a
+ * process group of its own, so that its children can be ended with it.
  */
 export class TestedProgram implements ChaosProgram, AsyncDisposable {
-  /** Resolves when all its processes are gone. */
+  /** Resolves when the program and all its child processes have ended. */
   readonly ended: Promise<CommandReport>;
   isRunning = false;
   readonly #options: ProgramOptions;
@@ -73,7 +80,7 @@ export class TestedProgram implements ChaosProgram, AsyncDisposable {
   }
 
   async #run(): Promise<End> {
-    const { log, sparesStdout, timeoutMs, words } = this.#options;
+    const { log, redirectsStdout, timeoutMs, words } = this.#options;
     const [program, ...args] = words;
     const { signal } = this.#stopping;
     if (signal.aborted) return STOPPED;
@@ -85,7 +92,7 @@ export class TestedProgram implements ChaosProgram, AsyncDisposable {
     log("the command starts");
     const child = spawn(program, args, {
       env: { ...this.#environment, [RUN_VARIABLE]: id },
-      stdio: ["inherit", sparesStdout ? process.stderr.fd : "inherit", "inherit"],
+      stdio: ["inherit", redirectsStdout ? process.stderr.fd : "inherit", "inherit"],
       detached: true,
     });
     if (child.pid === undefined) await once(child, "spawn");
@@ -115,7 +122,7 @@ function endOf(child: ChildProcess, stop: AbortSignal, timeoutMs?: number): Prom
 }
 
 function environmentFor(nodes: readonly Addresses[]): NodeJS.ProcessEnv {
-  const kept = Object.entries(process.env).filter(([name]) => !OF_OTHER_CLUSTER.test(name));
+  const kept = Object.entries(process.env).filter(([name]) => !OTHER_CLUSTER_VARIABLES.test(name));
   const list = (port: keyof Addresses): string => nodes.map((node) => node[port]).join(",");
   return {
     ...Object.fromEntries(kept),

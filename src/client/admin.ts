@@ -42,7 +42,7 @@ import {
   type ClientContext,
   logIdOf,
   openScope,
-  unlessMade,
+  unlessAlreadyApplied,
 } from "./calls.ts";
 import { turnToLeader } from "./find-leader.ts";
 import { inAllPartitions, type OfTopic, warnOfFurtherPartitions } from "./further-partitions.ts";
@@ -50,7 +50,7 @@ import { sourceContext, storedSource } from "./group-source.ts";
 import type { Names as NamesOf, Signatures } from "./mistakes.ts";
 import { createQueueAdmin, QUEUE_SIGNATURES, type QueueAdmin } from "./queue-admin.ts";
 import { checkFrom, type From, FROM_NAMES, startOffset } from "./read-options.ts";
-import { mayPass } from "./retries.ts";
+import { isTransient } from "./retries.ts";
 
 /** A segment of one member, why it is still there, and when it will be deleted. */
 export type SegmentOutlook = WireSegmentOutlook;
@@ -180,7 +180,9 @@ export interface Names {
 export interface Admin extends QueueAdmin {
   /** Returns the status of all members. A member that does not answer has the role `down`. */
   status(options?: CallOptions): Promise<ClusterStatus>;
-  /** Returns the replicated settings of the log, with every change that has been acknowledged. */
+  /**
+   * Returns the log's replicated settings. They include every change that has been acknowledged.
+   */
   settings(options?: CallOptions): Promise<LogSettings>;
   /** Changes the given settings. Resolves with all settings when the change is in force. */
   changeSettings(changes: Partial<LogSettings>, options?: CallOptions): Promise<LogSettings>;
@@ -188,9 +190,9 @@ export interface Admin extends QueueAdmin {
   trim(beforeOffset: number, options?: CallOptions): Promise<{ readonly logStartOffset: number }>;
   /**
    * Seals the active segment and takes a snapshot at its end. `index` is the snapshot's last entry,
-   * and `offset` is the offset after its last record. `cleanup` says what the leader has freed. For
-   * that, the call waits for a compaction, but at most for half of its timeout. In a topic, it acts
-   * on all partitions.
+   * and `offset` is the offset after its last record. `cleanup` says what the leader has freed. To
+   * report that, the call waits for a compaction, for at most half of its timeout. On a topic, the
+   * call acts on all partitions.
    */
   triggerSnapshot(options?: CallOptions): Promise<OfTopic<TriggeredSnapshot>>;
   /**
@@ -301,8 +303,11 @@ const SIGNATURES: Signatures<Admin> = {
   ...QUEUE_SIGNATURES,
 };
 
-/** The calls that cover a topic or the cluster, or warn by themselves. */
-const BEYOND_ONE_PARTITION: ReadonlySet<string> = new Set<keyof Admin>([
+/**
+ * The admin calls that need no automatic warning about other partitions: they cover the whole topic
+ * or cluster, or give the warning themselves.
+ */
+const WITHOUT_PARTITION_WARNING: ReadonlySet<string> = new Set<keyof Admin>([
   "settings",
   "changeSettings",
   "triggerSnapshot",
@@ -317,11 +322,11 @@ const BEYOND_ONE_PARTITION: ReadonlySet<string> = new Set<keyof Admin>([
   "forgetName",
 ]);
 
-/** Lets all other calls warn if the log has further partitions. */
-function warningOfPartitions(context: ClientContext, admin: Admin): Admin {
+/** Wraps the admin calls that act only on partition 0, so that they warn if the topic has more. */
+function withPartitionWarnings(context: ClientContext, admin: Admin): Admin {
   if (!context.binding.meansTopic) return admin;
   const warning = Object.entries(admin)
-    .filter(([name]) => !BEYOND_ONE_PARTITION.has(name))
+    .filter(([name]) => !WITHOUT_PARTITION_WARNING.has(name))
     .map(([name, method]: [string, (...args: unknown[]) => unknown]) => [
       name,
       (...args: unknown[]): unknown => {
@@ -333,7 +338,7 @@ function warningOfPartitions(context: ClientContext, admin: Admin): Admin {
 }
 
 export function createAdmin(context: ClientContext): Admin {
-  const admin = warningOfPartitions(context, uncheckedAdmin(context));
+  const admin = withPartitionWarnings(context, uncheckedAdmin(context));
   return context.mistakes?.checking("admin.", admin, SIGNATURES) ?? admin;
 }
 
@@ -389,7 +394,7 @@ function uncheckedAdmin(context: ClientContext): Admin {
       const keeper = kind === "kafkaGroup" ? cluster : context;
       warnOfFurtherPartitions(keeper, "concerns");
       const change = callCluster(keeper, "change", "ForgetName", { kind, name }, options);
-      await unlessMade(change, async () => {
+      await unlessAlreadyApplied(change, async () => {
         const { names } = await confirmedNames(keeper, options ?? {});
         return !names.some((one) => one.kind === kind && (one.name ?? name) === name);
       });
@@ -484,7 +489,7 @@ function confirmedSettings(context: ClientContext, options: CallOptions): Promis
   return atConfirmedLeader(context, options, async (channel, signal) => {
     const { settings } = await channel.unary("GetSettings", {}, signal);
     if (settings !== null) return fromWireSettings(settings);
-    // The first leader of a log is about to store them, so this error leads to another attempt.
+    // The log's first leader is about to store the settings. This error makes the client retry.
     throw new LogError("UNAVAILABLE", "no leader has stored the settings of the log yet");
   });
 }
@@ -551,7 +556,7 @@ export interface LogSettings {
   readonly localRetentionBytes: number | null;
   /** Whether Kafka's clients see the producer's time of a record or the leader's. */
   readonly messageTimestampType: "CreateTime" | "LogAppendTime";
-  /** The size of the largest batch that the Kafka port takes. */
+  /** The size in bytes of the largest record batch that the Kafka port accepts. */
   readonly maxMessageBytes: number | null;
 }
 
@@ -589,7 +594,7 @@ const SWITCHES: ReadonlySet<string> = new Set<Key>([
 
 function fromWireSettings(wire: WireLogSettings): LogSettings {
   const { minCleanableDirtyRatioMillionths: ratio = 0, ...same } = wire;
-  // The network of a test cluster keeps the undefined fields that Protobuf leaves out.
+  // Protobuf omits undefined fields, but the simulated network of a test cluster delivers them.
   const given = Object.entries(same).filter(([, value]) => value !== undefined);
   return {
     segmentMs: null,
@@ -668,7 +673,8 @@ async function changeSettings(
 ): Promise<LogSettings> {
   checkIsGiven("the change", changes, "give the new settings, such as { keyIndex: true }");
   const { meansTopic, name } = context.binding;
-  // A node cannot tell `orders@0` from `orders`. It refuses the other partitions itself.
+  // A partition has no settings of its own. The client must refuse `orders@0` itself, because a
+  // node sees it as `orders`.
   if (!meansTopic && name !== DEFAULT_LOG_NAME && !namesOnePartition(name))
     throw noOwnSettings(exactName(name));
   const request = toWireChanges(changes);
@@ -689,8 +695,8 @@ async function changeSettings(
 }
 
 /**
- * Switches `retention.keep.unprocessed` on by itself. An old leader ignores that setting, so it
- * would delete unprocessed records if the same request lowered a limit.
+ * Turns `retention.keep.unprocessed` on in a request of its own. An old leader ignores that
+ * setting, so it would delete unprocessed records if the same request lowered a limit.
  */
 async function keepUnprocessed(context: ClientContext, options?: CallOptions): Promise<void> {
   const request = toWireChanges({ retentionKeepUnprocessed: true });
@@ -699,13 +705,18 @@ async function keepUnprocessed(context: ClientContext, options?: CallOptions): P
     throw settingIgnored("retention.keep.unprocessed", "no setting has changed");
 }
 
-/** Returns the key of a setting for Kafka's topics that an old leader would not obey. */
+/**
+ * Returns the name of a Kafka topic setting in `changes` that an old leader would ignore, if any.
+ */
 export function topicSettingIn(changes: WireLogSettings | null): string | undefined {
   if (changes?.messageTimestampType === "CreateTime") return "message.timestamp.type";
   return changes?.maxMessageBytes === undefined ? undefined : "max.message.bytes";
 }
 
-/** Returns the error for a node so old that it has ignored a setting, and done the rest. */
+/**
+ * Returns the error for an old leader that has ignored the setting `key`, but has carried out the
+ * rest of the request.
+ */
 export function settingIgnored(key: string, done: string): LogError {
   return new LogError("INVALID_ARGUMENT", `the leader is too old for ${key}: ${done}`, {
     outcome: "unknown",
@@ -815,15 +826,15 @@ async function atMember<Answer>(
           ? errorAbout(binding.name, LogError.from(thrown))
           : binding.failed(address, thrown);
       const isOver = signal.aborted && retries.last === undefined;
-      if ((member !== undefined && isListed) || !mayPass(error) || isOver) throw error;
+      if ((member !== undefined && isListed) || !isTransient(error) || isOver) throw error;
       await retries.after(undefined, error, signal);
     }
   }
 }
 
 /**
- * Fetches the status of all members. A node that is cut off takes the others to be down, so if it
- * sees no leader or no majority, the leader is asked instead.
+ * Fetches the status of all members. A node that is cut off reports its peers as down. So if the
+ * answer shows no leader or no majority, the client looks for the leader and asks again.
  */
 async function bestStatus(
   context: ClientContext,

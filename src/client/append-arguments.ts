@@ -17,8 +17,8 @@ export function kindOf(value: unknown): string {
 const MAX_SHOWN_LENGTH = 40;
 
 /**
- * Describes the wrong value of an option, so that `"2"` does not look like the number 2. It quotes
- * a string, so it is not for keys and values, which may be secret.
+ * Describes an invalid option for an error message, so that `"2"` does not look like the number 2.
+ * Do not use it for the keys and values of records, which may be secret.
  */
 export function shownOption(value: unknown): string {
   if (typeof value === "bigint") return `the bigint ${value}n`;
@@ -73,7 +73,7 @@ export function checkIsGiven(what: string, value: unknown, hint: string): void {
   if (value === undefined || value === null) throw invalid(`${what} is ${value}`, hint);
 }
 
-/** @throws LogError INVALID_ARGUMENT */
+/** @throws LogError INVALID_ARGUMENT if a seek is called without a position */
 export function checkSeekIsGiven(from: unknown): void {
   checkIsGiven("the new position", from, 'give "start", "end", { offset } or { timestamp }');
 }

@@ -79,7 +79,9 @@ type LimitOptions = Omit<ProducerOptions, "codec" | "name" | "stopOnFailure">;
 export type ProducerLimits = {
   readonly [Name in keyof LimitOptions]-?: number;
 } & {
-  /** Replaces `maxInFlight` while an append with a condition is queued. */
+  /**
+   * The limit that applies instead of `maxInFlight` while a conditional append waits to be sent.
+   */
   readonly maxInFlightWithConditions: number;
 };
 
@@ -90,7 +92,7 @@ export interface PendingAppend {
   readonly recordCount: number;
   /** The number of bytes that this append adds to `bufferedBytes`. */
   readonly bytes: number;
-  /** The time of the call, on the monotonic clock. */
+  /** The time at which the program called `append`, on the monotonic clock. */
   readonly sinceMs: number;
   /** The time at which the append times out, on the monotonic clock. */
   readonly deadlineMs: number;
@@ -109,7 +111,9 @@ export interface PendingAppend {
   readonly reject: (error: LogError) => void;
   /** The tracing span, or undefined if the append is not traced. */
   readonly span: AppendSpan | undefined;
-  /** True while its delay is being checked. Later appends wait behind it. */
+  /**
+   * True while the client checks that the log allows this append's delay. Later appends wait too.
+   */
   isHeld?: boolean;
   /** The position of this append among all appends of its producer. */
   serial: number;
@@ -131,7 +135,10 @@ export interface AppendOutcomes {
   /** @param first acknowledges the first record; its offset is -1 if the log has forgotten it */
   readonly written: (append: PendingAppend, first: AppendAck) => void;
   readonly failed: (append: PendingAppend, error: LogError) => void;
-  /** Receives each batch that the leader has decided, even if its callers have given up. */
+  /**
+   * Receives each batch that the leader has written or refused for its condition, even if the
+   * callers have stopped waiting.
+   */
   readonly answered: (batch: SentBatch) => void;
 }
 
@@ -182,8 +189,10 @@ export class AppendBuffer {
   #unknownEnd = 0;
   /** The sequence of the latest batch that the leader may refuse while accepting later batches. */
   #conditional: number | undefined;
-  /** The highest sequence of a batch that has left the buffer. It has passed all earlier ones. */
-  #passedBelow = 0;
+  /**
+   * The highest sequence of any batch removed so far. Earlier batches in the buffer were overtaken.
+   */
+  #overtakenBelow = 0;
   #nextSerial = 0;
   #bytes = 0;
   #queuedBytes = 0;
@@ -217,7 +226,7 @@ export class AppendBuffer {
     return this.#acknowledgedEnd;
   }
 
-  /** Whether as many batches are unanswered as the limits allow. */
+  /** Whether the number of unanswered batches has reached its limit. */
   get isWindowFull(): boolean {
     const { maxInFlight, maxInFlightWithConditions } = this.#limits;
     return (
@@ -266,7 +275,7 @@ export class AppendBuffer {
     if (append.expect !== undefined) this.#queuedConditions++;
   }
 
-  /** Replaces the bytes of an append that is still queued with those of the same records. */
+  /** Replaces the payload of an unsent append with another encoding of the same records. */
   rewrite(append: PendingAppend, payload: Uint8Array): void {
     if (append.state !== "queued") return;
     this.#queuedBytes += payload.length - append.payload.length;
@@ -398,8 +407,8 @@ export class AppendBuffer {
   }
 
   /**
-   * Removes sent batches whose callers have all given up. Those behind an unanswered condition
-   * stay, because their outcome shows whether they have passed it.
+   * Removes sent batches whose callers have all stopped waiting. Batches after an unanswered
+   * conditional batch stay, because their outcome shows whether they have overtaken it.
    */
   dropAbandoned(): void {
     for (const batch of this.#sent.values()) {
@@ -410,14 +419,14 @@ export class AppendBuffer {
   }
 
   /**
-   * Fails the conditional batches that a later batch has passed. If one was sent again, its
-   * condition might hold by now, and it would be written out of order. The caller must know that no
-   * batch in the buffer is written, and that no sequence was used twice.
+   * Fails the conditional batches that a later batch has overtaken. If such a batch were sent
+   * again, its condition might hold by now, and it would be written out of order. The caller must
+   * know that no batch in the buffer is written, and that no sequence was used twice.
    */
-  rejectPassed(): void {
+  rejectOvertaken(): void {
     for (const batch of this.#sent.values())
-      if (batch.expect !== undefined && batch.sequence < this.#passedBelow)
-        this.reject(batch, passedError());
+      if (batch.expect !== undefined && batch.sequence < this.#overtakenBelow)
+        this.reject(batch, overtakenError());
   }
 
   /**
@@ -468,7 +477,7 @@ export class AppendBuffer {
 
   #remove({ sequence }: SentBatch): void {
     this.#sent.delete(sequence);
-    this.#passedBelow = Math.max(this.#passedBelow, sequence);
+    this.#overtakenBelow = Math.max(this.#overtakenBelow, sequence);
   }
 
   #wakeWaiters(): void {
@@ -488,10 +497,10 @@ export class AppendBuffer {
 }
 
 /**
- * The condition was most likely false. But callers rely on the `actualOffset` of
- * `EXPECTATION_FAILED`, and only the lost answer had it.
+ * Returns the error for an overtaken conditional batch. Its condition was most likely false, but
+ * `EXPECTATION_FAILED` promises an `actualOffset`, which only the lost answer had.
  */
-function passedError(): LogError {
+function overtakenError(): LogError {
   const message =
     "the append was not written: the answer to its condition was lost, " +
     "and later appends of this producer have gone ahead";

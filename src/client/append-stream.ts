@@ -42,7 +42,7 @@ export class BatchSender {
    * The stream for new appends. Undefined while the outcomes of older appends are being resolved.
    */
   stream: AppendStream | undefined;
-  /** Whether batches may follow a conditional batch on this stream before it is answered. */
+  /** Whether the stream may carry later batches while a conditional batch is still unanswered. */
   pipelinesConditions = false;
   readonly #context: ClientContext;
   readonly #limits: ProducerLimits;

@@ -1,56 +1,63 @@
 import { LogError } from "../common/errors.ts";
 import type { Clock } from "../common/ports.ts";
 
-/** The rate of answers is averaged over about this long. */
+/** The time over which the throughput is averaged. */
 const RATE_MS = 2000;
-/** A call may need this share of its time for those ahead of it. The rest is a margin. */
+/** A new call may spend this share of its timeout waiting behind earlier calls. */
 const WAITING_SHARE = 0.5;
 
-/** An answer that takes this share of its time limit has waited in a queue. */
+/** A call counts as slow if its answer takes more than this share of its timeout. */
 const SLOW_SHARE = 0.25;
-/** A queue must grow by this factor, unless a call has timed out. */
+/** Slow answers count as overload only if the unanswered work has also grown by this factor. */
 const GROWTH = 1.25;
 
 /**
- * After this long without an answer, callers should learn the real cause. Until then the refusals
- * go on, so that a new leader does not begin with a queue that is too long.
+ * After this long without any answer, calls are no longer refused, so that callers see the error of
+ * the outage. Refusing until then spares a new leader a backlog that is already too long.
  */
 const OUTAGE_MS = 5000;
 
 /** The time limits of a call. */
 export interface TimeLimit {
   readonly timeoutMs: number;
-  /** A signal may be a time limit, too, whose length the client cannot read. */
+  /** Whether the call has an abort signal, which may be a timeout of unknown length. */
   readonly hasSignal: boolean;
 }
 
 /**
- * Refuses new calls that would wait in vain. In a queue that is longer than its callers' time
- * limits, every call reaches the front just as its caller gives up, and so none is served.
+ * Sheds load in the client: it refuses new calls that would time out while waiting behind earlier
+ * ones. Otherwise, under overload, every call would reach the front just as its caller gives up,
+ * and none would be served.
  *
- * It refuses nothing until it has seen such a queue while answers kept coming. So a pause, or
- * callers that wait for their answers, meet no refusal. The unit of work is up to the owner.
+ * Refusals begin only after the backlog has become too long while answers kept arriving. So neither
+ * a stalled cluster nor callers that await each answer cause them. The user of this class chooses
+ * the unit of work, such as bytes or calls.
  */
 export class Backlog {
   readonly #clock: Clock;
-  /** The work that was answered lately. It fades with time. */
+  /** The amount of recently answered work, as a sum that decays exponentially. */
   #answered = 0;
   #answeredMs = Number.NEGATIVE_INFINITY;
-  /** The work that was answered since the first of an unbroken series of slow answers. */
+  /**
+   * Measures the current run of slow answers: its start, the backlog then, and the work done since.
+   */
   #slow: { readonly sinceMs: number; readonly queued: number; work: number } | undefined;
-  /** The time limit for which the queue was too long. Undefined while the queue is short. */
+  /** The timeout that the backlog was too long for. Undefined while there is no overload. */
   #patienceMs: number | undefined;
-  /** How long the last signal took to time out. It stands for the time limit of all signals. */
+  /**
+   * How long the last call with an abort signal took to time out. It is the estimate for all
+   * signals.
+   */
   #signalMs = Number.POSITIVE_INFINITY;
-  /** When the queue was last too long. */
-  #excessMs = 0;
+  /** The time at which the backlog was last found too long. */
+  #overloadedAtMs = 0;
   #refusal: LogError | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Whether the latest answer has waited in a queue. */
+  /** Whether the latest answer was slow, which suggests that calls are queuing up. */
   get isSlow(): boolean {
     return this.#slow !== undefined;
   }
@@ -62,35 +69,38 @@ export class Backlog {
     this.#answeredMs = nowMs;
     const slowMs = timeoutMs * SLOW_SHARE;
     if (nowMs - sinceMs <= slowMs) return void (this.#slow = undefined);
-    // Only a queue shows how fast the cluster can be. A pause before the queue does not count.
+    // Throughput is measured from the first slow answer on, because only then is the cluster
+    // saturated.
     const slow = (this.#slow ??= { sinceMs: nowMs, queued, work: 0 });
     slow.work += work;
     const measuredMs = nowMs - slow.sinceMs;
-    // The queue of callers that wait for their answers does not grow.
+    // Only a growing backlog is overload. That of callers who await each answer stays the same
+    // size.
     const hasGrown = measuredMs > slowMs && queued > slow.queued * GROWTH;
     if (hasGrown && queued > (slow.work / measuredMs) * timeoutMs)
-      this.#isTooLong(nowMs, timeoutMs);
+      this.#noteOverload(nowMs, timeoutMs);
   }
 
   /** Records that a call that began at `sinceMs` has timed out. */
   timedOut(queued: number, sinceMs: number, bySignal: boolean): void {
     const nowMs = this.#clock.nowMs();
     const waitedMs = nowMs - sinceMs;
-    // If no answers come, the queue is not the cause, and the caller should learn what is.
+    // Without recent answers, the cause of the timeout is an outage and not overload.
     if (nowMs - this.#answeredMs > waitedMs * WAITING_SHARE) return;
     if (queued <= this.#rate(nowMs) * waitedMs) return;
-    this.#isTooLong(nowMs, waitedMs);
+    this.#noteOverload(nowMs, waitedMs);
     if (bySignal) this.#signalMs = waitedMs;
   }
 
-  /** Returns the error for new `work`, if it would not be answered in time behind `queued` work. */
+  /** Returns a BACKPRESSURE error if new `work` would time out behind the `queued` work. */
   refusal(work: number, queued: number, limit: TimeLimit): LogError | undefined {
     const patienceMs = this.#patienceMs;
     if (patienceMs === undefined) return undefined;
     const nowMs = this.#clock.nowMs();
     const room = this.#rate(nowMs) * WAITING_SHARE;
-    const isOver = nowMs - this.#excessMs > patienceMs || nowMs - this.#answeredMs > OUTAGE_MS;
-    // If not even one call fits, a shorter queue has not helped.
+    const isOver =
+      nowMs - this.#overloadedAtMs > patienceMs || nowMs - this.#answeredMs > OUTAGE_MS;
+    // Refusals also end if even a single call would be too slow, because shedding load cannot help.
     if (isOver || (queued === 0 && room * patienceMs < work)) {
       this.#patienceMs = undefined;
       this.#signalMs = Number.POSITIVE_INFINITY;
@@ -98,8 +108,8 @@ export class Backlog {
     }
     const limitMs = Math.min(limit.timeoutMs, limit.hasSignal ? this.#signalMs : Infinity);
     if (queued <= room * limitMs) return undefined;
-    this.#excessMs = nowMs;
-    // The refusals share one error, because a stack costs more than an append.
+    this.#overloadedAtMs = nowMs;
+    // All refusals share one error, because capturing a stack trace costs more than an append.
     return (this.#refusal ??= new LogError(
       "BACKPRESSURE",
       "the call was not sent: the cluster is too busy to answer it within its time limit",
@@ -107,12 +117,12 @@ export class Backlog {
     ));
   }
 
-  #isTooLong(nowMs: number, patienceMs: number): void {
+  #noteOverload(nowMs: number, patienceMs: number): void {
     this.#patienceMs = patienceMs;
-    this.#excessMs = nowMs;
+    this.#overloadedAtMs = nowMs;
   }
 
-  /** Returns the work that is answered in a millisecond. */
+  /** Returns the recent throughput, in units of work per millisecond. */
   #rate(nowMs: number): number {
     return (this.#answered / RATE_MS) * Math.exp((this.#answeredMs - nowMs) / RATE_MS);
   }

@@ -40,7 +40,7 @@ export interface ClientContext extends Omit<ClientPorts, "network">, RetryContex
   readonly forLog: (name: string, id?: string) => ClientContext;
   /** Counts the batches that the producers of all logs have sent and that await their answer. */
   readonly unanswered: { batches: number };
-  /** All logs of the client share it. */
+  /** Limits the concurrent reads of the client, over all its logs. */
   readonly readWindow: ReadWindow;
   /**
    * The highest end of the log that this client has seen in acknowledgements and reads. A node
@@ -75,8 +75,9 @@ export function openScope(context: ClientContext, options?: CallOptions): Scope 
 }
 
 /**
- * Begins the attempts of a call in a scope from {@link openScope}. A slow link extends the default
- * timeout only for an attempt that is under way. Attempts that fail have not waited for the link.
+ * Creates the retry state for a call that runs in a scope from {@link openScope}. The retries get a
+ * fixed time limit, because a slow link extends the scope's default timeout only for the sake of an
+ * attempt that is still transferring data.
  */
 export function callRetries(
   context: ClientContext,
@@ -126,7 +127,7 @@ export async function callCluster<Name extends UnaryName>(
   try {
     for (;;) {
       scope.signal.throwIfAborted();
-      using place = isChange
+      using slot = isChange
         ? undefined
         : await context.readWindow.enter(scope.signal, sinceMs, limit, retries.last !== undefined);
       const { address } = retries;
@@ -134,8 +135,8 @@ export async function callCluster<Name extends UnaryName>(
       let isSent = false;
       try {
         using attempt = new Scope().follow(scope.signal);
-        // A change has no such limit: the leader may have to seal a large segment first. Pings
-        // detect a leader that is gone.
+        // Only reads time out per attempt. A change may have to wait while the leader seals a large
+        // segment, and pings detect a leader that is gone.
         if (!isChange) attempt.limit(scheduler, READ_TIMEOUT_MS, binding.congestion(address));
         const channel = await binding.channel(address, attempt.signal, isLocal);
         isSent = true;
@@ -146,10 +147,11 @@ export async function callCluster<Name extends UnaryName>(
         return answer;
       } catch (thrown) {
         const error = LogError.from(thrown);
-        place?.failed(error);
+        slot?.failed(error);
         const isOver = scope.signal.aborted;
         maybeDone ||= isChange && isSent && (error.outcome === "unknown" || isOver);
-        // The leader has decided, so it stays the node to call. It aborts a handover that fails.
+        // These errors are the leader's own answer, so no other node is tried. ABORTED means that a
+        // leadership transfer has failed.
         if (isChange && !isOver && (isFinal(error) || error.code === "ABORTED"))
           throw binding.failed(address, error);
         await retries.after(address, error, scope.signal);
@@ -161,20 +163,20 @@ export async function callCluster<Name extends UnaryName>(
 }
 
 /**
- * Waits for a change that the leader refuses if it has been made already, such as a deletion. After
- * a lost answer, the refusal may be due to the client's own first attempt. The change counts as
- * made if `isMade` confirms that, and the result is undefined.
+ * Awaits a change that is not idempotent, such as a deletion. If an answer is lost, the leader
+ * refuses the retry because the first attempt has succeeded. That refusal is ignored if `isApplied`
+ * confirms the change, and the result is then undefined.
  */
-export async function unlessMade<T>(
+export async function unlessAlreadyApplied<T>(
   change: Promise<T>,
-  isMade: () => Promise<boolean>,
+  isApplied: () => Promise<boolean>,
 ): Promise<T | undefined> {
   try {
     return await change;
   } catch (thrown) {
     const { code, outcome } = LogError.from(thrown);
-    const mayBeMade = code === "INVALID_ARGUMENT" && outcome === "unknown";
-    if (mayBeMade && (await isMade().catch(() => false))) return undefined;
+    const mayBeApplied = code === "INVALID_ARGUMENT" && outcome === "unknown";
+    if (mayBeApplied && (await isApplied().catch(() => false))) return undefined;
     throw thrown;
   }
 }

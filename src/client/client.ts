@@ -100,7 +100,7 @@ export function checkIdentity({ tls, token }: Identity): void {
     throw invalid(`the token is ${kindOf(token)}, not a string`, "give the text of the token");
 }
 
-/** @throws LogError INVALID_ARGUMENT */
+/** @throws LogError INVALID_ARGUMENT if `clusterId` is given and is not a valid id */
 export function checkClusterId(clusterId: unknown): void {
   if (clusterId === undefined || (typeof clusterId === "string" && /^\w+$/.test(clusterId))) return;
   throw new LogError("INVALID_ARGUMENT", `clusterId is ${JSON.stringify(clusterId)}`, {

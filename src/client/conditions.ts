@@ -24,7 +24,10 @@ export interface AppendExpectation {
  * and fails with `EXPECTATION_FAILED`, and the error has the `actualOffset`.
  */
 export interface ConditionOptions {
-  /** The condition. It sees all earlier appends of the same producer, acknowledged or not. */
+  /**
+   * The condition for the append. It is checked after all earlier appends of the same producer,
+   * even those that are not yet acknowledged.
+   */
   readonly expect?: AppendExpectation | undefined;
   /**
    * Compare and set. This is short for `expect: { lastKeyOffset }`, so `null` requires that the key

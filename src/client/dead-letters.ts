@@ -3,7 +3,7 @@ import { type ClientContext, logIdOf } from "./calls.ts";
 import type { HeldJob } from "./job.ts";
 import { LogProducer } from "./producer.ts";
 import type { AppendInput } from "./record.ts";
-import { mayPass, Retries } from "./retries.ts";
+import { isTransient, Retries } from "./retries.ts";
 
 const AFTER_DELETION = "create it again, and retry the parked jobs";
 
@@ -14,8 +14,8 @@ interface Origin {
 }
 
 /**
- * Appends the dead jobs of one worker to a log. It keeps no offset of that log, so it can continue
- * in a new log of the same name.
+ * Appends a worker's dead jobs, which will not be retried, to the dead-letter log. It remembers no
+ * offset of that log, so it can continue if the log is deleted and created again.
  */
 export class DeadLetters {
   readonly #origin: Origin;
@@ -23,7 +23,9 @@ export class DeadLetters {
   #context: ClientContext;
   #producer: LogProducer<string | Uint8Array> | undefined;
 
-  /** @param onNewLog called before the first letter goes to a log that was created again */
+  /**
+   * @param onNewLog called with the new id when the dead-letter log was deleted and created again
+   */
   constructor(context: ClientContext, origin: Origin, onNewLog: (id: string) => void) {
     this.#context = context;
     this.#origin = origin;
@@ -45,10 +47,10 @@ export class DeadLetters {
       } catch (cause) {
         const error = LogError.from(cause);
         const message = `the dead letter cannot be written: ${error.message}`;
-        // The queue stores no hint, so the next step is part of the message.
+        // The queue stores only an error's message, so the advice goes there and not into the hint.
         if (error.code === "LOG_NOT_FOUND")
           throw new LogError(error.code, `${message}; ${AFTER_DELETION}`);
-        if (!mayPass(error)) throw copyError(error, { message });
+        if (!isTransient(error)) throw copyError(error, { message });
         await retries.pause(error, signal);
         signal.throwIfAborted();
       }
@@ -59,7 +61,10 @@ export class DeadLetters {
     void this.#producer?.close();
   }
 
-  /** Resolves with undefined if a new log has replaced the one that it has tried. */
+  /**
+   * Appends one dead letter, and resolves with its offset. Resolves with undefined if the log was
+   * deleted and created again meanwhile, so that the caller must try again.
+   */
   async #attempt(job: HeldJob): Promise<number | undefined> {
     const { signal } = job;
     const context = this.#context;

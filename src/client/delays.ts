@@ -1,4 +1,4 @@
-// This file has the options that make the records of an append jobs for later.
+// This file handles the append options that delay a job: `delayMs` and `runAt`.
 import { LogError } from "../common/errors.ts";
 import { elapsedText } from "../common/event-text.ts";
 import { MAX_JOB_DELAY_MS } from "../common/limits.ts";
@@ -9,9 +9,12 @@ import { decodeRecordBatch, encodeRecordBatch, withRunAt } from "../wire/records
 import { classOf, invalid, kindOf } from "./append-arguments.ts";
 import { callCluster, type ClientContext } from "./calls.ts";
 import type { Names } from "./mistakes.ts";
-import { mayPass } from "./retries.ts";
+import { isTransient } from "./retries.ts";
 
-/** The records are written at once. Only queues wait for their time; tails and groups do not. */
+/**
+ * Options that delay a job. The records are still written at once, and tails and groups read them
+ * at once. Only queues wait until the time has come.
+ */
 export interface DelayOptions {
   /** Queues run the records this long after the call, at the earliest. The limit is a year. */
   readonly delayMs?: number | undefined;
@@ -21,15 +24,18 @@ export interface DelayOptions {
 
 export const DELAY_OPTIONS: Names<DelayOptions> = { delayMs: true, runAt: true };
 
-/** Other libraries' names for these options. If one were ignored, the job would run at once. */
+/**
+ * Matches other libraries' names for a delay. They are refused, because ignoring one would run the
+ * job at once.
+ */
 const OTHER_NAMES =
   /^(delay_?(ms|millis|s|secs?|seconds|until)?|(run|start|process)_?(at|after|in)(_?ms)?)$/i;
 
 const EXAMPLE = "write { delayMs: 60_000 } or { runAt: date }";
 
 /**
- * Returns the time that the options name, in milliseconds since 1970. Call it once for an append,
- * so that every attempt sends the same bytes.
+ * Returns the time at which a delayed job is due, in milliseconds since 1970. Call it once for an
+ * append, so that every attempt sends the same bytes.
  * @throws LogError INVALID_ARGUMENT
  */
 export function runAtIn(options: DelayOptions, clock: Clock): number | undefined {
@@ -58,50 +64,56 @@ function checkedTime(runAt: unknown, clock: Clock): number {
   const nowMs = clock.wallMs();
   const timeMs = runAtOf(String(givenMs), nowMs, `runAt (${givenMs})`);
   if (typeof timeMs === "string") throw invalid(timeMs, hint);
-  // A simulated clock may itself be in 1970.
+  // A time in 1970 is probably a duration given by mistake, unless a simulated clock is in 1970
+  // too.
   const isDuration = timeMs > 0 && timeMs <= MAX_JOB_DELAY_MS && nowMs > 2 * MAX_JOB_DELAY_MS;
   if (isDuration) throw invalid(`runAt (${givenMs}) is a time in 1970`, hint);
   return timeMs;
 }
 
-/** A change of the log's retention reaches a busy producer within this time. */
-const TRUSTED_MS = 10_000;
-/** A clock that is behind the log's time by less than this counts as right. */
+/** How long the log's answer about its retention and its clock is cached. */
+const CACHE_MS = 10_000;
+/** Delays are not corrected if the client's clock is behind the cluster's by less than this. */
 const TOLERATED_SKEW_MS = 1000;
-/** The program is warned of a clock that is wrong by this much. */
+/** The client warns if its clock differs from the cluster's by at least this much. */
 const REPORTED_SKEW_MS = 10_000;
 
 /**
- * Knows how far a log can put jobs off, and what time it has. Appends that wait for the answer
- * share one call.
+ * Checks the delays of jobs against the log's retention, and corrects them for clock skew. It
+ * caches the log's answer, and concurrent appends share one request.
  */
 export class DelayLimit {
   readonly #context: ClientContext;
   readonly #closing: AbortSignal | undefined;
   #known: { readonly keptMs: number; readonly untilMs: number } | undefined;
-  /** The log's time when the monotonic clock shows 0, less the time that its answer took. */
+  /** Adding the monotonic clock to this gives the log's time, too early by the answer's latency. */
   #originMs: number | undefined;
   #asking: Promise<number> | undefined;
 
-  /** @param closing ends a call that is under way */
+  /** @param closing cancels a request that is in flight */
   constructor(context: ClientContext, closing?: AbortSignal) {
     this.#context = context;
     this.#closing = closing;
   }
 
-  /** Whether an append with this time can be sent without {@link check}. */
+  /**
+   * Whether a job that is due at `runAtMs` is known to be allowed, so that {@link check} is
+   * needless.
+   */
   allows(runAtMs: number): boolean {
     const { clock } = this.#context;
     const delayMs = runAtMs - clock.wallMs();
     const known = this.#known;
-    // The time of `delayMs: 0` may have been rounded up.
+    // `delayMs: 0` needs no check, and rounding up may have added a fraction of a millisecond to
+    // it.
     if (delayMs < 1) return true;
     return known !== undefined && clock.nowMs() < known.untilMs && delayMs < known.keptMs;
   }
 
   /**
-   * Asks the log. A refusal is never remembered, because the user is about to remove its cause.
-   * @param isWaiting whether the caller still waits, which may be longer than one call lasts
+   * Asks the log whether it allows a job that is due at `runAtMs`. A refusal is never based on the
+   * cache, because the user may just have changed the retention.
+   * @param isWaiting returns whether the caller still waits, so that a failed request is retried
    * @throws LogError INVALID_ARGUMENT if the job would run at once, or be deleted before its time
    */
   async check(runAtMs: number, isWaiting: () => boolean): Promise<void> {
@@ -113,16 +125,16 @@ export class DelayLimit {
         this.#asking ??= this.#ask().finally(() => (this.#asking = undefined));
         keptMs = await this.#asking;
       } catch (thrown) {
-        const mayRetry = policy.enabled && !closing.aborted && mayPass(LogError.from(thrown));
+        const mayRetry = policy.enabled && !closing.aborted && isTransient(LogError.from(thrown));
         if (!mayRetry || !isWaiting()) throw thrown;
       }
     if (delayMs >= keptMs) throw errorAbout(binding.name, beyondRetention(delayMs, keptMs));
   }
 
   /**
-   * Returns the batch with a later time if the program's clock is behind the log's, so that the
-   * delay is not cut short. A clock that is ahead is only reported, because it may be right.
-   * @param runAtMs the time that the program's clock has given for a `delayMs`
+   * Returns the batch with a later due time if the client's clock is behind the log's, so that the
+   * delay is not cut short. A clock that is ahead only causes a warning, because it may be right.
+   * @param runAtMs the due time that was computed from `delayMs` with the client's clock
    */
   corrected(batch: Uint8Array, runAtMs: number): Uint8Array {
     const { clock } = this.#context;
@@ -137,7 +149,7 @@ export class DelayLimit {
     const { clock, mistakes } = this.#context;
     this.#originMs = logMs - clock.nowMs();
     const behindMs = logMs - clock.wallMs();
-    // The log's time was read at some moment of the call.
+    // The log's time may be as old as the request, so the round trip does not count as skew.
     const aheadMs = -behindMs - (clock.nowMs() - askedMs);
     if (Math.max(behindMs, aheadMs) < REPORTED_SKEW_MS) return;
     const apart = elapsedText(Math.round(Math.max(behindMs, aheadMs) / 1000) * 1000);
@@ -156,7 +168,7 @@ export class DelayLimit {
     const { keptMs = Number.POSITIVE_INFINITY, nowMs } = answer;
     this.#originMs = undefined;
     if (nowMs !== undefined) this.#compareClocks(nowMs, askedMs);
-    this.#known = { keptMs, untilMs: this.#context.clock.nowMs() + TRUSTED_MS };
+    this.#known = { keptMs, untilMs: this.#context.clock.nowMs() + CACHE_MS };
     return keptMs;
   }
 }

@@ -11,9 +11,9 @@ interface Search {
 }
 
 /**
- * Yields the producer's committed appends from the offset `from` up to the barrier. It ends when
- * the node's high watermark has reached the barrier, because only then is a missing append known to
- * be missing.
+ * Yields the producer's committed appends from the offset `from` up to `barrier`, below which all
+ * records of its earlier streams lie. It ends only when the node has committed up to the barrier,
+ * because only then is an append that was not found certainly unwritten.
  * @throws LogError OFFSET_TRIMMED if a part of that range is trimmed or compacted
  */
 export async function* committedAppends(
@@ -30,7 +30,8 @@ export async function* committedAppends(
       fromOffset = found.nextOffset;
     }
   } catch (thrown) {
-    // An older node answers like this, because it lacks the call.
+    // An older node lacks FindAppends and answers INVALID_ARGUMENT, so the client searches by
+    // itself.
     if (LogError.from(thrown).code !== "INVALID_ARGUMENT") throw thrown;
     yield* searchInTail(channel, search, signal);
   }

@@ -3,12 +3,12 @@ import type { ClientContext } from "./calls.ts";
 import type { LeaderInfo } from "./endpoints.ts";
 import { MAX_BUDGET_WAIT_MS } from "./retries.ts";
 
-/** A node answers from memory, so one that takes longer is not worth waiting for. */
+/** The timeout of a status request. A healthy node answers it from memory, and so much sooner. */
 const ASK_TIMEOUT_MS = 500;
 
 /**
- * Asks one node whether it has replaced a silent leader. Slow leaders are silent too, in all their
- * logs, so the question takes its turn in the budget of retries.
+ * Asks one node whether it has replaced a silent leader. The request counts against the retry
+ * budget, because an overloaded leader is silent in all its logs, and each of them would ask.
  */
 export async function askIfLeader(
   context: ClientContext,

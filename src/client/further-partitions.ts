@@ -1,4 +1,5 @@
-// A call on the handle of a topic either covers all its partitions, or warns that it does not.
+// This file handles calls on a topic with several partitions. Each call either covers all
+// partitions, or warns that it uses only partition 0. "Further" partitions are those after 0.
 import { LogError } from "../common/errors.ts";
 import { deletedLog } from "../common/log-errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
@@ -34,8 +35,9 @@ export function reportPartitions(
 }
 
 /**
- * Returns the names of the further partitions. It asks each time, because the topic may have been
- * extended. Without a majority for the default log, the answer of one node is used.
+ * Returns the names of a topic's partitions after partition 0. They are not cached, because
+ * partitions may have been added. If the default log, which stores the list of logs, has no
+ * majority, the answer of a single node is used.
  */
 export async function furtherPartitions(
   { binding, forLog }: ClientContext,
@@ -58,7 +60,10 @@ export async function furtherPartitions(
   return Array.from({ length: partitions - 1 }, (_, at) => partitionName(name, at + 1));
 }
 
-/** Waits for all calls, so that a broken partition does not keep the others from their change. */
+/**
+ * Like `Promise.all`, but rejects only after all calls have ended, so that a failure in one
+ * partition does not cut the calls in the other partitions short.
+ */
 export async function allOrFirstError<Result>(
   calls: readonly Promise<Result>[],
 ): Promise<readonly Result[]> {
@@ -73,7 +78,7 @@ export async function inAllPartitions<Result extends object>(
   callWith: (partition: ClientContext, options: CallOptions | undefined) => Promise<Result>,
 ): Promise<OfTopic<Result>> {
   if (!context.binding.meansTopic) return callWith(context, options);
-  // The steps share the caller's time limit.
+  // The lookup of the partitions and the calls in them share the caller's timeout.
   using scope = openScope(context, options);
   const within = { ...options, signal: scope.signal };
   const call = (partition: ClientContext): Promise<Result> => callWith(partition, within);

@@ -25,7 +25,7 @@ export interface MemberSettings {
 
 /** Maintains the membership in a group. It opens a new stream to the leader whenever one ends. */
 export class GroupMember {
-  /** Why the member has no stream. Undefined while it has one, even if it waits for its turn. */
+  /** Why the member has no stream to the leader. Undefined while it has one, even as a standby. */
   lastFailure: LogError | undefined;
   readonly #context: ClientContext;
   readonly #settings: MemberSettings;
@@ -89,7 +89,7 @@ export class GroupMember {
       if (reason.code === "LOG_NOT_FOUND") this.#settings.lostTurn(reason);
       if (closing.aborted) return this.leave(LogError.from(closing.reason));
       const end = retries.failed(address, reason);
-      // A replaced member waits for its next turn, which is not a retry.
+      // A member that another one has replaced rejoins as a standby, even if retries are used up.
       if (end !== undefined && !isReplaced) return this.leave(end);
       this.lastFailure = retries.last;
       await retries.pause(reason, left);

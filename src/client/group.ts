@@ -555,7 +555,10 @@ export class LogGroup<V> implements GroupConsumer<V> {
     }
   }
 
-  /** Repeats a request on the member's stream. The member itself looks for the next leader. */
+  /**
+   * Sends a request on the member's stream, and retries until it is answered. `GroupMember`
+   * reconnects to a new leader, so this loop chooses no node.
+   */
   async #untilAnswered<T>(
     signal: AbortSignal,
     request: (stream: MemberStream) => Promise<T>,

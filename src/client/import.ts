@@ -6,7 +6,7 @@ import type { DelayOptions } from "./delays.ts";
 import type { Log } from "./log.ts";
 import { LogProducer, type Producer } from "./producer.ts";
 import type { AppendInput } from "./record.ts";
-import { mayPass } from "./retries.ts";
+import { isTransient } from "./retries.ts";
 import { TimeSlice } from "./time-slice.ts";
 
 /** Records that are written together or not at all. */
@@ -297,7 +297,9 @@ class Import {
 
 /** Whether the error can end by itself. A cluster that was replaced does not come back. */
 function isOutage(error: LogError): boolean {
-  return mayPass(error) && error.code !== "CLUSTER_MISMATCH" && error.code !== "PRODUCER_FENCED";
+  return (
+    isTransient(error) && error.code !== "CLUSTER_MISMATCH" && error.code !== "PRODUCER_FENCED"
+  );
 }
 
 /** The rest of such an input would be written without its condition. */

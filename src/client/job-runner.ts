@@ -67,8 +67,8 @@ export class JobRunner<V> {
   }
 
   /**
-   * Passes news of the worker itself to `onNotice`, or else makes it a warning.
-   * @param text continues the words "the worker"
+   * Passes a message about the worker's state to `onNotice`, or else emits it as a warning.
+   * @param text the rest of a sentence that begins with "the worker of the queue NAME"
    */
   notify(text: string): void {
     const { binding, mistakes } = this.#context;
@@ -88,7 +88,7 @@ export class JobRunner<V> {
   /** @throws LogError INVALID_ARGUMENT | RECORD_TOO_LARGE */
   #encode(returned: unknown): Uint8Array {
     if (returned === undefined || returned === null) return NO_RESULTS;
-    // A handler that writes `return` instead of `throw` must not finish its job.
+    // A RetryLater or GiveUp that the handler returns, instead of throwing it, is not a success.
     if (verdictOf(returned) !== undefined) throw returned as Error;
     if (!this.#settings.hasResults) {
       if (looksLikeResults(returned))

@@ -1,4 +1,4 @@
-// This file has the errors by which a handler decides what becomes of its job.
+// This file has the errors that a job handler throws to postpone its job or to give it up.
 import { MAX_JOB_DELAY_MS } from "../common/limits.ts";
 import type { JobOutcome } from "../wire/messages/log-messages.ts";
 import { invalid, kindOf } from "./append-arguments.ts";
@@ -6,7 +6,10 @@ import { thrownText } from "./thrown-text.ts";
 
 type Verdict = Pick<JobOutcome, "giveUp" | "retryAfterMs">;
 
-/** Unlike `instanceof`, a registered symbol also recognizes the errors of another copy of Balsa. */
+/**
+ * Marks RetryLater and GiveUp. Unlike `instanceof`, a registered symbol also recognizes them if
+ * they come from another installed copy of Balsa.
+ */
 const VERDICT = Symbol.for("balsa.jobVerdict");
 
 /** A handler throws this to run its job again after a delay. That does not count as a failure. */
@@ -20,7 +23,8 @@ export class RetryLater extends Error {
    */
   constructor(delayMs: number, options?: { readonly cause?: unknown }) {
     const retryAfterMs = checkedDelay(delayMs);
-    // The message lacks the delay, because a queue keeps a limited number of different errors.
+    // The message omits the delay, because a queue stores only a limited number of distinct
+    // messages.
     super("put off by its handler", options);
     this.delayMs = retryAfterMs;
     mark(this, { retryAfterMs });

@@ -21,7 +21,10 @@ export const MAJORITY_PATIENCE_MS = 500;
  */
 export class LogBinding {
   readonly name: string;
-  /** Whether the caller has named a log that may have further partitions, and not one of them. */
+  /**
+   * Whether the caller has named a whole topic, such as `orders`, and not one partition, such as
+   * `orders@0`. False for the default log.
+   */
   readonly meansTopic: boolean;
   readonly #cluster: ClusterBinding;
   readonly #scheduler: Scheduler;
@@ -65,7 +68,10 @@ export class LogBinding {
     this.#onResolved?.(partitions);
   }
 
-  /** Tells how many partitions the topic had when the name was resolved. One listener may wait. */
+  /**
+   * Calls `listener` with the topic's number of partitions, as soon as the name is resolved. A
+   * later listener replaces one that is still waiting.
+   */
   whenResolved(listener: (partitions: number) => void): void {
     if (this.isResolved) listener(this.#partitions);
     else this.#onResolved = listener;

@@ -127,7 +127,10 @@ function firstContext(
   return first;
 }
 
-/** Returns the stored name of the log. @throws LogError INVALID_ARGUMENT */
+/**
+ * Checks the name and id of a log, and returns the name without `@0`.
+ * @throws LogError INVALID_ARGUMENT
+ */
 function checkLog(given: string, id: string | undefined): string {
   const name = checkLogName(given);
   if (id === undefined || id === null || (isLogId(id) && name !== DEFAULT_LOG_NAME)) return name;
@@ -184,8 +187,8 @@ const CONNECT_TIMEOUT_MS = 5000;
 const SILENT_MS = 2000;
 
 /**
- * Asks every endpoint, and waits for the first answer. Silent endpoints are retried meanwhile.
- * @returns the members' addresses if there is only one endpoint, which may fail at any moment
+ * Contacts every endpoint, and waits for the first answer. Silent endpoints are retried meanwhile.
+ * @returns the members' addresses as a fallback if only one endpoint was given, or else nothing
  * @throws LogError UNAVAILABLE
  */
 async function firstContact(
@@ -237,14 +240,17 @@ const MEMBERS_EVERY_MS = 10_000;
 const MEMBERS_TIMEOUT_MS = 1000;
 /** Matches a wildcard listening address, to which a client cannot connect. */
 const ANY_ADDRESS = /^(0\.0\.0\.0|\[::\]):/;
-/** Many clients make one call and close, and they need no other nodes than their endpoints. */
-const FIRST_MEMBERS_MS = 500;
+/**
+ * The delay before the client first asks for the members. Many clients make one call and close, and
+ * they need no other nodes than their endpoints.
+ */
+const FIRST_MEMBERS_DELAY_MS = 500;
 
 /**
  * Keeps the members' addresses up to date until the client closes, because all of the original
  * endpoints may be replaced over time. The client asks the nodes in turn, because a node that was
- * removed or cut off repeats its old list forever. It asks a node that announces a change at once.
- * @param spare the addresses to add if no node has answered yet
+ * removed or cut off repeats its old list forever. A node that announces a change is asked at once.
+ * @param spare fallback addresses, which are added if no node has answered yet
  */
 async function followMembers(
   context: ClientContext,
@@ -252,7 +258,7 @@ async function followMembers(
   spare: readonly string[],
 ): Promise<void> {
   const { closing, endpoints } = context;
-  let delayMs = FIRST_MEMBERS_MS;
+  let delayMs = FIRST_MEMBERS_DELAY_MS;
   let asked: string | undefined;
   let hasLearned = false;
   for (;;) {
@@ -273,9 +279,12 @@ async function followMembers(
   }
 }
 
-/** Takes over the addresses that one node knows, and returns whether it has answered. */
+/**
+ * Asks one node for the members' addresses and adopts them. Returns whether the node has answered.
+ */
 async function learnMembersAt(context: ClientContext, address: string): Promise<boolean> {
-  // An older node does not support the call, and a node that is down may have been replaced.
+  // A failure is harmless: an older node lacks the call, and a node that is down may be gone for
+  // good.
   const members = await membersBy(context, address).catch(() => undefined);
   if (members !== undefined) context.endpoints.learned(members);
   return members !== undefined;

@@ -134,7 +134,7 @@ export class MemberStream {
     try {
       return await this.#channel.unary("Append", request, scope.signal, true);
     } catch (thrown) {
-      // The reason why the client stops waiting says nothing about the append.
+      // After a timeout or an abort, the append may still be written, so its outcome is unknown.
       throw scope.error === undefined ? thrown : copyError(scope.error, { outcome: "unknown" });
     }
   }

@@ -75,7 +75,7 @@ export class Mistakes {
     if (this.#isNew(call, mistake)) this.#emit(call, text());
   }
 
-  /** Warns of a condition that comes and goes, so the same text may be reported again. */
+  /** Emits a warning even if the same text was emitted before, for a condition that can recur. */
   notify(text: string): void {
     this.#warn(text);
   }
@@ -135,7 +135,7 @@ export class Mistakes {
         for (const [at, rule] of rules.entries()) {
           if (typeof rule !== "object" || typeof args[at] === "string") continue;
           this.checkOptions(call, args[at], rule);
-          // A default parameter replaces only undefined.
+          // A null becomes undefined, so that the method's default parameter applies.
           args[at] ??= undefined;
         }
         return method(...args);
@@ -250,7 +250,10 @@ export function refuseMistakes(call: string, given: unknown, names: AnyNames, pa
   }
 }
 
-/** Whether a time is after 2001 if it counts seconds. As milliseconds, it is in early 1970. */
+/**
+ * Whether a time seems to count seconds and not milliseconds since 1970. Such a number is after
+ * 2001 as seconds, but in early 1970 as milliseconds.
+ */
 export function looksLikeSeconds(time: unknown): boolean {
   const number = time instanceof Date ? time.getTime() : time;
   return typeof number === "number" && number >= 1e9 && number < 1e10;

@@ -2,11 +2,15 @@ import type { LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
 import type { ClientContext } from "./calls.ts";
 
-/** An election is over sooner than this, and is not worth a message. */
+/**
+ * The worker reports an outage only after this long, so that a normal election causes no message.
+ */
 const FIRST_NOTICE_MS = 3000;
 const NEXT_NOTICE_MS = 60_000;
 
-/** A time in which a running worker has no leader. It tells the user why the worker waits. */
+/**
+ * A period in which a running worker reaches no leader. The user is told regularly why it waits.
+ */
 export class Outage implements Disposable {
   /** The failure that best explains the outage. */
   cause: LogError;

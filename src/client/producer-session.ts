@@ -21,8 +21,9 @@ import { Retries } from "./retries.ts";
 const OPEN_TIMEOUT_MS = 3000;
 
 /**
- * A stream is closed after a whole period without an acknowledgement. The next stream brings a new
- * barrier, so the search for a lost acknowledgement never covers more than two idle periods.
+ * A stream is closed after a whole period of this length without an acknowledgement. A search for a
+ * lost acknowledgement begins where the stream was opened at the earliest, so it never covers more
+ * than two idle periods of the log.
  */
 const IDLE_PERIOD_MS = 3000;
 
@@ -31,19 +32,22 @@ const IDLE_PERIOD_MS = 3000;
  * the session
  * 1. opens the next stream under a new epoch,
  * 2. asks the leader which of the unacknowledged batches were written,
- * 3. sends the other batches again, in order, except those that a later batch has passed,
+ * 3. sends the other batches again, in order, except those that a later batch has overtaken,
  * 4. allows new appends.
  *
- * A named producer opens its name first. It may send appends again even if their outcome cannot be
- * read, because the leader recognizes duplicates. docs/internals/wire.md explains why this writes
- * every record exactly once.
+ * A named producer first registers its name with the leader. It may send appends again even if
+ * their outcome cannot be read, because the leader recognizes duplicates. docs/internals/wire.md
+ * explains why this writes every record exactly once.
  */
 export class ProducerSession {
   readonly #context: ClientContext;
   readonly #buffer: AppendBuffer;
   readonly #sender: BatchSender;
   readonly #name: string | undefined;
-  /** False if a failed append decides about the later ones, so that they must wait for it. */
+  /**
+   * Whether later batches may be sent while a conditional one is unanswered. False for a named
+   * producer and with `stopOnFailure`, where a failed append affects the later ones.
+   */
   readonly #mayPipelineConditions: boolean;
   /** A random number with which a named producer identifies itself when it reopens its name. */
   readonly #holder: number;
@@ -53,7 +57,7 @@ export class ProducerSession {
   #lastFailure: LogError | undefined;
   /** The address of the node that has opened the current stream. */
   #uploadsTo: string | undefined;
-  /** The time at which a slow link last delayed an earlier stream. */
+  /** The last time at which the link of an earlier stream was congested. */
   #congestedMs = Number.NEGATIVE_INFINITY;
   /** True if the last stream ended because the leader temporarily accepts no appends. */
   #isRefused = false;
@@ -107,7 +111,7 @@ export class ProducerSession {
     const isStuck = this.#isRefused && this.#sender.stream?.acknowledged !== true;
     if (isStuck) return Number.POSITIVE_INFINITY;
     const { binding, clock } = this.#context;
-    // Without a stream, the bytes on the link are those of other calls.
+    // Without an open stream, any congestion on the link is due to other calls, and does not count.
     if (address === undefined) return clock.nowMs() - this.#congestedMs;
     return Math.min(clock.nowMs() - this.#congestedMs, binding.congestion(address)());
   }
@@ -150,7 +154,7 @@ export class ProducerSession {
     while (this.#isNeeded && !signal.aborted) {
       const { address } = retries;
       const served = await this.#serve(address, retries).catch((thrown) => LogError.from(thrown));
-      // The node is not to blame for a stream that the producer has closed.
+      // A stream that the producer itself has closed does not count as a failure of the node.
       if (this.#wasIdle || signal.aborted) continue;
       const reason = binding.failed(address, served);
       const end = retries.failed(address, reason);
@@ -178,7 +182,8 @@ export class ProducerSession {
 
   /** Opens a stream and appends on it. Resolves with the reason when the stream ends. */
   async #serve(address: string, retries: Retries): Promise<LogError> {
-    // Opening a name costs an entry, and an idle stream has left nothing that must be fenced.
+    // A named producer keeps its epoch after an idle stream: a new epoch would cost a log entry,
+    // and that stream has left no unanswered append to fence off.
     const keepsEpoch = this.#wasIdle && this.#name !== undefined;
     this.#wasIdle = false;
     const channel = await this.#context.binding.channel(address, this.#closing.signal);
@@ -206,13 +211,14 @@ export class ProducerSession {
       this.#term = opened.term;
       this.#lastFailure = undefined;
       this.#sender.pipelinesConditions = this.#mayPipelineConditions && opened.pipelinesConditions;
-      if (this.#mayPipelineConditions) this.#buffer.rejectPassed();
+      if (this.#mayPipelineConditions) this.#buffer.rejectOvertaken();
       if (this.#mayPipelineConditions && !opened.pipelinesConditions)
         await this.#resendInSteps(stream, scope.signal);
       else this.#resend(stream, this.#unwritten());
       this.#sender.stream = stream;
       this.#sender.schedule();
-      // A producer without retries never searches.
+      // Closing idle streams only shortens the search for lost acknowledgements, which needs
+      // retries.
       if (this.#context.policy.enabled)
         this.#closeWhenIdle(stream, scope.signal).catch(() => undefined);
       return await stream.ended;
@@ -227,7 +233,10 @@ export class ProducerSession {
     }
   }
 
-  /** @throws LogError the reason of the signal, if the stream ends before it is idle */
+  /**
+   * Closes the stream after a whole period in which it was idle.
+   * @throws LogError the reason of the signal, if the stream ends before it is idle
+   */
   async #closeWhenIdle(stream: AppendStream, signal: AbortSignal): Promise<void> {
     let acknowledgedEnd: number;
     do {
@@ -289,8 +298,9 @@ export class ProducerSession {
   }
 
   /**
-   * Finds out which of the unacknowledged batches were written. A batch that is not
-   * found below the barrier will never be written. Throws if this node cannot serve the read.
+   * Finds out which of the unacknowledged batches were written. All records of earlier epochs lie
+   * below the offset `barrier`, so a batch that is not found there will never be written. Throws if
+   * this node cannot serve the read.
    */
   async #resolveUnknown(channel: Channel, barrier: number, signal: AbortSignal): Promise<void> {
     if (![...this.#buffer.sent()].some(({ maybeWritten }) => maybeWritten)) return;

@@ -286,7 +286,10 @@ export class LogProducer<V> implements Producer<V> {
     this.#sender.schedule();
   }
 
-  /** Keeps an append in its place in the queue until the log has allowed its delay. */
+  /**
+   * Holds an append back, and all later ones with it, until the log has confirmed that retention
+   * will keep the job until it is due.
+   */
   async #holdUntilChecked(
     append: PendingAppend,
     runAtMs: number,

@@ -32,7 +32,7 @@ import {
   type CallOptions,
   type ClientContext,
   openScope,
-  unlessMade,
+  unlessAlreadyApplied,
 } from "./calls.ts";
 import { type Names, refuseMistakes, type Signatures } from "./mistakes.ts";
 import { checkRange } from "./queue-options.ts";
@@ -45,7 +45,7 @@ import {
 } from "./queue-redrive.ts";
 import { isFinal } from "./retries.ts";
 
-/** A state, the jobs whose time has not come, or the jobs that have failed at least once. */
+/** Selects open jobs: those in one state, those that are not due yet, or those that have failed. */
 export type JobFilter = OpenJob["state"] | "delayed" | "failed";
 
 export interface DescribeQueueOptions extends CallOptions {
@@ -53,7 +53,7 @@ export interface DescribeQueueOptions extends CallOptions {
   readonly from?: number | undefined;
   /** The most jobs that are listed, up to 16 384, which is the default. */
   readonly maxJobs?: number | undefined;
-  /** Lists only these jobs. The counts still cover all. */
+  /** Lists only the jobs that match. The queue's counts still include all jobs. */
   readonly filter?: JobFilter | undefined;
 }
 
@@ -75,7 +75,7 @@ const FILTERS: Record<JobFilter, true> = {
 export interface QueueChanges {
   /** The most jobs that can be open at once. A smaller window closes no job. */
   readonly window?: number | undefined;
-  /** `null` removes the limit. */
+  /** The most jobs that may start in a period. `null` removes the limit. */
   readonly rate?: QueueRate | null | undefined;
 }
 
@@ -116,14 +116,15 @@ export interface QueueAdmin {
     options?: CallOptions,
   ): Promise<number>;
   /**
-   * Appends the dead letters of a queue to its source as new jobs, which every other reader of that
-   * log gets too. Each letter is appended once, even if the call is interrupted or repeated.
+   * Appends the dead letters of a queue as new jobs to the log that the queue reads. Every other
+   * reader of that log gets them too. Each letter is appended once, even if the call is interrupted
+   * or repeated.
    * @throws LogError PRODUCER_FENCED if a second call for the queue has taken over
    */
   redriveQueue(name: string, options?: RedriveOptions): Promise<RedriveResult>;
   /** Lets no further job start. The running jobs finish, and the workers stay connected. */
   pauseQueue(name: string, options?: CallOptions): Promise<void>;
-  /** Ends a pause. */
+  /** Lets the jobs of a paused queue start again. */
   resumeQueue(name: string, options?: CallOptions): Promise<void>;
   /** Changes the window or the rate limit of a queue, while its workers keep running. */
   changeQueue(name: string, changes: QueueChanges, options?: CallOptions): Promise<void>;
@@ -188,9 +189,9 @@ export function createQueueAdmin(
       const request = { queue: checkedName(queue), ...which };
       if (jobs.length === 0) return 0;
       const change = callCluster(context, "change", "DropJobs", request, options);
-      const isMade = (): Promise<boolean> =>
+      const isApplied = (): Promise<boolean> =>
         areChanged(describeQueue, request, () => true, options);
-      return (await unlessMade(change, isMade))?.count ?? new Set(offsets).size;
+      return (await unlessAlreadyApplied(change, isApplied))?.count ?? new Set(offsets).size;
     },
     async redriveQueue(name, options = {}) {
       checkRedriveOptions(options);
@@ -204,7 +205,7 @@ export function createQueueAdmin(
     async deleteQueue(name, options) {
       const queue = checkedName(name);
       const change = callCluster(context, "change", "DeleteQueue", { queue }, options);
-      await unlessMade(change, async () => {
+      await unlessAlreadyApplied(change, async () => {
         const { queues, unconfirmed } = await ask({ queue, maxJobs: 1 }, options ?? {});
         return queues.length === 0 && unconfirmed !== true;
       });
@@ -239,7 +240,7 @@ function isFromOldNode({ delayed }: QueueInfo): boolean {
   return delayed === undefined;
 }
 
-/** A node of an earlier release sends all open jobs, whatever the request says. */
+/** Filters and pages the jobs in the client, because an older node always sends all open jobs. */
 function pageOf(
   queue: QueueDetails,
   { filter, from = 0, maxJobs = MAX_OPEN_JOBS }: DescribeQueueOptions,
@@ -276,11 +277,11 @@ async function retry(
   const change = callCluster(context, "change", "RetryJobs", request, options);
   const waits = (job: OpenJob): boolean =>
     job.state === "parked" || isDelayed(job, context.clock.wallMs());
-  const isMade = (): Promise<boolean> => areChanged(describeQueue, request, waits, options);
+  const isApplied = (): Promise<boolean> => areChanged(describeQueue, request, waits, options);
   try {
-    return (await unlessMade(change, isMade))?.count ?? new Set(offsets).size;
+    return (await unlessAlreadyApplied(change, isApplied))?.count ?? new Set(offsets).size;
   } catch (thrown) {
-    // An old leader overlooks the two new words, and answers that the request names no job.
+    // An older leader ignores `delayed` and `failed`, and answers that the request names no job.
     if (!(which.delayed || which.failed) || LogError.from(thrown).code !== "INVALID_ARGUMENT")
       throw thrown;
     const found = await describeQueue(queue, { ...options, maxJobs: 1 }).catch(() => undefined);
@@ -289,7 +290,10 @@ async function retry(
   }
 }
 
-/** Whether the queue has reached all these jobs, and none of them still needs the change. */
+/**
+ * Whether a retry or a drop has taken effect: the queue has read past all these offsets, and
+ * `needsChange` is false for each of their jobs that is still open.
+ */
 async function areChanged(
   describeQueue: Describe,
   { queue, offsets }: { readonly queue: string; readonly offsets: readonly number[] },
@@ -308,7 +312,7 @@ async function areChanged(
   return offsets.length > 0;
 }
 
-/** Prefers the leader, because only the leader knows the workers and the keys. */
+/** Requests the state of queues, preferably from the leader, which alone knows workers and keys. */
 async function askForQueues(
   context: ClientContext,
   atLeader: AtLeader,
@@ -334,11 +338,14 @@ async function askForQueues(
     (await askLeader({ timeoutMs })) ??
     (await callCluster(context, "read", "Queues", request, { ...options, signal }));
   if (answer.queues.length > 0 || answer.unconfirmed !== true) return answer;
-  // Such an answer says nothing, so the call spends the rest of its time waiting for a leader.
+  // An empty list that no majority confirms proves nothing, so the call keeps waiting for a leader.
   return (await askLeader(options)) ?? answer;
 }
 
-/** A node waits only briefly for a majority, which is not enough after an election or far away. */
+/**
+ * Requests the queues as confirmed by a majority. A node waits only briefly for that, too briefly
+ * after an election or over a long distance. A linearizable read then provides the confirmation.
+ */
 async function confirmedQueues(
   channel: Channel,
   request: QueuesRequest,
@@ -353,7 +360,10 @@ async function confirmedQueues(
   };
 }
 
-/** Protobuf would turn a wrong number into another one, and a wrong rate into no limit. */
+/**
+ * Validates the changes and converts them for the request. Without the checks, Protobuf would
+ * silently alter an invalid number, and an invalid rate would remove the limit.
+ */
 function settingsOf(changes: QueueChanges): Settings {
   refuseMistakes("changeQueue()", changes, CHANGES);
   const { rate, window } = changes;

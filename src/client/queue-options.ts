@@ -43,7 +43,7 @@ export interface WorkOptions {
   readonly deadLetters?: string | undefined;
   /** The delay after a job's first failure. It doubles with each failure. Default 1000. */
   readonly retryDelayMs?: number | undefined;
-  /** Each delay is longer by a random share of up to this, from 0 to 1. Default 0. */
+  /** Lengthens each retry delay by a random fraction of up to this, from 0 to 1. Default 0. */
   readonly retryJitter?: number | undefined;
   /** A job that runs for this long has failed, and its signal aborts. Default two hours. */
   readonly jobTimeoutMs?: number | undefined;

@@ -1,6 +1,7 @@
-// This file appends the dead letters of a queue to its source again. A named producer numbers each
-// with the offset of its letter, so the source itself remembers which letters it has. A group could
-// do that too, but between two runs it would look like a consumer that is behind.
+// This file appends a queue's dead letters, the copies of jobs that were given up, to the queue's
+// source log again. A named producer uses the offset of each letter as its sequence number, so the
+// source itself remembers which letters were sent. A consumer group could track that too, but
+// between two runs it would look like a lagging consumer.
 import { createHash } from "node:crypto";
 import { LogError } from "../common/errors.ts";
 import { deletedSource } from "../common/log-errors.ts";
@@ -26,11 +27,11 @@ import { checkFrom, type From, FROM_NAMES, startOffset } from "./read-options.ts
 import { type AppendInput, type LogRecord, readHeaders } from "./record.ts";
 import { TailIterator } from "./tail.ts";
 
-/** `timeoutMs` limits each step, and not the whole call. */
+/** The options of `redriveQueue`. `timeoutMs` limits each request, and not the whole call. */
 export interface RedriveOptions extends CallOptions {
-  /** Skips the letters before this position in their log. Later calls skip them too. */
+  /** Skips the dead letters before this position in their log. Later calls skip them too. */
   readonly from?: From | undefined;
-  /** Only counts the letters. */
+  /** Counts the dead letters, and appends nothing. */
   readonly dryRun?: boolean | undefined;
 }
 
@@ -43,32 +44,32 @@ const REDRIVE_OPTIONS: Names<RedriveOptions> = {
 export interface RedriveResult {
   /** The number of jobs that were appended, or that would be without `dryRun`. */
   readonly redriven: number;
-  /** The number of letters that an earlier call has passed, or that are before `from`. */
+  /** The number of dead letters that were left out, as already handled or as before `from`. */
   readonly skipped: number;
   /** The number of logs of dead letters that are deleted, or hidden from the caller. */
   readonly missingLogs: number;
 }
 
-/** A log of dead letters. The offsets from `first` to `end` are new. */
+/** A log of dead letters. The letters from offset `first` up to `end` are still to be sent. */
 interface LetterLog {
   readonly context: ClientContext;
   readonly first: number;
   readonly end: number;
   readonly producerName: string;
-  /** What the source remembers of that producer. */
+  /** The state that the source log has of the producer `producerName`, from an earlier redrive. */
   readonly earlier: WireName | undefined;
 }
 
 /** Returns the named producers of a log, as confirmed by a majority. */
 export type AskNames = (log: ClientContext, options: CallOptions) => Promise<NamesResponse>;
 
-/** The leaders of two logs may have clocks that differ by this much. */
-const CLOCKS_APART_MS = 120_000;
-/** Two clocks also run at slightly different rates. */
+/** The largest clock skew that is assumed between the leaders of two logs. */
+const MAX_CLOCK_SKEW_MS = 120_000;
+/** Extra waiting time, because the clocks of two nodes run at slightly different rates. */
 const MARGIN_MS = 1000;
 const LETTERS_AT_ONCE = 1000;
 
-/** A misspelt `dryRun` must not append anything. */
+/** Refuses unknown options, because a misspelt `dryRun` would otherwise append the letters. */
 export function checkRedriveOptions(options: RedriveOptions): void {
   refuseMistakes("redriveQueue()", options, REDRIVE_OPTIONS);
   const { dryRun = false, from } = options;
@@ -85,7 +86,7 @@ export class Redrive {
   readonly #logIds: readonly string[];
   readonly #options: RedriveOptions;
   readonly #call: CallOptions;
-  /** The jobs whose letters were read, because a worker can write a letter twice. */
+  /** Hashes of the jobs whose dead letters were read. A worker can write the same letter twice. */
   readonly #seen = new Set<string>();
 
   constructor(context: ClientContext, name: string, queue: QueueInfo, options: RedriveOptions) {
@@ -112,7 +113,10 @@ export class Redrive {
     return { redriven, skipped, missingLogs: this.#logIds.length - logs.length };
   }
 
-  /** The ends are fixed before the first append, so a job that fails again is not met twice. */
+  /**
+   * Finds the queue's dead-letter logs, and the range to send from each. The ranges are fixed
+   * before the first append, so that a job which fails again is not sent twice in one call.
+   */
   async #findLogs(names: NamesResponse): Promise<readonly LetterLog[]> {
     const { forLog } = this.#context;
     const request = { consistency: "CONSISTENCY_LINEARIZABLE", brief: true } as const;
@@ -140,10 +144,10 @@ export class Redrive {
     const { next = 0, usedTimestamp = 0 } = log.earlier ?? {};
     const reusesOffset = ({ offset, timestamp }: LogRecord): boolean =>
       offset < next && timestamp > usedTimestamp;
-    if (next > log.end) throw this.#rewound(log, usedTimestamp);
+    if (next > log.end) throw this.#rewoundError(log, usedTimestamp);
     let count = 0;
     for await (const letters of this.#letters(log, 0, log.first)) {
-      if (letters.some(reusesOffset)) throw this.#rewound(log, usedTimestamp);
+      if (letters.some(reusesOffset)) throw this.#rewoundError(log, usedTimestamp);
       count += letters.length;
     }
     return count;
@@ -161,7 +165,8 @@ export class Redrive {
       !(await producer.append(jobOf(letter), { ...this.#call, sequence: letter.offset })).duplicate;
     const askSourceMs = async (): Promise<number> => {
       using scope = openScope(this.#source, this.#call);
-      // This opens the producer, which gives it a new timestamp.
+      // Reading `lastSequence` opens the producer, which stamps it with the source log's current
+      // time.
       await within(scope.signal, producer.lastSequence);
       const names = await askNames(this.#source, this.#call);
       return producerIn(names, log.producerName)?.usedTimestamp ?? Number.POSITIVE_INFINITY;
@@ -178,8 +183,9 @@ export class Redrive {
   }
 
   /**
-   * Waits until the source's clock has passed these letters, and returns its time. A letter that is
-   * newer than the producer's last use has then certainly not been sent.
+   * Waits until the source log's clock has passed the timestamps of these letters, and returns the
+   * time reached. A later redrive can then be sure that a letter which is newer than the producer's
+   * last use has not been sent.
    */
   async #waitUntilAfter(letters: readonly LogRecord[], sourceMs: number): Promise<number> {
     const { closing, scheduler } = this.#source;
@@ -188,13 +194,13 @@ export class Redrive {
     using scope = new Scope().follow(closing).follow(this.#call.signal);
     await sleep(
       scheduler,
-      Math.min(newestMs - sourceMs + MARGIN_MS, CLOCKS_APART_MS),
+      Math.min(newestMs - sourceMs + MARGIN_MS, MAX_CLOCK_SKEW_MS),
       scope.signal,
     );
     return newestMs;
   }
 
-  /** Yields the first letter of each job of this queue. */
+  /** Yields this queue's dead letters in a range of offsets, without duplicates of the same job. */
   async *#letters({ context }: LetterLog, first: number, to: number): AsyncGenerator<LogRecord[]> {
     const { signal } = this.#call;
     const offset = Math.max(first, await startOffset(context, "start", this.#call));
@@ -207,7 +213,7 @@ export class Redrive {
     });
     for await (const records of tail.batches({ maxRecords: LETTERS_AT_ONCE }))
       yield records.filter((record) => this.#isFirstLetter(record));
-    // A tail ends without an error when its signal aborts.
+    // An aborted tail ends without an error, so this check throws the error of the abort.
     checkCallOptions(this.#call);
   }
 
@@ -221,7 +227,7 @@ export class Redrive {
     return true;
   }
 
-  #rewound({ context, producerName }: LetterLog, usedTimestamp: number): LogError {
+  #rewoundError({ context, producerName }: LetterLog, usedTimestamp: number): LogError {
     const message =
       `the log ${context.binding.name} has lost dead letters that were sent back, ` +
       "so new letters have their offsets";
@@ -238,7 +244,7 @@ export class Redrive {
   }
 }
 
-/** The headers of a record, together with their bytes and their repeated names. */
+/** The decoded headers of a record, plus the stored ones with exact bytes and repeated names. */
 class ExactHeaders extends Map<string, string> {
   readonly stored: readonly RecordHeader[];
 
@@ -248,10 +254,12 @@ class ExactHeaders extends Map<string, string> {
   }
 }
 
-/** Returns the record from which a letter was made, without the time that has delayed it. */
+/**
+ * Rebuilds the original job from its dead letter. The due time is dropped, so that it runs at once.
+ */
 function jobOf({ createTime, headers, key, value }: LogRecord): AppendInput<Uint8Array> {
   const { stored } = headers as ExactHeaders;
-  // The letter's own headers come last, and begin with this one.
+  // The headers that were added to the dead letter come last, and `balsa-log` is the first of them.
   const own = stored.findLastIndex(({ name }) => name === "balsa-log");
   const kept = stored.slice(0, own).filter(({ name }) => name !== RUN_AT_HEADER);
   const pairs = kept.map((header) => [header.name, header.value]);

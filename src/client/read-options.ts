@@ -44,7 +44,7 @@ export interface ReadOptions<V = Uint8Array> {
 export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions {
   /**
    * Where the tail begins. Default `start`. With a time in the future, the tail waits for the first
-   * record of that time. `lastOfKey` is a number of the newest records of `key`, before `to`.
+   * record of that time. `{ lastOfKey: n }` begins with the newest n records of `key` before `to`.
    */
   readonly from?: From | { readonly lastOfKey: number } | undefined;
   /**
@@ -154,7 +154,9 @@ function isDate(value: unknown): boolean {
   return classOf(Object(value)) === "Date";
 }
 
-/** Whether `from` is `{ lastOfKey }`, and has none of the names that take precedence. */
+/**
+ * Whether `from` is `{ lastOfKey }`, without an `offset`, `timestamp` or `last` that overrides it.
+ */
 export function isLastOfKey(from: TailOptions["from"]): from is { readonly lastOfKey: number } {
   if (typeof from !== "object" || from === null) return false;
   return "lastOfKey" in from && !Object.keys(FROM_NAMES).some((name) => name in from);
@@ -245,7 +247,7 @@ function checkTime(name: string, time: number | Date): void {
 /** Asks a node for the start and end of the log, and optionally for the offset at a time. */
 type AskOffsets = (atTimestamp: number | undefined) => Promise<OffsetsResponse>;
 
-/** A time may be this far ahead and still mean now, because clocks differ. */
+/** A time up to this far ahead does not count as the future, because clocks differ. */
 const MAX_AHEAD_MS = 60_000;
 
 /**
@@ -261,7 +263,8 @@ export function startOffset(
     const request = { consistency: "CONSISTENCY_LINEARIZABLE", atTimestamp } as const;
     const answer = await callCluster(context, "read", "Offsets", request, options);
     const nowMs = context.clock.wallMs();
-    // A record of that time shows that this machine's clock is behind.
+    // If the log has a record at that time, the time is not in the future: the local clock is
+    // behind.
     if (atTimestamp === undefined || atTimestamp <= nowMs + MAX_AHEAD_MS || hasRecordAt(answer))
       return answer;
     throw invalid(

@@ -4,28 +4,33 @@ import { Semaphore } from "../common/semaphore.ts";
 import { Backlog, type TimeLimit } from "./backlog.ts";
 
 /**
- * The reads that a client has in flight. With the least, one read that waits for its log does not
- * hold up the others. The most is half of what a node allows on one connection.
+ * The range of the limit on a client's concurrent reads. The minimum keeps one stalled read from
+ * blocking all others. The maximum is half of what a node allows on one connection.
  */
-const PLACES = { least: 4, most: 512 };
-/** This many answers earn one more place, so a busy node refuses one read for as many. */
-const ANSWERS_PER_PLACE = 16;
+const SLOTS = { least: 4, most: 512 };
+/**
+ * The limit grows by one after this many answers, so a busy node refuses about one in this many
+ * reads.
+ */
+const ANSWERS_PER_SLOT = 16;
 
-/** A read's place in a window. Disposing of it counts as an answer, unless the read has failed. */
-export interface Place extends Disposable {
+/**
+ * The slot of one read in flight. Disposing of it counts as an answer, unless `failed` was called.
+ */
+export interface ReadSlot extends Disposable {
   failed(error: LogError): void;
 }
 
 /**
- * Limits the reads that all logs of a client have in flight. Each refusal by a busy node takes a
- * place away, so the excess waits in the client, where it costs the node nothing.
+ * Limits a client's concurrent reads, over all its logs. The limit shrinks when a busy node refuses
+ * a read, so that excess reads wait in the client, where they cost the node nothing.
  */
 export class ReadWindow {
   readonly #backlog: Backlog;
-  readonly #permits = new Semaphore(PLACES.most);
-  #places = PLACES.most;
+  readonly #permits = new Semaphore(SLOTS.most);
+  #slots = SLOTS.most;
   #inFlight = 0;
-  /** The reads that are in flight or wait for a place. */
+  /** The number of reads that are in flight or wait for a slot. */
   #unanswered = 0;
   #answers = 0;
 
@@ -34,17 +39,17 @@ export class ReadWindow {
   }
 
   /**
-   * Waits for a place.
+   * Waits for a free slot.
    * @param sinceMs the time at which the call began, from which `limit` counts
-   * @param isRetry true if the call has waited here before. It then goes first.
-   * @throws LogError BACKPRESSURE if it would wait in vain, or the reason of the signal
+   * @param isRetry true if the call has had a slot before. It then goes ahead of new calls.
+   * @throws LogError BACKPRESSURE if the call would time out waiting, or the reason of the signal
    */
   async enter(
     signal: AbortSignal,
     sinceMs: number,
     limit: TimeLimit,
     isRetry = false,
-  ): Promise<Place> {
+  ): Promise<ReadSlot> {
     const refusal = isRetry ? undefined : this.#backlog.refusal(1, this.#unanswered, limit);
     if (refusal !== undefined) throw refusal;
     this.#unanswered++;
@@ -72,19 +77,19 @@ export class ReadWindow {
     if (signal.aborted && LogError.from(signal.reason).code === "TIMEOUT")
       this.#backlog.timedOut(this.#unanswered, sinceMs, hasSignal);
     if (--this.#unanswered > 0) return;
-    // The excess is over.
-    for (; this.#places < PLACES.most; this.#places++) this.#permits.release();
+    // No read is left, so the overload is over, and the limit returns to its maximum.
+    for (; this.#slots < SLOTS.most; this.#slots++) this.#permits.release();
   }
 
   #shrink(): void {
-    for (; this.#places > Math.max(PLACES.least, this.#inFlight); this.#places--)
+    for (; this.#slots > Math.max(SLOTS.least, this.#inFlight); this.#slots--)
       this.#permits.overdraw();
   }
 
   #answered(sinceMs: number, { timeoutMs }: TimeLimit): void {
     this.#backlog.answered(1, this.#unanswered, sinceMs, timeoutMs);
-    if (++this.#answers % ANSWERS_PER_PLACE > 0 || this.#places === PLACES.most) return;
-    this.#places++;
+    if (++this.#answers % ANSWERS_PER_SLOT > 0 || this.#slots === SLOTS.most) return;
+    this.#slots++;
     this.#permits.release();
   }
 }

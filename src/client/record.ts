@@ -57,7 +57,10 @@ export interface AppendInput<V = string | Uint8Array> {
 /** A record to append, or only its value if that is a string or bytes. */
 export type Appendable<V = string | Uint8Array> = AppendInput<V> | (V & (string | Uint8Array));
 
-/** An invalid `createTime` is not stored, and gets the warning of any unknown field. */
+/**
+ * The known fields of a record to append. `createTime` is accepted separately if it is valid, so
+ * that an invalid one causes the warning about an unknown field.
+ */
 const INPUT_FIELDS: Names<Omit<AppendInput, "createTime">> = {
   key: true,
   value: true,

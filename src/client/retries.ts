@@ -1,4 +1,5 @@
-// This file decides for all loops of the client whether to try again, where, and when.
+// This file has the client's retry rules: whether to try again, at which node, and after what
+// delay.
 import { DoublingDelay } from "../common/doubling-delay.ts";
 import { copyError, type ErrorCode, LogError } from "../common/errors.ts";
 import type { Clock, Random, Scheduler } from "../common/ports.ts";
@@ -11,13 +12,13 @@ import type { RetryBudget } from "./retry-budget.ts";
 /** Options for retries. Each retry follows a random delay from 0 to a limit that doubles. */
 export interface RetryOptions {
   /**
-   * A call that has no `timeoutMs` of its own gives up after this long. Default 30 000. A running
-   * worker has this limit only if it is given.
+   * A call that has no `timeoutMs` of its own gives up after this long. Default 30 000. The default
+   * does not apply to a queue's running worker, which then waits for ever.
    */
   readonly maxElapsedMs?: number | undefined;
-  /** The limit of the first delay. Default 20. */
+  /** The upper bound of the first random delay. Default 20. */
   readonly initialMs?: number | undefined;
-  /** The highest limit of a delay. Default 500. */
+  /** The value at which the upper bound of the delays stops doubling. Default 500. */
   readonly maxMs?: number | undefined;
 }
 
@@ -31,7 +32,10 @@ export interface RetryPolicy {
   readonly maxMs: number;
 }
 
-/** @throws LogError INVALID_ARGUMENT */
+/**
+ * Fills in the defaults of the retry options. `false` turns retries off.
+ * @throws LogError INVALID_ARGUMENT
+ */
 export function retryPolicy(options: RetryOptions | false | undefined): RetryPolicy {
   const { maxElapsedMs = 30_000, initialMs = 20, maxMs = 500 } = options || {};
   for (const [name, value] of Object.entries({ maxElapsedMs, initialMs, maxMs }))
@@ -65,12 +69,12 @@ export class Backoff {
 }
 
 /**
- * Where the cause of each error lies:
- * - `call`: in the call or in what the log says, so every node would give the same answer.
- * - `node`: in the data of one node, so only another node can help.
- * - `moment`: in a state that may pass.
+ * Classifies each error by its cause, which decides whether a retry can help:
+ * - `call`: the request or the log's content, so every node would give the same answer.
+ * - `node`: the data of one node, so only another node can help.
+ * - `transient`: a temporary state, so waiting may help.
  */
-const CAUSES: Readonly<Record<ErrorCode, "call" | "node" | "moment">> = {
+const CAUSES: Readonly<Record<ErrorCode, "call" | "node" | "transient">> = {
   EXPECTATION_FAILED: "call",
   INVALID_ARGUMENT: "call",
   LOG_EXISTS: "call",
@@ -81,17 +85,17 @@ const CAUSES: Readonly<Record<ErrorCode, "call" | "node" | "moment">> = {
   RECORD_TOO_LARGE: "call",
   SEQUENCE_CONFLICT: "call",
   CORRUPT: "node",
-  ABORTED: "moment",
-  BACKPRESSURE: "moment",
-  CLOSED: "moment",
-  CLUSTER_MISMATCH: "moment",
-  NO_QUORUM: "moment",
-  NOT_LEADER: "moment",
-  STORAGE_FULL: "moment",
-  TIMEOUT: "moment",
-  UNAVAILABLE: "moment",
-  // The leader may just know a newer stream of the same producer.
-  PRODUCER_FENCED: "moment",
+  ABORTED: "transient",
+  BACKPRESSURE: "transient",
+  CLOSED: "transient",
+  CLUSTER_MISMATCH: "transient",
+  NO_QUORUM: "transient",
+  NOT_LEADER: "transient",
+  STORAGE_FULL: "transient",
+  TIMEOUT: "transient",
+  UNAVAILABLE: "transient",
+  // The leader may merely have seen a newer stream of this same producer, so a retry can succeed.
+  PRODUCER_FENCED: "transient",
 };
 
 /** Whether another attempt is pointless, at any node. */
@@ -99,9 +103,9 @@ export function isFinal({ code }: LogError): boolean {
   return CAUSES[code] === "call";
 }
 
-/** Whether waiting may help a call that has already tried the other nodes. */
-export function mayPass({ code }: LogError): boolean {
-  return CAUSES[code] === "moment";
+/** Whether the cause of an error may be temporary, so that a later attempt can succeed. */
+export function isTransient({ code }: LogError): boolean {
+  return CAUSES[code] === "transient";
 }
 
 /**
@@ -123,46 +127,56 @@ export interface RetryContext {
   /** All calls to nodes go through this binding. */
   readonly binding: LogBinding;
   readonly policy: RetryPolicy;
-  /** All logs of the client share it. */
+  /** Limits the rate of retries of the client, over all its logs. */
   readonly retryBudget: RetryBudget;
   /** Asks a node for the addresses of the members, and resolves with whether it has answered. */
   readonly learnMembers: (address: string) => Promise<boolean>;
 }
 
 interface RetryLimits {
-  /** Ends the retries when they have failed for this long. A call has its signal instead. */
+  /**
+   * The retries end after failing for this long. Without it, only the caller's signal ends them.
+   */
   readonly patienceMs?: number;
-  /** No pause is longer than this, whatever a node asks for. */
+  /** The longest pause between attempts, even if a node's `retryAfterMs` asks for more. */
   readonly maxPauseMs?: number;
 }
 
 /**
- * An election takes a few tenths of a second, and those of many logs take turns for seconds.
- * Doubling pauses would outlast them. So for this long, a search for the leader pauses for at most
- * a share of the time that it has taken.
+ * For this long after a failure, an election is assumed to be running: one takes a few tenths of a
+ * second, and those of many logs take seconds. Exponential backoff would overshoot its end, so a
+ * search for the leader pauses for at most `ELECTION_PAUSE_SHARE` of the time spent so far.
  */
 const ELECTION_MS = 5000;
 const ELECTION_PAUSE_SHARE = 0.1;
-/** The limit of the pauses while that share is less. */
+/** The upper bound of the pauses at the start of an election, when little time has been spent. */
 const ELECTION_PAUSE_MS = 50;
-/** A loop waits for the budget as long as it has failed so far, but within these limits. */
+/** A retry waits for the retry budget as long as its call has been failing, within these bounds. */
 const MIN_BUDGET_WAIT_MS = 1000;
 export const MAX_BUDGET_WAIT_MS = 5000;
-/** A leader that reports corruption for this long is not going to be replaced. */
+/**
+ * If a node still leads this long after it first reported corruption, the client stops waiting for
+ * another leader.
+ */
 const HANDOVER_MS = 5000;
-/** A stream that lasts this long counts as served, so its failure starts a new series. */
+/**
+ * A stream that has lasted this long counts as a success, so the backoff starts over when it fails.
+ */
 export const SETTLED_MS = 1000;
 
 /** These errors say only that a node was the wrong one to ask. */
 const WRONG_NODE: ReadonlySet<ErrorCode> = new Set(["NOT_LEADER", "TIMEOUT", "UNAVAILABLE"]);
 
-/** One series of attempts. The loop makes each attempt at {@link address}, and reports failures. */
+/**
+ * The state of one retry loop. The loop sends each attempt to {@link address}, and reports the
+ * outcome here.
+ */
 export class Retries {
   readonly #context: RetryContext;
   readonly #target: "leader" | "member";
   #limits: RetryLimits;
   readonly #backoff: Backoff;
-  /** The time at which the series began. After a success, the next failure begins it. */
+  /** The start of the current run of attempts. Undefined from a success until the next failure. */
   #sinceMs: number | undefined;
   /** The time from which `patienceMs` counts. */
   #waitsSinceMs: number | undefined;
@@ -173,13 +187,16 @@ export class Retries {
   readonly #corruptSinceMs = new Map<string, number>();
   #hasAskedForMembers = false;
   /**
-   * The nodes that have failed in this round. All loops of a client share its choice of a member,
-   * so without this, the others could send a loop back to the same node every time.
+   * The nodes at which this retry loop has failed, until it has tried all. The client's concurrent
+   * calls share one preferred node, so they could otherwise keep sending this loop back to it.
    */
   readonly #tried = new Set<string>();
-  /** The leader that a member has named when it refused a read. It needs no other node's answer. */
-  #named: string | undefined;
-  /** True from a pause until a node serves the loop. */
+  /**
+   * The leader that a node named when it refused a read. The next attempt goes there, because the
+   * leader need not ask another node for the read index.
+   */
+  #namedLeader: string | undefined;
+  /** True from the first pause until a node accepts an attempt. */
   #isRetrying = false;
 
   constructor(context: RetryContext, target: "leader" | "member", limits: RetryLimits = {}) {
@@ -194,7 +211,7 @@ export class Retries {
   get address(): string {
     const { endpoints } = this.#context;
     if (this.#target === "leader") return endpoints.leaderOrNext(this.#tried);
-    return this.#named ?? endpoints.anyMember(this.#tried);
+    return this.#namedLeader ?? endpoints.anyMember(this.#tried);
   }
 
   /** The failure that best explains why the attempts do not succeed. */
@@ -223,9 +240,10 @@ export class Retries {
     const nowMs = clock.nowMs();
     this.#sinceMs ??= nowMs;
     this.#waitsSinceMs ??= nowMs;
-    // A pause is not skipped twice in a row, because two nodes may name each other.
+    // A redirect skips the pause, but not twice in a row, because two nodes may redirect to each
+    // other.
     this.#isRedirected =
-      address !== undefined && this.#leave(address, error) && !this.#isRedirected;
+      address !== undefined && this.#avoid(address, error) && !this.#isRedirected;
     const isHopeless = address !== undefined && this.#noteCorruption(address, error);
     const explainsLess = this.#corruptSinceMs.size > 0 && WRONG_NODE.has(error.code);
     if (!explainsLess) this.#last = error;
@@ -241,12 +259,13 @@ export class Retries {
     const { binding, learnMembers, retryBudget, scheduler } = this.#context;
     const [corrupt] = this.#corruptSinceMs.keys();
     if (corrupt !== undefined && !this.#hasAskedForMembers) {
-      // A new client knows only the endpoints that it was given.
+      // Another member may have an intact copy, but a new client knows only its given endpoints.
       await within(signal, learnMembers(corrupt)).catch(() => undefined);
       this.#hasAskedForMembers = true;
     }
     this.#isRetrying = true;
-    // A named leader is likely to serve the loop, so only the node's own wish delays the attempt.
+    // After a redirect to the leader, the retry goes out at once, unless the node asked for a
+    // delay.
     if (this.#isRedirected && retryAfterMs === 0) return;
     const { maxPauseMs = Number.POSITIVE_INFINITY } = this.#limits;
     const elapsedMs = this.#elapsedMs;
@@ -265,13 +284,15 @@ export class Retries {
     await retryBudget.turn({ log: binding.name, isLasting, maxWaitMs }, signal);
   }
 
-  /** Records that a node has accepted an attempt. If that was a retry, other loops may follow. */
+  /** Records that a node has accepted an attempt. A successful retry refills the retry budget. */
   accepted(): void {
     if (this.#isRetrying) this.#context.retryBudget.succeeded();
     this.#isRetrying = false;
   }
 
-  /** Begins a new series, because a node has served the loop. */
+  /**
+   * Forgets all failures and resets the backoff. It is called after a node has served a request.
+   */
   reset(): void {
     this.renewPatience();
     this.#sinceMs = undefined;
@@ -280,10 +301,12 @@ export class Retries {
     this.#last = undefined;
     this.#corruptSinceMs.clear();
     this.#tried.clear();
-    this.#named = undefined;
+    this.#namedLeader = undefined;
   }
 
-  /** Restarts the time limit, because a node has accepted the loop, if only briefly. */
+  /**
+   * Restarts the time limit of the retries, but not the backoff. It suits a short-lived success.
+   */
   renewPatience(): void {
     this.#waitsSinceMs = undefined;
   }
@@ -304,20 +327,26 @@ export class Retries {
     return patienceMs - (nowMs - (this.#waitsSinceMs ?? nowMs));
   }
 
-  /** Turns the client away from a node, and returns whether the error names another leader. */
-  #leave(address: string, error: LogError): boolean {
+  /**
+   * Records that the next attempt should avoid a node. Returns whether the error redirects to a
+   * leader.
+   */
+  #avoid(address: string, error: LogError): boolean {
     const { endpoints } = this.#context;
     const { leader } = error;
     const tried = this.#tried.add(address);
     if (leader !== undefined) endpoints.add(leader);
     if (endpoints.addresses.every((one) => tried.has(one))) tried.clear();
     if (this.#target === "leader") return endpoints.leaderFailed(address, error);
-    this.#named = leader === undefined || tried.has(leader) ? undefined : leader;
+    this.#namedLeader = leader === undefined || tried.has(leader) ? undefined : leader;
     endpoints.avoid(address);
     return false;
   }
 
-  /** Returns whether corruption has stopped every node that could serve the call. */
+  /**
+   * Tracks the nodes that answer CORRUPT. Returns true if no node is left that could serve the
+   * call.
+   */
   #noteCorruption(address: string, { code, leader }: LogError): boolean {
     const { clock, endpoints } = this.#context;
     const corrupt = this.#corruptSinceMs;
@@ -333,8 +362,9 @@ export class Retries {
   /** Returns the error for a caller that has stopped waiting, perhaps for the node at `address`. */
   #interrupted(address: string | undefined, signal: AbortSignal): LogError {
     const end = LogError.from(signal.reason);
-    // Otherwise all calls with a short time limit would end at the same silent node.
-    if (address !== undefined && end.code === "TIMEOUT") this.#leave(address, end);
+    // The silent node is avoided from now on. Otherwise every call with a short timeout would end
+    // there.
+    if (address !== undefined && end.code === "TIMEOUT") this.#avoid(address, end);
     return gaveUp(end, this.#last, this.#elapsedMs);
   }
 }

@@ -30,7 +30,7 @@ import {
   type TailOptions,
   timeOf,
 } from "./read-options.ts";
-import type { Place } from "./read-window.ts";
+import type { ReadSlot } from "./read-window.ts";
 import {
   addRecords,
   type Codec,
@@ -87,13 +87,16 @@ export interface Tail<V = Uint8Array> extends AsyncIterable<LogRecord<V>>, Async
   close(): Promise<void>;
 }
 
-/** What one node has done for a tail. */
+/** The state of one attempt to read the tail from one node. */
 interface Attempt {
-  /** The tail counts as a read in flight until its first message. */
-  readonly place: Place;
-  /** The node has advanced the tail, or has no more records. */
+  /** The tail's slot among the client's concurrent reads. It is released at the first message. */
+  readonly slot: ReadSlot;
+  /** True once the node has advanced the tail, or has reported that it has no more records. */
   isServed: boolean;
-  /** An answer has failed the client's checks. No node knows of that, so the program must. */
+  /**
+   * True if an answer has failed the client's own checks. That error is thrown and not retried,
+   * because no node would ever report it.
+   */
   hasBadAnswer: boolean;
 }
 
@@ -121,7 +124,9 @@ export class TailIterator<V> implements Tail<V> {
   readonly #closing = new AbortController();
   #position: number | undefined;
   #end: number | undefined;
-  /** The time of `from`, until a record of that time has arrived. */
+  /**
+   * The start time from the option `from`. It is cleared when a record of that time has arrived.
+   */
   #startMs: number | undefined;
   readonly #toMs: number | undefined;
   #highWatermark = 0;
@@ -265,15 +270,15 @@ export class TailIterator<V> implements Tail<V> {
     const { clock, policy, readWindow } = this.#context;
     const retries = new Retries(this.#context, "member", { patienceMs: policy.maxElapsedMs });
     const sinceMs = clock.nowMs();
-    // The signal of a tail is usually not a time limit.
+    // A tail's signal usually just stops the tail, so it is not treated as a timeout.
     const limit = { timeoutMs: this.#options.timeoutMs ?? Infinity, hasSignal: false };
     await this.#lookUp({ signal });
     while (!this.#done) {
       const isRetry = this.#begun || retries.last !== undefined;
-      using place = await readWindow.enter(signal, sinceMs, limit, isRetry);
+      using slot = await readWindow.enter(signal, sinceMs, limit, isRetry);
       const { address } = retries;
       const from = this.#position;
-      const attempt: Attempt = { isServed: false, hasBadAnswer: false, place };
+      const attempt: Attempt = { isServed: false, hasBadAnswer: false, slot };
       using untilEnd = this.#untilEndTime(signal);
       try {
         for await (const batch of this.#stream(address, untilEnd?.signal ?? signal, attempt)) {
@@ -284,9 +289,9 @@ export class TailIterator<V> implements Tail<V> {
         throw new LogError("UNAVAILABLE", "the node ended the stream");
       } catch (thrown) {
         const error = this.#naming(LogError.from(thrown));
-        place.failed(error);
+        slot.failed(error);
         if (signal.aborted) {
-          // The next tail with a short time limit shall not end at the same silent node.
+          // Recording the failure makes the client's next tail avoid this silent node.
           if (error.code === "TIMEOUT" && !attempt.isServed) retries.failed(address, error);
           throw error;
         }
@@ -295,7 +300,8 @@ export class TailIterator<V> implements Tail<V> {
           await this.#lookUp({ signal });
           continue;
         }
-        // A node may report the end of its log, and then that corruption hides the rest.
+        // An answer followed by CORRUPT at the same position is no progress, so the backoff is not
+        // reset.
         const isStuck = error.code === "CORRUPT" && this.#position === from;
         if (attempt.isServed && !isStuck) retries.reset();
         if (await this.#skip(error)) continue;
@@ -308,7 +314,7 @@ export class TailIterator<V> implements Tail<V> {
     }
   }
 
-  /** The time of `to`, as long as its offset is not known. */
+  /** The end time from the option `to`, until it has been resolved to an offset. */
   get #endMs(): number | undefined {
     return this.#end === undefined ? this.#toMs : undefined;
   }
@@ -386,7 +392,7 @@ export class TailIterator<V> implements Tail<V> {
     const source = joinsMessages ? arrivals(open, from, maxBytes, background) : open(from);
     try {
       for await (const arrived of source) {
-        attempt.place[Symbol.dispose]();
+        attempt.slot[Symbol.dispose]();
         const messages = "frames" in arrived ? [arrived] : arrived;
         // An empty first message does not count, because the node may then fail to read.
         const isServed = ({ highWatermark, nextOffset }: TailResponse): boolean =>
@@ -494,7 +500,10 @@ export class TailIterator<V> implements Tail<V> {
     if (isLastOfKey(from)) this.#position ??= await this.#startOfLast(from.lastOfKey, options);
   }
 
-  /** Returns the offset at which the records before a time end, unless more of them may come. */
+  /**
+   * Resolves an end time to an offset. Returns undefined if records before that time may still
+   * come.
+   */
   async #endAt(atTimestamp: number, options: CallOptions): Promise<number | undefined> {
     const hasCome = atTimestamp <= this.#context.clock.wallMs();
     const answer = await this.#offsets(options, { atTimestamp });

@@ -1,5 +1,5 @@
-// This file describes whatever a handler throws. The text is stored in the log, so it takes only
-// the usual fields of errors: the others may hold secrets.
+// This file turns whatever a job handler throws into one line of text. The text is stored in the
+// log, so it uses only the standard fields of errors: other fields may hold secrets.
 import { joinedWithin, oneLine } from "../common/job-error.ts";
 import { kindOf } from "./append-arguments.ts";
 
@@ -7,7 +7,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** The most errors that are visited, because causes can form a circle. */
 const MAX_VISITED = 32;
-/** The most causes, and the most members of a list, that fit into the line. */
+/** The most causes, and the most items of a list of errors, that the text shows. */
 const MAX_SHOWN = 3;
 const ERROR_FIELDS = ["code", "status", "statusCode", "statusText", "error", "reason"];
 
@@ -18,7 +18,7 @@ export function thrownText(thrown: unknown): string {
     const [outermost = "", ...causes] = messagesOf(thrown, new Set());
     text = joinedWithin([outermost, ...causes.slice(-MAX_SHOWN)], ": ");
   } catch {
-    // A getter can throw.
+    // A getter of the thrown value has thrown in turn, so the fallback text below is used.
   }
   return text === "" ? `the handler threw ${kindOf(thrown)}` : text;
 }
@@ -57,7 +57,7 @@ function messageOf(thrown: unknown): string {
   return typeof message === "string" ? oneLine(message) : "";
 }
 
-/** Many errors repeat the message of their cause after their own. */
+/** Removes the message of the cause from the end of `message`, where many errors repeat it. */
 function withoutEnding(message: string, ofCause: string): string {
   const ending = `: ${ofCause}`;
   return message.endsWith(ending) ? message.slice(0, -ending.length) : message;

@@ -12,8 +12,8 @@ interface Partition {
 }
 
 /**
- * Deletes keys in the further partitions of a topic. It looks for a key in each of them, because
- * Kafka's clients hash keys in different ways, and an extension moves most keys.
+ * Deletes a key in the partitions of a topic after partition 0. It looks for the key in each one,
+ * because Kafka clients hash keys in different ways, and adding partitions moves most keys.
  */
 export class TopicDeletions {
   readonly #context: ClientContext;
@@ -23,13 +23,16 @@ export class TopicDeletions {
   #lastLookup: Promise<unknown> = Promise.resolve();
   #nextLookup: Promise<readonly string[]> | undefined;
 
-  /** @param call the name that warnings use for the appends */
+  /** @param call the name of the API call, for warnings */
   constructor(context: ClientContext, call: string) {
     this.#context = context;
     this.#call = call;
   }
 
-  /** @param first the deletion in partition 0. If it fails, nothing else is deleted. */
+  /**
+   * Deletes the key in the other partitions, once the deletion in partition 0 has succeeded.
+   * @param first the deletion in partition 0. If it fails, nothing else is deleted.
+   */
   follow(
     first: Promise<AppendAck>,
     key: string,
@@ -54,7 +57,7 @@ export class TopicDeletions {
     options: CallOptions & DelayOptions,
   ): Promise<OfTopic<AppendAck>> {
     const lookup = this.#lookUp();
-    // Options that are refused here have failed the first deletion too.
+    // If `openScope` throws for invalid options, `first` rejects too, and must not stay unhandled.
     first.catch(() => undefined);
     using scope = openScope(this.#context, options);
     const ack = await first;
@@ -72,7 +75,10 @@ export class TopicDeletions {
     }
   }
 
-  /** Deletions share a lookup, but only one that begins after them. */
+  /**
+   * Looks up the topic's partitions. Concurrent deletions share a request, but never one that began
+   * before them, which could miss a new partition.
+   */
   #lookUp(): Promise<readonly string[]> {
     if (this.#nextLookup !== undefined) return this.#nextLookup;
     const lookup = this.#lastLookup.then(() => {
@@ -113,7 +119,8 @@ async function mayHave(
     const { record } = await callCluster(context, "read", "Get", request, { signal, timeoutMs });
     return record?.value !== undefined;
   } catch (thrown) {
-    // A deletion needs neither the right to read, nor a log that can look up keys.
+    // The lookup needs the right to read and a log that supports it. Without them, the key may
+    // exist.
     const { code } = LogError.from(thrown);
     if (code === "PERMISSION_DENIED" || code === "INVALID_ARGUMENT") return true;
     throw thrown;

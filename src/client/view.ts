@@ -153,7 +153,7 @@ export class KeyValueView<V> implements View<V> {
   #deletions: TopicDeletions | undefined;
   #position: number | undefined;
 
-  /** @param writers what the client flushes before it closes */
+  /** @param writers the client's set of writers, which it flushes before it closes */
   constructor(
     context: ClientContext,
     { codec = codecs.bytes as unknown as Codec<V>, prefix = "" }: ViewOptions<V>,
@@ -325,7 +325,10 @@ export class KeyValueView<V> implements View<V> {
   }
 }
 
-/** @throws LogError INVALID_ARGUMENT */
+/**
+ * Converts the start of a watch into the start of a tail.
+ * @throws LogError INVALID_ARGUMENT
+ */
 function watchFrom(start: WatchOptions["from"]): From {
   if (start === undefined) return "end";
   if (typeof start === "number") return { offset: start };

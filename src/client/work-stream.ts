@@ -85,8 +85,9 @@ export class WorkStream {
   }
 
   /**
-   * Ends the stream, but leaves its call open until the returned function is called. A cancelled
-   * call would leave the worker only a moment to join again before it loses its jobs.
+   * Stops using the stream, but keeps its gRPC call open until the returned function is called. If
+   * the call were cancelled now, the worker would have only a moment to rejoin before losing its
+   * jobs.
    */
   abandon(reason: LogError): Cancel {
     this.#end(reason);

@@ -22,7 +22,7 @@ import { WorkStream } from "./work-stream.ts";
 /** The part of a worker's first message that is the same on all its streams. */
 export type WorkerSettings = Omit<JoinQueue, "queueId" | "workerId" | "held">;
 
-/** The reason with which a worker leaves a stream that works. It is not a failure. */
+/** The reason with which a worker ends a healthy stream, to rejoin with new settings. */
 const NEW_SETTINGS = new LogError("ABORTED", "the worker joins again with new settings");
 
 /**
@@ -34,7 +34,7 @@ export class Worker<V> {
   #settings: WorkerSettings;
   readonly #runner: JobRunner<V>;
   readonly #retries: Retries;
-  /** How long the worker waits for a leader, from its first join until it is stopped. */
+  /** The longest wait for a leader. It applies between the worker's first join and its stop. */
   readonly #maxOutageMs: number;
   #outage: Outage | undefined;
   /** The jobs that the leader has neither closed nor taken, by offset. */
@@ -54,8 +54,8 @@ export class Worker<V> {
   #cancelAbandoned: Cancel | undefined;
   #joined = { queueId: 0, workerId: 0 };
   #hasOldLeader = false;
-  /** The warnings that the worker has given about a leader of an earlier release. */
-  readonly #overlooked = new Set<string>();
+  /** The features that an older leader ignores, and of which the worker has already warned. */
+  readonly #ignoredFeatures = new Set<string>();
   /** Why the last stream ended, unless the worker has joined again since. */
   #lastFailure: LogError | undefined;
 
@@ -66,7 +66,8 @@ export class Worker<V> {
     maxOutageMs: number = context.policy.maxOutageMs,
   ) {
     this.#context = context;
-    // The leader may deal jobs to this worker although its answer to the first join is lost.
+    // The worker picks its own id, so that it keeps its jobs if the answer to its first join is
+    // lost.
     this.#settings = { ...settings, newWorkerId: randomInteger(context.random, 1, 2 ** 48) };
     this.#runner = runner;
     const limits = { patienceMs: context.policy.maxElapsedMs, maxPauseMs: settings.leaseMs / 4 };
@@ -96,10 +97,12 @@ export class Worker<V> {
     throw isUnsure ? copyError(error, { outcome: "unknown" }) : error;
   }
 
-  /** Names a new log of dead letters to the leader, which records where the letters are. */
+  /**
+   * Switches to a dead-letter log that was created again, and rejoins to tell the leader its id.
+   */
   useDeadLetters(deadLettersId: string): void {
     this.#settings = { ...this.#settings, deadLettersId };
-    // These letters were deleted with the old log, and their offsets mean nothing in the new one.
+    // Dead letters that were written to the deleted log are gone, so they are written again.
     for (const job of this.#held.values()) {
       if (job.outcome?.letterOffset === undefined) continue;
       job.outcome = undefined;
@@ -109,7 +112,11 @@ export class Worker<V> {
     this.#leaveOutdatedStream();
   }
 
-  /** Waits for the leader's answer first, so that the older join cannot overtake the newer one. */
+  /**
+   * Ends a stream that has joined with the id of the old dead-letter log, so that the worker
+   * rejoins. It does so only after the join is answered, so that the old join cannot overtake the
+   * new one.
+   */
   #leaveOutdatedStream(): void {
     const stream = this.#stream;
     if (stream?.isJoined === true && stream.join.deadLettersId !== this.#settings.deadLettersId)
@@ -220,19 +227,19 @@ export class Worker<V> {
     this.#outage = undefined;
     if (!this.#isStopping) this.#retries.setPatience(this.#maxOutageMs);
     this.#hasOldLeader = !knowsVerdicts;
-    if (this.#settings.retryJitterPercent) this.#warnIfOverlooked("adds no jitter to delays");
+    if (this.#settings.retryJitterPercent) this.#warnIfLeaderIgnores("adds no jitter to delays");
     for (const { outcome } of this.#held.values()) if (outcome) this.#checkVerdict(outcome);
   }
 
   #checkVerdict({ giveUp, retryAfterMs }: JobOutcome): void {
-    if (giveUp === true) this.#warnIfOverlooked("counts GiveUp as an ordinary failure");
+    if (giveUp === true) this.#warnIfLeaderIgnores("counts GiveUp as an ordinary failure");
     if (retryAfterMs !== undefined)
-      this.#warnIfOverlooked("counts RetryLater as an ordinary failure");
+      this.#warnIfLeaderIgnores("counts RetryLater as an ordinary failure");
   }
 
-  #warnIfOverlooked(effect: string): void {
-    if (!this.#hasOldLeader || this.#overlooked.has(effect)) return;
-    this.#overlooked.add(effect);
+  #warnIfLeaderIgnores(effect: string): void {
+    if (!this.#hasOldLeader || this.#ignoredFeatures.has(effect)) return;
+    this.#ignoredFeatures.add(effect);
     this.#runner.notify(`has a leader of an earlier release, which ${effect}; upgrade all nodes`);
   }
 

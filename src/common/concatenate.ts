@@ -1,4 +1,4 @@
-/** Copies the chunks into new memory. Unlike `Buffer.concat`, it needs nothing of Node.js. */
+/** Copies the chunks into one new array. Unlike `Buffer.concat`, it also works in a browser. */
 export function concatenate(chunks: readonly Uint8Array[]): Uint8Array {
   const [only] = chunks;
   if (only !== undefined && chunks.length === 1) return new Uint8Array(only);

@@ -13,7 +13,7 @@ export type ErrorReason =
   | "nodeTooOld"
   /** The TLS handshake failed for another reason than a closed connection. */
   | "noTls"
-  /** `LogError.from` made the error of an exception that nobody threw on purpose. */
+  /** `LogError.from` has wrapped an unexpected exception, such as that of a bug. */
   | "unexpected";
 
 const reasons = new WeakMap<Error, ErrorReason>();

@@ -118,15 +118,15 @@ const OPTIONAL_FIELDS = [
 ] as const;
 
 /**
- * Keeps fields that say nothing new out of the printed error. They stay readable. Node ignores a
- * custom `inspect` method for an uncaught error, but it skips fields that are not enumerable, and
- * does not call getters.
+ * Hides empty and redundant fields when an error is printed; code can still read them. Node.js
+ * ignores a custom `inspect` method for an uncaught error, but it skips fields that are not
+ * enumerable, and does not call getters.
  */
 function printBriefly(error: LogError): void {
   for (const name of OPTIONAL_FIELDS)
     if (error[name] === undefined) Object.defineProperty(error, name, { enumerable: false });
   let { cause } = error;
-  // The message repeats an earlier LogError or a gRPC status. The stack of other causes is useful.
+  // A LogError or a gRPC status as the cause only repeats the message. Other causes stay visible.
   if (!(cause instanceof LogError || "metadata" in Object(cause))) return;
   Object.defineProperty(error, "cause", {
     get: () => cause,
@@ -141,7 +141,7 @@ export function copyError(
   error: LogError,
   { message = error.message, ...changes }: LogErrorDetails & { readonly message?: string },
 ): LogError {
-  // The type makes the compiler ask for every field that is added later.
+  // `Required` makes this fail to compile if a new field of LogErrorDetails is not copied.
   const same: Required<LogErrorDetails> = {
     outcome: error.outcome,
     leader: error.leader,

@@ -39,7 +39,9 @@ export function readsText(steps: readonly { readonly readBytes: number }[]): str
   return `with ${reads.length} reads of ${bytes} bytes in all`;
 }
 
-/** Texts by the name of their event. Each gets the facts of the event, and its term. */
+/**
+ * For each trace event, a function that words it from the event's fields ("facts") and its term.
+ */
 export type EventTexts = {
   readonly [Name in TraceEventName]?: (facts: FactsOf<Name> & { readonly term: Fact }) => string;
 };
@@ -47,7 +49,9 @@ export type EventTexts = {
 /** The `reason` of the trace event `cluster.waiting` while a node recovers its default log. */
 export const RECOVERING = "recovering the log";
 
-/** The reason that a node gives for waiting in a log that it has closed. */
+/**
+ * The status that a node reports for a log whose local copy it has closed because of corruption.
+ */
 export const COPY_CLOSED = "its copy is corrupt and closed";
 
 /**
@@ -173,8 +177,8 @@ export const EVENT_TEXTS: EventTexts = {
 };
 
 /**
- * Returns the text of an event, or undefined if it has none. An event from a file or from an older
- * node may lack a required fact, and then has no text either.
+ * Returns the text of a trace event, or undefined if it has none. An event from a file or from an
+ * older node may lack a required field, and then has no text either.
  */
 export function eventText(
   event: string,
@@ -193,7 +197,10 @@ function fileText({ file, logId }: FactsOf<"snapshot.damaged"> | FactsOf<"entry.
   return logId === undefined ? text(file) : `${text(file)} in logs/${text(logId)}`;
 }
 
-/** Unlike `String` and a template, this does not compile with a fact that may be missing. */
+/**
+ * Formats a field of a trace event. Unlike `String` or a template literal, it does not compile for
+ * a value that may be undefined.
+ */
 export function text(fact: Fact): string {
   return String(fact);
 }

@@ -22,7 +22,8 @@ export function oneLine(text: string): string {
 
 /** Cuts out the middle of a long text, because an error often has its cause at the end. */
 export function shortened(text: string, maxBytes: number = MAX_JOB_ERROR_BYTES): string {
-  // The conversion replaces half of a surrogate pair, which a protobuf string must not have.
+  // The round trip through UTF-8 also replaces lone surrogates, which Protobuf strings must not
+  // have.
   const bytes = encoder.encode(text);
   if (bytes.length <= maxBytes) return decoder.decode(bytes);
   const isInCharacter = (at: number): boolean => ((bytes[at] ?? 0) & 0xc0) === 0x80;
@@ -35,7 +36,10 @@ export function shortened(text: string, maxBytes: number = MAX_JOB_ERROR_BYTES):
   return parts.map((part) => decoder.decode(part)).join(GAP);
 }
 
-/** Joins a few messages. The longest are shortened first, so that none pushes another one out. */
+/**
+ * Joins messages into at most `maxBytes`. The longest are shortened first, so that each one
+ * appears.
+ */
 export function joinedWithin(
   messages: readonly string[],
   separator: string,

@@ -20,7 +20,10 @@ export const MAX_BATCH_RECORDS = 1 << 16;
 export const MAX_APPEND_ENTRIES_BYTES = 1 << 20;
 /** The largest gRPC message in either direction. It holds the largest batch with its envelope. */
 export const MAX_MESSAGE_BYTES = MAX_BATCH_BYTES + (1 << 20);
-/** The metrics of all logs and groups come in one answer, so the client port may send more. */
+/**
+ * The largest answer with diagnostics. It exceeds the usual limit of a message, because the metrics
+ * of all logs and groups come in one answer.
+ */
 export const MAX_DIAGNOSTICS_BYTES = 64 << 20;
 /**
  * The frame bytes in one group commit. Recovery also looks this far for valid frames after corrupt
@@ -98,9 +101,12 @@ export const MAX_MEMBERS = 16;
  * The logs of a cluster, including the default log. Each has its own elections, syncs and files.
  */
 export const MAX_LOGS = 256;
-/** This is Kafka's limit for a topic. The number of a partition comes on top. */
+/**
+ * The longest name of a log, as for a Kafka topic. A partition's suffix, such as `@2`, is not
+ * counted.
+ */
 export const MAX_LOG_NAME_LENGTH = 249;
-/** These two limits apply before cluster version 9. */
+/** The limits on the number of logs and on the length of their names before cluster version 9. */
 export const MAX_EARLY_LOGS = 100;
 export const MAX_EARLY_LOG_NAME_LENGTH = 64;
 /** The connections of one member that are never closed to make room for unknown callers. */
@@ -154,18 +160,24 @@ export const DEFAULT_LEASE_MS = 3000;
 
 /** How many jobs of a queue can be open at once, unless it was created with another window. */
 export const DEFAULT_QUEUE_WINDOW = 250_000;
-/** The default before cluster version 9. The node's budget leaves each queue this many jobs. */
+/**
+ * A queue's default limit of open jobs before cluster version 9. Each queue may also open this many
+ * jobs when the node's limit for all queues is reached.
+ */
 export const SMALL_QUEUE_WINDOW = 1024;
 /**
- * The jobs of one worker, of one page and of one request. Before cluster version 9, it is also the
- * sum of the windows of all queues of a log.
+ * The most jobs that one worker holds, one page lists, or one request names. Before cluster version
+ * 9, it also limits the open jobs of all queues of a log together.
  */
 export const MAX_OPEN_JOBS = 16_384;
-/** A queue keeps this many different errors and keys, and a page shows those of this many jobs. */
+/**
+ * The most distinct error texts and keys that a queue keeps, and the most jobs of one page that are
+ * listed with these details.
+ */
 export const MAX_DETAILED_JOBS = 8192;
-/** The largest window of a queue. */
+/** The highest limit of open jobs that a queue can be given. */
 export const MAX_QUEUE_WINDOW = 500_000;
-/** The longest time for which a job can be put off. It covers a leap year. */
+/** The longest delay of a job, which is one leap year. */
 export const MAX_JOB_DELAY_MS = 366 * 86_400_000;
 /** The most jobs and the longest period of a queue's rate limit. */
 export const MAX_RATE_JOBS = 1_000_000_000;
@@ -178,7 +190,7 @@ export const MAX_QUEUE_WORKERS = 1024;
 export const MAX_JOB_ERROR_BYTES = 200;
 /** The longest delay between two attempts. A job keeps its place in the window meanwhile. */
 export const MAX_RETRY_DELAY_MS = 86_400_000;
-/** The delay stops doubling at this length, unless the first delay is longer. */
+/** A job's retry delay stops doubling at this length, unless its first delay is already longer. */
 export const LONGEST_DOUBLED_DELAY_MS = 3_600_000;
 /** The longest time limit of a job. It fits into a timer. */
 export const MAX_JOB_TIMEOUT_MS = 21 * 86_400_000;
@@ -198,7 +210,7 @@ export const WORKER_DEFAULTS = {
   jobTimeoutMs: 7_200_000,
 } as const;
 
-/** The longest time for which a triggered snapshot waits for its compaction before it reports. */
+/** The longest time that `triggerSnapshot` waits for the compaction before it answers. */
 export const MAX_CLEANUP_WAIT_MS = 60_000;
 
 /** A log remembers a Kafka producer at least this long after its last batch. */

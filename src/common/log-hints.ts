@@ -27,8 +27,8 @@ export const COMMANDS_OF_A_LOG: readonly string[] = [
 const COMMAND = new RegExp(`\`(balsa (?:${COMMANDS_OF_A_LOG.join("|")})(?: [^\`]*)?)\``, "g");
 
 /**
- * Returns the name to use for a command in a hint. People paste such commands into a shell, so
- * a name that a shell would act on is left out.
+ * Returns a name for use in a suggested command. People paste such commands into a shell, so a name
+ * with special characters is replaced by the placeholder `NAME`.
  */
 export function nameInCommand(name: string | undefined): string {
   return name !== undefined && /^\w[\w.:/@-]*$/.test(name) ? name : "NAME";
@@ -39,7 +39,7 @@ export function logSuffix(log: string): string {
   return log.startsWith("-") ? ` --log=${log}` : ` --log ${log}`;
 }
 
-/** Returns the name of a log as the last word of a command. */
+/** Formats a log name as a command's last argument. A name such as `-x` gets `--` before it. */
 export function logAsLastWord(log: string): string {
   return log.startsWith("-") ? `-- ${log}` : log;
 }
@@ -49,7 +49,7 @@ export function namingLog(text: string, log: string | undefined): string {
   if (log === undefined) return text;
   return text.replaceAll(COMMAND, (whole, command: string) => {
     if (/ --(log|help)\b/.test(command)) return whole;
-    // Settings belong to the topic, so a further partition refuses to change them.
+    // Settings belong to the whole topic, so `config set` must name the topic and not a partition.
     const target = command.startsWith("balsa config set") ? partitionOf(log).topic : log;
     return `\`${command}${logSuffix(target)}\``;
   });
@@ -76,7 +76,10 @@ export function errorAbout(log: string | undefined, error: LogError): LogError {
   return withReason(reasonOf(error), copyError(error, { message, hint, cause }));
 }
 
-/** Returns the words that end the advice to delete old records of a log with these settings. */
+/**
+ * Returns a warning to add to any advice to delete old records, if the log has `key.index`.
+ * Otherwise it returns an empty string.
+ */
 export function costToHistories(settings: { readonly keyIndex: boolean } | undefined): string {
   if (settings?.keyIndex !== true) return "";
   return (

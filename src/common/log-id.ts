@@ -53,14 +53,16 @@ export function sequenceOf(id: LogId): number {
   return Number.parseInt(id, 10);
 }
 
-/** Accepts the names of topics, and those of their further partitions. */
+/**
+ * Whether this is a valid name of a topic, such as `orders`, or of a partition, such as `orders@2`.
+ */
 export function isLogName(value: unknown): value is string {
   if (typeof value !== "string" || !LOG_NAME.test(value)) return false;
   const { topic } = partitionOf(value);
   return topic.length <= MAX_LOG_NAME_LENGTH && topic !== "." && topic !== "..";
 }
 
-/** Accepts the names that a user can give to a log. They are the ones that Kafka allows. */
+/** Whether a user can create a log with this name. The rules are those of Kafka's topic names. */
 export function isTopicName(value: unknown): value is string {
   return isLogName(value) && partitionOf(value).partition === 0;
 }
@@ -91,7 +93,10 @@ export function checkLogName(name: unknown): string {
   });
 }
 
-/** @throws LogError INVALID_ARGUMENT */
+/**
+ * Returns the name if it is that of a whole topic.
+ * @throws LogError INVALID_ARGUMENT if it is invalid, or names a single partition
+ */
 export function checkTopicName(name: unknown): string {
   const { partition, topic } = partitionOf(checkLogName(name));
   if (!namesOnePartition(String(name))) return topic;

@@ -1,10 +1,13 @@
-/** One log of a topic. Every log that is not a further partition is partition 0 of its own name. */
+/**
+ * Identifies one partition of a topic. A log named without `@` is partition 0 of the topic of that
+ * name.
+ */
 export interface PartitionRef {
   readonly topic: string;
   readonly partition: number;
 }
 
-/** No topic has this character in its name. */
+/** Separates the topic from the partition number. It cannot occur in the name of a topic. */
 const SEPARATOR = "@";
 
 /** Returns the name of a partition's log: `orders` for partition 0, and `orders@2` for 2. */
@@ -12,18 +15,25 @@ export function partitionName(topic: string, partition: number): string {
   return partition === 0 ? topic : `${topic}${SEPARATOR}${partition}`;
 }
 
-/** The name `orders` may stand for a whole topic. With this end, it means partition 0 alone. */
-const FIRST_ALONE = `${SEPARATOR}0`;
+/**
+ * The suffix that selects only partition 0, as in `orders@0`. `orders` may mean the whole topic.
+ */
+const PARTITION_0_SUFFIX = `${SEPARATOR}0`;
 
-/** Returns the name that means only this log, and never its whole topic. */
+/**
+ * Returns a name that means only this partition, and never its whole topic: `orders@0` for
+ * `orders`.
+ */
 export function exactName(logName: string): string {
-  return logName.includes(SEPARATOR) ? logName : `${logName}${FIRST_ALONE}`;
+  return logName.includes(SEPARATOR) ? logName : `${logName}${PARTITION_0_SUFFIX}`;
 }
 
 /** Returns the name under which the cluster stores a log: `orders` for `orders@0`. */
 export function storedName(given: string): string {
-  const isFirstAlone = given.indexOf(SEPARATOR) + FIRST_ALONE.length === given.length;
-  return isFirstAlone && given.endsWith(FIRST_ALONE) ? given.slice(0, -FIRST_ALONE.length) : given;
+  const isFirstAlone = given.indexOf(SEPARATOR) + PARTITION_0_SUFFIX.length === given.length;
+  return isFirstAlone && given.endsWith(PARTITION_0_SUFFIX)
+    ? given.slice(0, -PARTITION_0_SUFFIX.length)
+    : given;
 }
 
 /** Whether a name that a user has given means one partition, as `orders@0` and `orders@2` do. */
@@ -31,7 +41,7 @@ export function namesOnePartition(given: string): boolean {
   return given.includes(SEPARATOR);
 }
 
-/** Splits a valid log name. */
+/** Splits a valid log name into its topic and its partition number. */
 export function partitionOf(logName: string): PartitionRef {
   const at = logName.indexOf(SEPARATOR);
   if (at < 0) return { topic: logName, partition: 0 };
@@ -49,10 +59,12 @@ export function partitionsOf<Log extends { readonly name: string }>(
     .sort((one, other) => partitionOf(one.name).partition - partitionOf(other.name).partition);
 }
 
-/** What a call does with a partition. */
+/** The verb for the warning of {@link usesOnlyFirst}. */
 export type PartitionUse = "reads" | "writes to" | "concerns";
 
-/** Returns the warning for a call that uses only partition 0. It follows the name of the log. */
+/**
+ * Returns the warning for a call that uses only partition 0. The caller puts the log's name first.
+ */
 export function usesOnlyFirst(topic: string, partitions: number, use: PartitionUse): string {
   const last = partitionName(topic, partitions - 1);
   const others = partitions === 2 ? `log ${last}` : `logs ${partitionName(topic, 1)} to ${last}`;

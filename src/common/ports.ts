@@ -30,8 +30,8 @@ export type SinceCongested = () => number;
 export const MAX_EXTENSION_MS: number = 15 * 60_000;
 
 /**
- * Calls `run` after `delayMs`, but not before the link has been free of congestion for as long, or
- * {@link MAX_EXTENSION_MS} have passed in addition.
+ * Calls `run` after `delayMs`, and once the link has also been free of congestion for `delayMs`.
+ * Congestion postpones the call by at most {@link MAX_EXTENSION_MS}.
  * @param passedMs the part of `delayMs` that is already over
  */
 export function afterCongestion(

@@ -1,10 +1,10 @@
-// This file defines what the page and its server say to each other about the queues of a log.
-// They name a queue by its id, so that a click cannot reach a newer queue of the same name.
+// This file defines the messages about queues between the web page and its server. They identify a
+// queue by its id, so that a click cannot affect a newer queue of the same name.
 
 export const JOB_FILTERS = ["failed", "parked", "delayed", "waiting", "running"] as const;
 
 export interface JobsQuery {
-  /** If undefined, the first queue of the log is meant. */
+  /** The id of the queue. If undefined, the first queue of the log is meant. */
   readonly queue?: number | undefined;
   /** The lowest offset of the page of jobs. */
   readonly from?: number | undefined;
@@ -17,12 +17,17 @@ export type QueueChange =
 
 export type QueueAction = QueueChange & { readonly queue: number };
 
-/** Names, keys and errors have their control characters escaped. */
+/**
+ * The server's answer about queues. Control characters in its names, keys and errors are escaped.
+ */
 export interface QueuePage {
   readonly queues: readonly { readonly id: number; readonly name: string }[];
-  /** It is missing if the log has no such queue. */
+  /** The requested queue, or undefined if the log has no such queue. */
   readonly shown?: ShownQueue | undefined;
-  /** False if the server refuses actions. Otherwise the nodes decide by the caller's rights. */
+  /**
+   * False if the page is read-only. If true, the nodes still check the caller's rights for each
+   * action.
+   */
   readonly mayChange: boolean;
 }
 
@@ -46,10 +51,12 @@ export interface ShownQueue {
 
 export interface JobRow {
   readonly offset: number;
-  /** A dead job is on its way to the dead letters. */
+  /** A `dead` job will not run again, and is being copied to the dead-letter log. */
   readonly state: "waiting" | "delayed" | "running" | "parked" | "dead";
   readonly attempt: number;
-  /** When a delayed job is due, or when another job got its state, in milliseconds since 1970. */
+  /**
+   * When a delayed job is due, or else when the job entered its state, in milliseconds since 1970.
+   */
   readonly timestamp: number;
   readonly worker?: string | undefined;
   readonly key?: string | undefined;

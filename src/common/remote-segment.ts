@@ -17,7 +17,9 @@ export interface RemoteSegment {
   readonly lastTimestamp: number;
   /** Size of the sealed file. The object is longer: index entries follow. */
   readonly bytes: number;
-  /** The bytes of the entries without records. It is missing before cluster version 9. */
+  /**
+   * The size of the segment's entries that carry no records. Undefined before cluster version 9.
+   */
   readonly nonDataBytes?: number | undefined;
   /** The SHA-256 of the sealed file, in hex. */
   readonly sha256: string;

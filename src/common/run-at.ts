@@ -2,18 +2,23 @@ import { LogError } from "./errors.ts";
 import { elapsedText } from "./event-text.ts";
 import { MAX_JOB_DELAY_MS } from "./limits.ts";
 
-/** The header that makes a record a job for later. It has decimal milliseconds since 1970. */
+/**
+ * The record header that delays a job. Its value is the due time, in decimal milliseconds since
+ * 1970.
+ */
 export const RUN_AT_HEADER = "balsa-run-at";
 
-/** The clock of a producer may be this far ahead. */
+/** A due time may exceed the longest delay by this much, if the producer's clock is ahead. */
 const CLOCK_TOLERANCE_MS = 3_600_000;
-/** A number in this range is a time of this century in seconds, or of early 1970. */
+/**
+ * A time in this range probably counts seconds by mistake: as milliseconds, it is in early 1970.
+ */
 const SECONDS = { from: 1e9, to: 1e10 };
 
 /**
- * Reads the value of the header. Returns the time, or else the reason why it is none. The reason
- * does not quote the value, so it may be stored without encryption.
- * @param what the name that the reason gives to the value
+ * Parses the value of the header `balsa-run-at`. Returns the time, or a text that says why the
+ * value is invalid. That text does not quote the value, so it may be stored without encryption.
+ * @param what the name of the value in that text
  */
 export function runAtOf(
   text: string,

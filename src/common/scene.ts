@@ -33,7 +33,7 @@ export interface SceneHead {
   readonly title: string;
   /** Where the page begins to play. If omitted, it plays from the beginning, or live. */
   readonly startMs?: number | undefined;
-  /** True if the nodes run another Raft, such as a student's, which the page cannot explain. */
+  /** True if the nodes run another Raft implementation, such as a student's, and not Balsa's. */
   readonly isForeign?: boolean | undefined;
 }
 
@@ -187,11 +187,16 @@ export interface NodePicture {
   readonly electionDeadline: readonly [setMs: TimeMs, dueMs: TimeMs];
   /** The followers, if the node is a leader. */
   readonly peers: readonly PeerPicture[];
-  /** The size of each follower's window. Only a scene with an event for every sync has it. */
+  /**
+   * The most unanswered AppendEntries per follower. It is set only if the scene records every sync.
+   */
   readonly maxInflightMessages: number;
   /** Clients that tail the log through this node, and the offset that each reads next. */
   readonly readers: readonly ReaderPicture[];
-  /** Only a foreign node has these: its commands from `firstIndex` on, and its disk as JSON. */
+  /**
+   * Set only for another Raft implementation: its commands from `firstIndex` on, and its disk as
+   * JSON.
+   */
   readonly commands: readonly string[];
   readonly saved: string;
 }
@@ -286,7 +291,9 @@ export interface Query {
   readonly to?: number | undefined;
   /** In place of `to`, only records before this time are wanted. */
   readonly toTime?: number | undefined;
-  /** The answer has the last wanted records below this offset, instead of the first ones. */
+  /**
+   * If set, the answer has the last matching records below this offset, instead of the first ones.
+   */
   readonly before?: number | undefined;
   /** Only records with this key are wanted. The answer is one step of the search. */
   readonly key?: string | undefined;
@@ -309,15 +316,15 @@ export interface RecordsPicture {
   readonly from: number;
   readonly nextOffset: number;
   readonly records: readonly RecordPicture[];
-  /** The part of the log that the query has named, as offsets. */
+  /** The range of offsets that the query covers, with its times resolved to offsets. */
   readonly wanted: OffsetRange;
   /** True if the records have keys, and no index has told whether those have newer records. */
   readonly isNewerUnknown?: boolean | undefined;
-  /** The newest record of the key in the query, if an index knows it and the query wants it. */
+  /** The newest record of the query's key, if an index knows it and it matches the query. */
   readonly newest?: RecordPicture | undefined;
 }
 
-/** The offsets from `from` up to, and without, `to`. */
+/** A range of offsets that includes `from` and excludes `to`. */
 export interface OffsetRange {
   readonly from: number;
   readonly to: number;
@@ -330,7 +337,7 @@ export interface RecordPicture {
   readonly key: string | undefined;
   /** Undefined if the record is a tombstone. */
   readonly value: string | undefined;
-  /** The header that has the text of a search, if neither the key nor the value has it. */
+  /** The header that contains the searched text, if neither the key nor the value contains it. */
   readonly header?: string | undefined;
   /** The offset of the key's newest record, if that is another one and the log's index knows it. */
   readonly supersededBy: number | undefined;
@@ -347,7 +354,9 @@ export interface WholeRecord extends Omit<RecordPicture, "value" | "header" | "s
 
 /** A program that is connected to a group. */
 export interface GroupMemberInfo {
-  /** Its host and process id, or for a Kafka group its client id and address. It may be empty. */
+  /**
+   * The member's host and process id, or a Kafka member's client id and address. It may be empty.
+   */
   readonly name: string;
   /**
    * One member is `active`, and the others are `waiting`. The active one is `silent` if its lease
@@ -361,7 +370,7 @@ export interface GroupActivity {
   readonly members: readonly GroupMemberInfo[];
   /** The age of the oldest record that the group has not committed, or 0 if there is none. */
   readonly lagMs?: number | undefined;
-  /** True if the group has no member, and has let records wait for a minute without a commit. */
+  /** True if the group has no member, and records have waited for a minute without any commit. */
   readonly unattended: boolean;
 }
 

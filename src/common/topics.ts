@@ -1,4 +1,4 @@
-// This file gathers logs, and rows about logs, by their topic.
+// This file groups logs, and table rows about logs, by their topic.
 import { SINCE_VERSION } from "./cluster-version.ts";
 import { MAX_EARLY_LOGS } from "./limits.ts";
 import { isEarlyLogName, type NamedLog, sequenceOf } from "./log-id.ts";
@@ -30,7 +30,7 @@ export function logsOfTopic<Log extends { readonly name: string }>(
   return partitionsOf(logs, topicOf(logName));
 }
 
-/** Returns the lowest version of a cluster that has named logs with these names. */
+/** Returns the lowest cluster version that allows this many named logs, with these names. */
 export function versionForLogs(names: readonly string[]): number {
   const isEarly = names.length < MAX_EARLY_LOGS && names.every(isEarlyLogName);
   return isEarly ? SINCE_VERSION.logs : SINCE_VERSION.partitions;
@@ -49,8 +49,9 @@ export function byCreation(one: Pick<NamedLog, "id">, other: Pick<NamedLog, "id"
 }
 
 /**
- * Gathers logs of different times into topics, oldest first. A name may have been used again, and
- * the partitions of two such topics must not mix. Partition 0 is the oldest log of its topic.
+ * Groups logs into topics, oldest first. A topic may have been deleted and created again, and the
+ * partitions of the two must not mix. So each partition 0, which is created first, begins a new
+ * topic.
  */
 export function topicsOverTime<Log extends NamedLog>(logs: readonly Log[]): readonly Some<Log>[] {
   const topics: [Log, ...Log[]][] = [];

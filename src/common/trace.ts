@@ -96,8 +96,8 @@ export type Fact = string | number | boolean;
 export type TraceFacts = Readonly<Record<string, Fact | undefined>>;
 
 /**
- * The facts that an event always has. The compiler requires them where the event is traced, and
- * lets its text print any other fact only after a test for `undefined`.
+ * The fields ("facts") that each trace event always has. The compiler requires them where the event
+ * is emitted. The event's text may use any other field only after a test for `undefined`.
  */
 export const REQUIRED_FACTS = {
   "node.started": ["incarnation"],
@@ -165,10 +165,10 @@ type RequiredFact<Name> = Name extends keyof typeof REQUIRED_FACTS
 
 export type FactsOf<Name> = TraceFacts & Readonly<Record<RequiredFact<Name>, Fact>>;
 
-/** The events that may be traced without facts. */
+/** The names of the trace events that have no required fields. */
 export type PlainEventName = Exclude<TraceEventName, keyof typeof REQUIRED_FACTS>;
 
-/** Any event, together with the facts that it requires. */
+/** Any trace event, together with its required fields. */
 export type EventWithFacts = {
   [Name in TraceEventName]: { readonly event: Name; readonly facts: FactsOf<Name> };
 }[TraceEventName];

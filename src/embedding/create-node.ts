@@ -158,7 +158,7 @@ function throwUncaught(error: Error): void {
   });
 }
 
-/** @throws LogError INVALID_ARGUMENT */
+/** @throws LogError INVALID_ARGUMENT if the options are missing, or `config` is not a string */
 function checkArgument(options: NodeOptions<unknown>): void {
   const hint = 'write createNode({ stateMachine, config: "n1.yaml" })';
   checkIsGiven("the argument of createNode()", options, hint);

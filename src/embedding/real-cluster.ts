@@ -12,7 +12,7 @@ import { LogError } from "../common/errors.ts";
 import { DEFAULT_FAULTS, REAL_FAULTS, type RealFault, RealFaults } from "./real-faults.ts";
 import type { StateCallOptions } from "./replicated-state.ts";
 import {
-  checkCalm,
+  checkFaultsStopped,
   checkCondition,
   checkDown,
   checkDuration,
@@ -49,7 +49,9 @@ const POLL_MS = 20;
 /** The clients get this long to finish their calls before the nodes are killed. */
 const CLOSE_CLIENTS_MS = 1000;
 
-/** The members that only the simulated cluster has, each with what to do instead. */
+/**
+ * The methods and properties that only the simulated cluster has, each with its alternative here.
+ */
 const SIMULATED_ONLY: Readonly<Record<string, string>> = {
   append: "use client.producer().append(record), with a client from await cluster.connect()",
   read: 'use client.tail({ from: "start", to: "end" }), with a client from await cluster.connect()',
@@ -75,7 +77,7 @@ export class RealCluster implements AsyncDisposable {
   #faults: RealFaults | undefined;
   #closing: Promise<void> | undefined;
 
-  // The type lacks these members, so only plain JavaScript gets this far.
+  // These getters explain the mistake to JavaScript callers. TypeScript rejects it when compiling.
   static {
     for (const [name, hint] of Object.entries(SIMULATED_ONLY))
       Object.defineProperty(RealCluster.prototype, name, {
@@ -95,7 +97,7 @@ export class RealCluster implements AsyncDisposable {
     return this.#own.nodeIds;
   }
 
-  /** The gRPC addresses of all nodes, for `connect` of `balsa`. */
+  /** The gRPC addresses of all nodes, to pass to the client library's `connect`. */
   get endpoints(): string[] {
     return [...this.#own.endpoints];
   }
@@ -121,13 +123,13 @@ export class RealCluster implements AsyncDisposable {
     return { grpc: client, http, kafka };
   }
 
-  /** Returns what the node has printed since its first start. Its log has JSON lines. */
+  /** Returns what the node has printed since its first start. Log messages are lines of JSON. */
   output(node: string): string {
     checkNode(node, this.nodes);
     return this.#lastOutputs.get(node) ?? this.#own.output(node);
   }
 
-  /** Connects to this cluster like `connect` of `balsa` does. Waits until a node answers. */
+  /** Connects a client to this cluster, and waits until a node answers. */
   async connect(settings: Omit<ClientOptions, "endpoints"> = {}): Promise<Client> {
     refuseOtherLog(settings);
     refuseMistakes("cluster.connect()", settings, { ...CLIENT_SETTINGS, ...IDENTITY });
@@ -217,8 +219,8 @@ export class RealCluster implements AsyncDisposable {
   }
 
   /**
-   * Gives the node only this share of a core, above 0 and at most 1. As the limit of a container
-   * does, it lasts through pauses and restarts. A share of 1 ends it.
+   * Limits the node to this share of a core, above 0 and at most 1. Like a container's CPU limit,
+   * the throttle lasts through pauses and restarts. A share of 1 removes it.
    */
   throttle(node: string, share: number): void {
     this.#process(node);
@@ -245,7 +247,10 @@ export class RealCluster implements AsyncDisposable {
     this.partition();
   }
 
-  /** Gives the node's disk a fault, in place of any earlier one. `slow-sync` takes `byMs`. */
+  /**
+   * Makes the node's disk fail in this way, replacing any earlier fault. `byMs` is the delay of
+   * `slow-sync`.
+   */
   failDisk(
     node: string,
     kind: RealDiskFault,
@@ -283,11 +288,11 @@ export class RealCluster implements AsyncDisposable {
   startFaults(kinds: readonly RealFault[] = DEFAULT_FAULTS): void {
     this.#checkOpen();
     checkFaults(kinds, REAL_FAULTS);
-    checkCalm(this.#faults !== undefined);
+    checkFaultsStopped(this.#faults !== undefined);
     const seed = this.#seed + this.#injected.length;
     const log = (line: string): void => void this.#injected.push(line);
-    const spared = { held: this.#held, throttled: this.#throttled };
-    this.#faults = new RealFaults(this.#own, spared, kinds, seed, log);
+    const controlled = { held: this.#held, throttled: this.#throttled };
+    this.#faults = new RealFaults(this.#own, controlled, kinds, seed, log);
   }
 
   /**
@@ -320,14 +325,17 @@ export class RealCluster implements AsyncDisposable {
       await this.#faults?.stop();
       const closed = Promise.allSettled(this.#clients.map((client) => client.close()));
       await Promise.race([closed, sleep(CLOSE_CLIENTS_MS, undefined, { ref: false })]);
-      // A runner calls the hooks of a failed test after `await using` has closed the cluster.
+      // The output is saved, because a test runner's failure hooks run after the cluster is closed.
       for (const node of this.nodes) this.#lastOutputs.set(node, this.#own.output(node));
     } finally {
       await this.#own.close();
     }
   }
 
-  /** Refuses a node that runs. Resolves when its process is gone, if `kill` was not awaited. */
+  /**
+   * Throws if the node is up. Otherwise waits for its process to exit, in case `kill` was not
+   * awaited.
+   */
   #down(node: string): Promise<unknown> {
     const ended = this.#process(node);
     checkDown(node, ended.isUp);

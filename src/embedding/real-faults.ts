@@ -6,10 +6,16 @@ import type { OwnCluster } from "../chaos/own-cluster.ts";
 import { type FaultPlan, parseScenario, type Scenario } from "../chaos/scenario.ts";
 import { CALM_MS, ROUND_MS } from "./test-faults.ts";
 
-/** A kind of random fault of real nodes. A cluster survives all of them, and a program must too. */
+/**
+ * A kind of random fault for real nodes. The cluster tolerates each, and so should the tested
+ * program.
+ */
 export type RealFault = "kill" | "pause" | "network" | "disk" | "throttle";
 
-/** A failed write only ends a node, as `kill` does, and a full disk fails a correct program. */
+/**
+ * The faults of `balsa chaos` for each kind. Failed writes are left out, because they just end a
+ * node as `kill` does. A full disk is left out, because it makes even a correct program fail.
+ */
 const CHAOS_FAULTS: Readonly<Record<RealFault, readonly FaultPlan["do"][]>> = {
   kill: ["kill", "kill-all"],
   pause: ["pause"],
@@ -19,17 +25,21 @@ const CHAOS_FAULTS: Readonly<Record<RealFault, readonly FaultPlan["do"][]>> = {
 };
 
 export const REAL_FAULTS = Object.keys(CHAOS_FAULTS) as readonly RealFault[];
-/** A throttle comes only by name, so that existing tests keep their faults and their times. */
+/** `throttle` is not a default, so that existing tests keep their faults and their timing. */
 export const DEFAULT_FAULTS: readonly RealFault[] = ["kill", "pause", "network", "disk"];
 
-/** The nodes to which the test itself has done something, which no random fault may undo. */
-export interface Spared {
-  /** The nodes that it has killed or paused. */
+/**
+ * The nodes that the test itself has killed, paused or throttled. Random faults must not undo that.
+ */
+export interface TestControlledNodes {
+  /** The nodes that the test has killed or paused. */
   readonly held: ReadonlySet<string>;
   readonly throttled: ReadonlySet<string>;
 }
 
-/** Injects the faults of `balsa chaos` in rounds, like the simulated cluster, until `stop`. */
+/**
+ * Injects the faults of `balsa chaos` until `stop` is called, in rounds with calm periods between.
+ */
 export class RealFaults {
   readonly #cluster: ChaosCluster;
   readonly #stopped = new AbortController();
@@ -38,14 +48,14 @@ export class RealFaults {
   /** @param log receives a line for each fault that begins */
   constructor(
     own: OwnCluster,
-    spared: Spared,
+    controlled: TestControlledNodes,
     kinds: readonly RealFault[],
     seed: number,
     log: (line: string) => void,
   ) {
-    this.#cluster = sparing(own, spared);
+    this.#cluster = protectingControlled(own, controlled);
     this.#done = kinds.length === 0 ? Promise.resolve() : this.#run(scenarioOf(kinds), seed, log);
-    // `stop` reports the error.
+    // A failure must not be an unhandled rejection here: `stop` reports it later.
     this.#done.catch(() => undefined);
   }
 
@@ -58,7 +68,8 @@ export class RealFaults {
   async #run(scenario: Scenario, firstSeed: number, log: (line: string) => void): Promise<void> {
     const cluster = this.#cluster;
     const stopped = this.#stopped.signal;
-    // These timers let the runner end between two rounds, if the test forgets to close the cluster.
+    // The timers are unreferenced, so that the process can exit if the test never closes the
+    // cluster.
     const wait = (ms: number): Promise<void> =>
       sleep(ms, undefined, { signal: stopped, ref: false }).catch(() => undefined);
     for (let seed = firstSeed; !stopped.aborted; seed++) {
@@ -67,7 +78,8 @@ export class RealFaults {
       const nemesis = new Nemesis({ cluster, scenario, seed, signal: round.signal, log });
       await nemesis.run();
       await wait(CALM_MS);
-      // A node may halt after the fault of its disk has ended.
+      // A disk fault can halt a node even after the fault has ended, so such nodes are started
+      // again.
       for (const nodeId of dueToRun(nemesis.faults)) await cluster.start(nodeId);
     }
   }
@@ -83,7 +95,10 @@ function scenarioOf(kinds: readonly RealFault[]): Scenario {
 }
 
 /** Returns a view of the cluster in which no fault undoes what the test has done to a node. */
-function sparing(own: OwnCluster, { held, throttled }: Spared): ChaosCluster {
+function protectingControlled(
+  own: OwnCluster,
+  { held, throttled }: TestControlledNodes,
+): ChaosCluster {
   const unlessHeld =
     (verb: "kill" | "start" | "restart" | "pause" | "resume") =>
     async (nodeId: string): Promise<void> => {

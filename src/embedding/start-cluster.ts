@@ -11,11 +11,14 @@ export interface RealClusterOptions {
   readonly settings?: Partial<LogSettings> | undefined;
   /** Keys of each node's configuration file, such as `{ "log.segment.bytes": "64KiB" }`. */
   readonly config?: Readonly<Record<string, string | number | boolean>> | undefined;
-  /** A directory of `balsa certs`, with the nodes and the client `admin`. It turns TLS on. */
+  /**
+   * Turns TLS on. It is a directory from `balsa certs`, with certificates for the nodes and for
+   * `admin`.
+   */
   readonly certificates?: string | undefined;
   /** A new or empty directory, which is kept. The default is a temporary one, which is deleted. */
   readonly directory?: string | undefined;
-  /** The seed of the choices of `startFaults`. By default, each run makes other choices. */
+  /** The seed for the random choices of `startFaults`. By default, each run has a different one. */
   readonly seed?: number | undefined;
 }
 
@@ -27,7 +30,9 @@ const OPTIONS: Names<RealClusterOptions> = {
   seed: true,
 };
 
-/** The cluster chooses these keys of the configuration itself. */
+/**
+ * Matches the configuration keys that `startCluster` sets itself, and that the user may not give.
+ */
 const OWN_KEYS =
   /^(node\.(id|data-dir)|cluster\.(voters|clients|join)|listen\.(client|peer|http|kafka))$/;
 
@@ -38,7 +43,7 @@ const TIMER_PATIENCE_MS = 500;
 /**
  * Starts real nodes, named `n1`, `n2` …, each in a process of its own and on free ports. Resolves
  * when all of them listen and have a leader.
- * @throws LogError INVALID_ARGUMENT, or UNAVAILABLE with the words of a node that did not start
+ * @throws LogError INVALID_ARGUMENT, or UNAVAILABLE with the output of a node that did not start
  */
 export async function startCluster(
   nodes: number,
@@ -48,7 +53,7 @@ export async function startCluster(
   await checkOptions(options);
   await checkTimers();
   const { certificates, config, directory, seed, settings } = options;
-  // A test of the simulated cluster does not load gRPC.
+  // These imports are dynamic, so that tests of the simulated cluster do not load gRPC.
   const { OwnCluster } = await import("../chaos/own-cluster.ts");
   const { RealCluster } = await import("./real-cluster.ts");
   const own = await OwnCluster.start({
@@ -73,9 +78,13 @@ export async function startCluster(
   return cluster;
 }
 
-/** A debugger or a loader in `NODE_OPTIONS` is meant for the test, and may stop a node. */
+/**
+ * Returns the nodes' environment, without `NODE_OPTIONS`. A debugger or a loader there is meant for
+ * the test, and may stop a node.
+ */
 function nodesEnvironment(): NodeJS.ProcessEnv {
-  // Under Yarn's Plug'n'Play, a node finds its packages only through that variable.
+  // Under Yarn's Plug'n'Play, `NODE_OPTIONS` must stay, because a node finds its packages through
+  // it.
   return "pnp" in process.versions ? process.env : { ...process.env, NODE_OPTIONS: "" };
 }
 

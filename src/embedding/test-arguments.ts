@@ -9,7 +9,7 @@ import type { StateCallOptions } from "./replicated-state.ts";
  */
 
 export const DEFAULT_TIMEOUT_MS = 30_000;
-/** The limit is above the size of production clusters. */
+/** The largest test cluster. Production clusters are smaller than this. */
 const MAX_NODES = 9;
 
 export function checkSize(nodes: number): void {
@@ -47,7 +47,7 @@ export function checkDown(node: string, isUp: boolean): void {
   });
 }
 
-export function checkCalm(hasFaults: boolean): void {
+export function checkFaultsStopped(hasFaults: boolean): void {
   if (!hasFaults) return;
   throw new LogError("INVALID_ARGUMENT", "the faults have started already", {
     hint: "await cluster.stopFaults() ends them",
@@ -61,7 +61,7 @@ export function checkFaults(names: readonly string[], known: readonly string[]):
   });
 }
 
-/** Returns the number of the group of each node that a partition lists. */
+/** Maps each node that the groups of a network partition list to the index of its group. */
 export function groupNumbers(
   groups: readonly (readonly string[])[],
   nodes: readonly string[],

@@ -25,7 +25,7 @@ import {
   type StateNode,
 } from "./replicated-state.ts";
 import {
-  checkCalm,
+  checkFaultsStopped,
   checkCondition,
   checkDown,
   checkDuration,
@@ -190,7 +190,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
       ...SIZES,
       ports: (nodeId, ports) => ({ ...ports, embedded: this.#embedded.get(nodeId) }),
     });
-    // All clocks agree, so that no record seems to come from the future of `wallMs`.
+    // Clock skew is turned off, so that no record's timestamp is later than `cluster.wallMs`.
     for (const host of simulation.hosts) host.wallSkewMs = 0;
     this.#simulation = simulation;
     this.#empty = new Set(simulation.hosts);
@@ -264,7 +264,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   /** Starts injecting random faults of the given kinds, by default of all but `throttle`. */
   startFaults(faults?: readonly TestFault[]): void {
     const kinds = faultKinds(faults, this.#programs);
-    checkCalm(this.#stopFaults !== undefined);
+    checkFaultsStopped(this.#stopFaults !== undefined);
     this.#limitTime();
     this.#stopFaults = injectInRounds(this.#simulation, kinds);
   }
@@ -407,8 +407,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   }
 
   /**
-   * Gives the node only this share of a core, above 0 and at most 1. As the limit of a container
-   * does, it lasts through restarts. A share of 1 ends it.
+   * Limits the node to this share of a core, above 0 and at most 1. Like a container's CPU limit,
+   * the throttle lasts through restarts. A share of 1 removes it.
    */
   throttle(node: string, share: number): void {
     const host = this.#host(node);
@@ -433,7 +433,9 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     this.#simulation.network.restoreAll();
   }
 
-  /** Stops time permanently. A test needs this only if it leaves a loop of its own running. */
+  /**
+   * Stops simulated time for good. A test needs this only if it leaves a loop of its own running.
+   */
   async close(): Promise<void> {
     this.#time.stop(new LogError("CLOSED", "the cluster is closed"));
   }

@@ -23,7 +23,7 @@ const DEFAULT_FAULTS = [
   "program-pause",
   "program-cut",
 ] as const;
-/** A throttle comes only by name, so that the seeds of existing tests keep their faults. */
+/** `throttle` is not a default, so that the seeds of existing tests produce the same faults. */
 const FAULT_NAMES = [...DEFAULT_FAULTS, "throttle"] as const;
 
 /** A kind of random fault. A cluster survives all of them, and a program must too. */

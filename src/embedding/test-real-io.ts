@@ -1,13 +1,17 @@
-// Simulated time does not wait for real I/O, and does not pass while the test waits for it. This
-// file explains both to the test's author. It ends no test, because some pass in spite of that.
+// Simulated time does not wait for real I/O, and stands still while the test waits for real I/O.
+// This file warns the test's author of both. It fails no test, because some pass all the same.
 import { processMistakes } from "../client/client-warnings.ts";
 
 const ADVICE = "test such code on real nodes, with startCluster of balsa/testing";
 
-/** This is less than the five seconds after which vitest and jest end a test. */
+/**
+ * The wait before a warning that simulated time stands still. Vitest and Jest time out after 5 s.
+ */
 const STANDSTILL_MS = 3000;
 
-/** What a user calls the resources that Node lists as active. */
+/**
+ * Patterns for the results of `process.getActiveResourcesInfo()`, by the words used in warnings.
+ */
 const KINDS: Readonly<Record<string, RegExp>> = {
   "the network": /^(TCPSocket|Connect|GetAddrInfo)/,
   "a file": /^FSReq/,
@@ -18,20 +22,20 @@ const KINDS: Readonly<Record<string, RegExp>> = {
 /** Keeps the real timers, even if a user's test installs fake ones later. */
 const { setTimeout, clearTimeout } = globalThis;
 
-// All clusters share this list, as they share the event loop. Otherwise one cluster would take the
-// test of another for a handler.
+// The resources that were active when the simulation last resumed. All clusters share this list, as
+// they share the event loop. Otherwise one cluster would report the I/O of another one's test.
 let activeBefore: readonly string[] | undefined;
 
 /**
- * Notices real I/O of programs and handlers. The event loop does not run between simulated steps,
- * and the nodes use nothing real, so every resource that appears meanwhile is the user's.
+ * Detects real I/O by the user's simulated programs and handlers. The event loop does not run
+ * between simulated steps, and simulated nodes do no real I/O, so any new resource is the user's.
  */
 export class RealIoWatch {
   /** The first kind of real I/O that was seen. */
   #used: string | undefined;
   #standstill: NodeJS.Timeout | undefined;
 
-  /** A sentence for errors that say that the test has waited in vain. */
+  /** The advice about real I/O that is added to timeout errors. */
   get advice(): string {
     return this.#used === undefined
       ? `simulated time does not wait for fetch, files or real timers: ${ADVICE}`
@@ -54,14 +58,16 @@ export class RealIoWatch {
       if (count(now, pattern) > count(before, pattern)) this.#used ??= kind;
   }
 
-  /** Warns of real I/O, because the test may next fail on an assertion of its own. */
+  /**
+   * Warns if real I/O was seen, because it may explain why one of the test's assertions fails next.
+   */
   warnIfUsed(): void {
     if (this.#used !== undefined) warn(this.advice);
   }
 
   /**
-   * Warns unless a new program gets time soon. A later standstill is not reported, because it looks
-   * the same as the end of the test.
+   * Warns unless simulated time advances soon after a program has started. A later standstill is
+   * not reported, because it looks the same as the end of the test.
    */
   watchStandstill(program: string): void {
     const warning =
@@ -69,7 +75,7 @@ export class RealIoWatch {
       `cluster. Wait with cluster.until(). If it waits for real I/O, ${ADVICE}`;
     this.cancelStandstill();
     this.#standstill = setTimeout(() => warn(warning), STANDSTILL_MS);
-    // The timers of jsdom are numbers.
+    // Under jsdom, a timer is a number and has no `unref`.
     this.#standstill.unref?.();
   }
 

@@ -113,7 +113,7 @@ export class TestTime {
     this.realIo.cancelStandstill();
   }
 
-  /** Returns false if the test no longer waits for the call. */
+  /** Ends the test's wait for a call. Returns false if the test was no longer waiting for it. */
   #endWait(wait: Wait): boolean {
     if (!this.#waits.delete(wait)) return false;
     this.realIo.pause();

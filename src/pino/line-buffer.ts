@@ -11,20 +11,24 @@ export interface Line {
 /** The records of one append. */
 export interface LineBatch {
   readonly records: readonly Line[];
-  /** The number of lines from the logger. The other records describe gaps. */
+  /**
+   * The number of records that are lines from the logger. The rest are warnings about lost lines.
+   */
   readonly lineCount: number;
 }
 
 /** The memory that a line uses besides its bytes. Counting it also limits many tiny lines. */
 const LINE_OVERHEAD_BYTES = 128;
-/** A batch ends with the line that reaches this size, so it stays below the limits of a batch. */
+/**
+ * A batch is closed once it reaches this size, which keeps it well below the largest allowed batch.
+ */
 const BATCH_BYTES = 1 << 20;
 /** The number of pino's level `warn`. */
 const WARN = 40;
 
 /**
- * Holds the lines in order until the log has them. Where lines were lost, it holds a gap, which
- * becomes a record with their number.
+ * Holds the logger's lines in order until the log has acknowledged them. Where lines were dropped,
+ * it holds a gap marker, which is appended as a warning with their number.
  */
 export class LineBuffer {
   /** All lines that were lost since the start. */
@@ -33,7 +37,10 @@ export class LineBuffer {
   /** The lines and gaps, in groups that each become one append. */
   readonly #groups: Group[] = [];
   #bytes = 0;
-  /** True from a line that did not fit until there is new room, so that an outage makes one gap. */
+  /**
+   * True from a dropped line until a batch leaves the buffer. Shorter lines are dropped meanwhile
+   * too, so that an outage causes one gap and not many.
+   */
   #isFull = false;
   #lineCount = 0;
   #added = 0;
@@ -87,7 +94,10 @@ export class LineBuffer {
     });
   }
 
-  /** @param lostAs the cause, if the log has not acknowledged the lines */
+  /**
+   * Removes the oldest batch.
+   * @param lostAs the cause under which its lines count as lost, if they were not acknowledged
+   */
   removeOldest(lostAs?: LossCause): void {
     const lineCount = this.oldest()?.lineCount ?? 0;
     const group = this.#groups.shift();
@@ -117,7 +127,10 @@ export class LineBuffer {
 interface Group {
   readonly items: (Line | Losses)[];
   bytes: number;
-  /** Set when the group is first sent. It does not change afterwards. */
+  /**
+   * The group's records. They are fixed when the group is first sent, so that a retry sends the
+   * same.
+   */
   batch?: LineBatch;
 }
 

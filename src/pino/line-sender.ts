@@ -43,13 +43,16 @@ export class LineSender {
     return (producer instanceof LogProducer ? producer.lastFailure : undefined) ?? this.#failure;
   }
 
-  /** True if the last attempt has failed for a cause that does not pass by itself. */
+  /** True if the last attempt has failed with a permanent error, such as a missing log or right. */
   get isRefused(): boolean {
     const { failure } = this;
     return failure !== undefined && isFinal(failure);
   }
 
-  /** Begins to send, unless the sender is running. It first connects when there is a line. */
+  /**
+   * Starts sending if lines are waiting and the sender is idle. The first line opens the
+   * connection.
+   */
   wake(): void {
     if (!this.#buffer.isEmpty) this.#running ??= this.#run();
   }
@@ -76,7 +79,8 @@ export class LineSender {
   async #attempt(signal: AbortSignal): Promise<boolean> {
     let isSent = false;
     try {
-      // A TLS file can be a pipe, and `connect` does not stop reading it for the signal.
+      // `within` is needed because `connect` ignores the signal while it reads a TLS file from a
+      // pipe.
       this.#client ??= await within(signal, connect(this.#settings.client, { signal }));
       this.#producer ??= this.#client.log(this.#settings.log).producer();
       const { records } = this.#buffer.oldest() as LineBatch;
@@ -87,7 +91,7 @@ export class LineSender {
       return true;
     } catch (thrown) {
       const error = LogError.from(thrown);
-      // A second append could store these lines twice.
+      // Lines with an unknown outcome are not sent again, because that could store them twice.
       if (isSent && error.outcome === "unknown") this.#buffer.removeOldest("unconfirmed");
       if (!signal.aborted) this.#failure = error;
       this.#disconnect();

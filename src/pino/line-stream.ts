@@ -10,9 +10,12 @@ import { LineSender } from "./line-sender.ts";
 import { type NoticePorts, Notices } from "./notices.ts";
 import type { TransportSettings } from "./options.ts";
 
-/** How long a burst that overfills the buffer may wait for room. Only this limits its memory. */
+/**
+ * How long a burst of lines may wait for room in a full buffer, before its lines are dropped.
+ * Nothing else limits the memory of the waiting lines.
+ */
 const BURST_PATIENCE_MS = 30_000;
-/** A burst stops waiting if the log acknowledges nothing for this long. */
+/** Lines stop waiting for room in the buffer if the log acknowledges nothing for this long. */
 const ROOM_PATIENCE_MS = 5000;
 /**
  * How long one write may hold pino up. At the exit, pino waits for up to two writes in a row, and
@@ -21,16 +24,22 @@ const ROOM_PATIENCE_MS = 5000;
 const WRITE_PATIENCE_MS = 3000;
 
 export interface StreamPorts extends NoticePorts {
-  /** Resolves when all messages have been written, or cannot be. Never rejects. */
+  /** Resolves when all messages for stderr have been written, or cannot be. Never rejects. */
   readonly allSaid: () => Promise<void>;
-  /** Reports each call of `logger.flush()` at once, even if pino does not pass it on yet. */
+  /**
+   * Subscribes to calls of `logger.flush()`, including those that pino has not yet passed to the
+   * stream.
+   */
   readonly onFlushCall: (listener: () => void) => Cancel;
 }
 
 /** The lines of one write. */
 interface Chunk {
   readonly texts: Iterable<Buffer>;
-  /** Set when all lines are in the buffer or dropped. Returns whether they have left it again. */
+  /**
+   * Set when all the chunk's lines are buffered or dropped. Returns whether they have left the
+   * buffer.
+   */
   isRemoved?: () => boolean;
 }
 
@@ -46,23 +55,23 @@ export class LineStream extends Writable {
   readonly #notices: Notices;
   readonly #splitter = new LineSplitter(MAX_RECORD_BYTES, () => this.#buffer.drop("tooLarge"));
   readonly #objects: JsonObjects | undefined;
-  /** Each of these functions ends its wait if its condition has come true. */
+  /** One callback for each pending `#waitFor`, which ends that wait if its condition now holds. */
   readonly #waits = new Set<() => void>();
   /** The chunks whose lines are not all in the buffer yet, oldest first. */
   readonly #backlog: Chunk[] = [];
-  /** The ends of the flushes that the program has called, and that pino has not passed on yet. */
+  /** Promises for the flushes that have begun early, before pino has passed them to the stream. */
   readonly #heldFlushes: Promise<void>[] = [];
   /** Resolves when the backlog is empty. */
   #adding: Promise<void> | undefined;
   #hasReportedKey = false;
   /** The time at which the current burst stops waiting for room. */
   #burstEndMs: number | undefined;
-  /** The time at which the stream gives up, once pino has ended it. */
+  /** The deadline for sending the remaining lines. It is set when pino ends the stream. */
   #exitMs = Number.POSITIVE_INFINITY;
 
-  /** @throws LogError INVALID_ARGUMENT */
+  /** @throws LogError INVALID_ARGUMENT if `keyField` is invalid */
   constructor(settings: TransportSettings, ports: StreamPorts) {
-    // pino then waits for each write, so that their times do not add up.
+    // With this mark, pino waits for each write, so that the waits of queued writes do not add up.
     super({ highWaterMark: 1 });
     const { keyField, log, maxBufferedBytes } = settings;
     this.#settings = settings;
@@ -85,14 +94,17 @@ export class LineStream extends Writable {
   }
 
   /**
-   * Implements `logger.flush()`. pino passes on one flush at a time, so the stream begins the later
-   * ones by itself. Otherwise their times would add up.
+   * Implements `logger.flush()`. pino passes on only one flush at a time, so the stream starts the
+   * later ones as soon as they are called. Otherwise their timeouts would add up.
    */
   flush(done: () => void): void {
     void this.#holdFlushesUntil(this.#heldFlushes.shift() ?? this.#beginFlush()).then(done);
   }
 
-  /** The time limit of the exit begins here, because `_final` follows only the last write. */
+  /**
+   * Starts the deadline for the exit. `_final` would be too late, as it runs only after the last
+   * write.
+   */
   override end(...args: unknown[]): this {
     this.#exitMs = this.#ports.clock.nowMs() + this.#settings.flushTimeoutMs;
     this.#checkWaits();
@@ -130,14 +142,18 @@ export class LineStream extends Writable {
   }
 
   async #holdFlushesUntil(flushed: Promise<void>): Promise<void> {
-    // The call of the current flush may still be on its way to the listeners.
+    // This waits one tick, so that the listener below does not count the current flush a second
+    // time.
     await Promise.resolve();
     const cancel = this.#ports.onFlushCall(() => this.#heldFlushes.push(this.#beginFlush()));
     await flushed;
     cancel();
   }
 
-  /** It is a generator, so that it looks at the splitter only after all earlier chunks. */
+  /**
+   * Yields the last line if it lacks a newline. As a generator, it runs only after all earlier
+   * chunks.
+   */
   *#lastLine(): Generator<Buffer> {
     const last = this.#splitter.rest();
     if (last !== undefined) yield last;
@@ -161,7 +177,7 @@ export class LineStream extends Writable {
         if (!hasRoom()) {
           this.#sender.wake();
           this.#notices.watchWait();
-          const endMs = this.#endOfPatience();
+          const endMs = this.#roomDeadlineMs();
           if (!this.#isPast(endMs)) await this.#waitFor(hasRoom, endMs);
         }
         if (hasRoom() || !this.#isPast(this.#exitMs)) this.#buffer.add(line);
@@ -175,8 +191,11 @@ export class LineStream extends Writable {
     }
   }
 
-  /** A burst is worth a wait, because the cluster catches up. In an outage, a wait is useless. */
-  #endOfPatience(): number {
+  /**
+   * Returns the time until which a line may wait for room in the buffer. Waiting helps in a burst,
+   * because the cluster catches up, but not in an outage.
+   */
+  #roomDeadlineMs(): number {
     const nowMs = this.#ports.clock.nowMs();
     this.#burstEndMs ??= nowMs + BURST_PATIENCE_MS;
     return Math.min(this.#burstEndMs, (this.#notices.waitsSinceMs ?? nowMs) + ROOM_PATIENCE_MS);
@@ -212,7 +231,10 @@ export class LineStream extends Writable {
     return undefined;
   }
 
-  /** Resolves when `condition` holds, at `endMs`, or when the time of the exit is up. */
+  /**
+   * Resolves when `condition` holds, at `endMs`, or at the deadline of the exit, whichever is
+   * first.
+   */
   #waitFor(condition: () => boolean, endMs: number): Promise<void> {
     const { clock, scheduler } = this.#ports;
     return new Promise((resolve) => {

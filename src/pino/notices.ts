@@ -3,7 +3,7 @@ import type { Cancel, Clock, Scheduler } from "../common/ports.ts";
 import type { LineBuffer } from "./line-buffer.ts";
 import { lines } from "./losses.ts";
 
-/** An election is over sooner than this, and is not worth a message. */
+/** An outage is reported only after this long, so that a normal election causes no message. */
 const FIRST_NOTICE_MS = 3000;
 /** The time between two messages of the same kind, so that they do not flood stderr. */
 const NEXT_NOTICE_MS = 60_000;
@@ -25,7 +25,9 @@ export class Notices {
   #outageReportedMs = Number.NEGATIVE_INFINITY;
   #reportedLosses = "";
   #cancelOutage: Cancel | undefined;
-  /** Set while the next report of losses must wait. */
+  /**
+   * Cancels the timer that delays the next report of lost lines. Undefined if no such timer runs.
+   */
   #cancelLosses: Cancel | undefined;
 
   /** @param failure returns the error that best explains why lines wait */
@@ -45,12 +47,13 @@ export class Notices {
     this.watchWait();
   }
 
-  /** Starts or ends the wait for an acknowledgement, and reports no losses. */
+  /** Starts timing the wait for an acknowledgement, or stops if the buffer is empty. */
   watchWait(): void {
     if (this.#buffer.isEmpty) return this.#endWait();
     if (this.#waitsSinceMs !== undefined) return;
     this.#waitsSinceMs = this.#ports.clock.nowMs();
-    // On a slow link, every batch waits that long.
+    // Reports keep their distance across batches, because on a slow link every batch would cause
+    // one.
     const pauseMs = this.#outageReportedMs + NEXT_NOTICE_MS - this.#waitsSinceMs;
     this.#reportOutageAfter(Math.max(FIRST_NOTICE_MS, pauseMs));
   }
@@ -61,7 +64,9 @@ export class Notices {
     this.#endWait();
   }
 
-  /** Reports the total of the losses, unless the last report had it. */
+  /**
+   * Stops the timers, and reports the total of lost lines if it has changed since the last report.
+   */
   close(): void {
     this.#reportLosses(this.#buffer.losses.unsent > 0 ? `: ${this.#cause}` : "");
     this.#cancelOutage?.();

@@ -9,7 +9,9 @@ export interface TransportOptions extends Pick<ClientOptions, "endpoints" | "tls
   readonly token?: string | undefined;
   /** The name of the log, which must exist. By default, the lines go to the default log. */
   readonly log?: string | undefined;
-  /** The field of each line that becomes the key of its record. Dots lead into inner objects. */
+  /**
+   * The field of each line that becomes the key of its record. It may be a path, such as `req.id`.
+   */
   readonly keyField?: string | undefined;
   /** The most bytes that wait for the cluster. Further lines are dropped. Default 32 MiB. */
   readonly maxBufferedBytes?: number | undefined;
@@ -39,12 +41,18 @@ const TRANSPORT_OPTIONS: Names<TransportOptions> = {
 /** pino and its library thread-stream add these fields to the options of the program. */
 const ADDED_BY_PINO = /^(\$.*|pino[A-Z].*|levels|dedupe)$/;
 
-/** pino ends a transport that has not closed after nine seconds, before it can report anything. */
+/**
+ * The highest `flushTimeoutMs`. After nine seconds pino ends the transport, which then cannot
+ * report lost lines.
+ */
 const MAX_FLUSH_TIMEOUT_MS = 8000;
-/** A smaller buffer is probably a number of lines or megabytes. */
+/** A smaller `maxBufferedBytes` is refused, because the user probably meant lines or megabytes. */
 const MIN_BUFFERED_BYTES = 4096;
 
-/** @throws LogError INVALID_ARGUMENT */
+/**
+ * Checks the options of the transport, and fills in their defaults.
+ * @throws LogError INVALID_ARGUMENT
+ */
 export function settingsOf(given: TransportOptions | undefined): TransportSettings {
   const own = Object.entries(given ?? {}).filter(([name]) => !ADDED_BY_PINO.test(name));
   const options = Object.fromEntries(own) as Partial<TransportOptions>;

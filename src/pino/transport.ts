@@ -1,4 +1,4 @@
-/** The entry of `balsa/pino`. pino runs it in a thread of its own. */
+/** The entry point of `balsa/pino`. pino runs this module in a worker thread. */
 import { write } from "node:fs";
 import type { Writable } from "node:stream";
 import { parentPort } from "node:worker_threads";
@@ -53,7 +53,7 @@ function onFlushCall(listener: () => void): Cancel {
 }
 
 /**
- * Writes messages to the descriptor of stderr. The warnings and the `process.stderr` of a thread
+ * Writes messages directly to file descriptor 2. A worker thread's warnings and `process.stderr`
  * pass through the main thread, which does not handle them during the exit.
  */
 class Stderr {

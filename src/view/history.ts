@@ -42,8 +42,8 @@ export class SceneHistory {
   readonly #cutLinks: Moment<readonly string[]>[] = [];
   /** The messages, sorted by the time of their arrival. */
   readonly #messages: MessageRecord[] = [];
-  /** No message has travelled longer than this. */
-  #longestWayMs = 0;
+  /** The longest time that any recorded message has taken from its sender to its receiver. */
+  #longestLatencyMs = 0;
   readonly events: EventRecord[] = [];
   readonly appends: AppendRecord[] = [];
   readonly lookups: LookupRecord[] = [];
@@ -71,7 +71,7 @@ export class SceneHistory {
       case "node":
         return this.#addNode(record);
       case "message":
-        this.#longestWayMs = Math.max(this.#longestWayMs, record.timeMs - record.sentMs);
+        this.#longestLatencyMs = Math.max(this.#longestLatencyMs, record.timeMs - record.sentMs);
         return insert(this.#messages, record);
       case "event":
         this.version++;
@@ -94,7 +94,7 @@ export class SceneHistory {
     this.#nodes.clear();
     this.#roles.clear();
     for (const list of [this.#cutLinks, ...this.#happenings]) list.length = 0;
-    this.#longestWayMs = 0;
+    this.#longestLatencyMs = 0;
     this.startMs = 0;
     this.endMs = 0;
     this.version++;
@@ -153,13 +153,16 @@ export class SceneHistory {
     const found: MessageRecord[] = [];
     for (let at = countUntil(this.#messages, fromMs - 0.001); at < this.#messages.length; at++) {
       const message = this.#messages[at];
-      if (message === undefined || message.timeMs > toMs + this.#longestWayMs) break;
+      if (message === undefined || message.timeMs > toMs + this.#longestLatencyMs) break;
       if (message.sentMs <= toMs) found.push(message);
     }
     return found;
   }
 
-  /** The time before a node's first status has only events. Some show where its log begins. */
+  /**
+   * Infers from a snapshot event where a node's log begins, while no status of the node is known
+   * yet.
+   */
   #inferFirstIndex({ timeMs, node, event, facts: { lastIndex } }: EventRecord): void {
     if (!REPLACING.has(event) || node === undefined || typeof lastIndex !== "number") return;
     const view = this.at(node, Infinity) ?? {};

@@ -55,7 +55,7 @@ export class LiveCluster {
   readonly #nowMs: () => number;
   readonly #emit: (record: SceneRecord) => void;
   readonly #find: (() => Promise<readonly LiveNode[]>) | undefined;
-  /** The cut links that the scene has last reported. */
+  /** The cut links that were last reported to the page, each as `from>to`. */
   #cut: readonly string[] = [];
   #running: AbortController | undefined;
 
@@ -89,7 +89,7 @@ export class LiveCluster {
     const look = () => {
       if (running.signal.aborted) return;
       for (const node of this.#nodes.values()) node.look();
-      this.#tellLinks();
+      this.#reportLinks();
       this.#emit({ kind: "time", timeMs: this.#nowMs() });
       systemScheduler.after(LOOK_EVERY_MS, look);
     };
@@ -97,7 +97,7 @@ export class LiveCluster {
     if (this.#find !== undefined) void this.#follow(this.#find, running.signal);
   }
 
-  #tellLinks(): void {
+  #reportLinks(): void {
     const nodes = [...this.#nodes.values()].map(({ node }) => node);
     const cut = nodes.flatMap((from) =>
       nodes
@@ -173,7 +173,7 @@ class WatchedNode {
    * picture may be from an earlier visit, and nobody saw when it ceased to be true.
    */
   #seen: ProcessState | undefined;
-  /** Like `#seen`, this is undefined when watching begins. */
+  /** Whether the node was isolated at the last poll. Undefined until the first poll. */
   #wasIsolated: boolean | undefined;
   #answeredMs = Number.NEGATIVE_INFINITY;
   /** The time since which the node owes an answer. */
@@ -218,7 +218,7 @@ class WatchedNode {
    * Reports what the supervisor knows of the process, or that the node has been silent too long.
    */
   look(): void {
-    this.#tellIsolation();
+    this.#reportIsolation();
     const known = this.#known;
     const nowMs = this.#nowMs();
     const before = this.#seen;
@@ -232,7 +232,7 @@ class WatchedNode {
       this.#enter("unreachable", `no answer for ${PATIENCE_MS} ms`);
   }
 
-  #tellIsolation(): void {
+  #reportIsolation(): void {
     const isIsolated = this.node.isIsolated?.() === true;
     const hasChanged = this.#wasIsolated === !isIsolated;
     this.#wasIsolated = isIsolated;

@@ -11,7 +11,9 @@ const COMMITS_BEHIND_MAX = 3;
 /** A leader with this many uncommitted entries has more than were in flight when it was cut off. */
 const STRANDED_ENTRIES_MIN = 2;
 
-/** The messages that a leader may have in flight to one follower. */
+/**
+ * A leader's window for one follower: how many AppendEntries may be in flight, and how many are.
+ */
 interface InflightWindow {
   readonly size: number;
   readonly used: number;
@@ -182,7 +184,9 @@ export class Moment {
     return this.of(node).segments?.filter(({ state }) => state === "sealed") ?? [];
   }
 
-  /** Returns the leader's window for a follower, if the scene has the size of windows. */
+  /**
+   * Returns the leader's window of in-flight messages for a follower, if the scene records windows.
+   */
   windowOf(node: string): InflightWindow | undefined {
     const { maxInflightMessages: size, peers, lastIndex = 0 } = this.of(this.leader ?? "");
     const peer = peers?.find((one) => one.node === node);

@@ -55,7 +55,7 @@ export interface ViewSource {
   close?(): Promise<void>;
 }
 
-/** The queues of running nodes. */
+/** Gives the page access to the queues of a running cluster. */
 export interface QueueSource {
   page(log: string, query: JobsQuery): Promise<QueuePage>;
   act(log: string, action: QueueAction): Promise<void>;

@@ -1,4 +1,5 @@
-// This file reads from a scene what snapshots do. It needs no record that older scenes lack.
+// This file derives the nodes' snapshots and their transfers from a scene, the recorded history of
+// a cluster. It also works with scenes that older releases have recorded.
 import type { EventRecord, SegmentPicture } from "../common/scene.ts";
 import type { NodeView, SceneHistory } from "./history.ts";
 
@@ -9,7 +10,7 @@ export interface Transfer {
   readonly lastIndex: number;
   readonly bytes: number;
   readonly sentMs: number;
-  /** This is infinite while the scene does not have the end yet. */
+  /** The time at which the transfer ends, or Infinity while no end has been recorded. */
   endMs: number;
   arrives: boolean;
 }
@@ -19,7 +20,7 @@ export function replacedIndexOf({ firstIndex = 1 }: NodeView): number {
   return Math.max(0, firstIndex - 1);
 }
 
-/** Whether the snapshot has replaced a segment. Compacted and remote segments outlive that. */
+/** Whether the node's snapshot has replaced a segment. Compacted and remote segments are kept. */
 export function isReplaced({ state, firstIndex }: SegmentPicture, view: NodeView): boolean {
   return state !== "compacted" && state !== "remote" && firstIndex <= replacedIndexOf(view);
 }
@@ -43,7 +44,7 @@ export function transferText({ from, to, lastIndex }: Transfer): string {
 }
 
 /**
- * Returns the snapshots that are under way at `nowMs`. One that arrives counts as under way for at
+ * Returns the snapshot transfers in progress at `nowMs`. A successful transfer is shown for at
  * least `shortestMs`.
  */
 export function transfersAt(
@@ -66,7 +67,7 @@ export function transfersAt(
 
 const GONE: ReadonlySet<NodeView["process"]> = new Set(["down", "halted", "starting"] as const);
 
-/** The page asks in every frame, so the events are read again only when they have changed. */
+/** Caches the transfers until the history changes, because the page needs them for every frame. */
 const CACHE = new WeakMap<SceneHistory, { version: number; transfers: readonly Transfer[] }>();
 
 function transfersOf(history: SceneHistory): readonly Transfer[] {
@@ -85,7 +86,8 @@ function transfersIn(events: readonly EventRecord[]): readonly Transfer[] {
   const transfers: Transfer[] = [];
   for (const { event, node = "", timeMs, facts } of events) {
     if (!ENDS.includes(event)) continue;
-    // The sender's events name the receiver. The others are the receiver's own.
+    // The sender's events name the receiver in `to`. An event without `to` is from the receiver
+    // itself.
     const to = String(facts["to"] ?? node);
     const open = transfers.findLast((transfer) => transfer.to === to);
     const isNew = event === "snapshot.sending";
@@ -93,7 +95,8 @@ function transfersIn(events: readonly EventRecord[]): readonly Transfer[] {
       open.endMs = timeMs;
       open.arrives = ARRIVALS.includes(event);
     }
-    // The sender is done first, but the snapshot takes its place only when it is installed.
+    // The transfer is shown until the receiver has installed the snapshot, after the sender has
+    // finished.
     if (event === "snapshot.installed" && open?.arrives && open.lastIndex === facts["lastIndex"])
       open.endMs = timeMs;
     if (!isNew) continue;

@@ -19,7 +19,10 @@ export interface StoryItem {
   readonly nodes: { readonly node: string; readonly timeMs: number }[];
   /** The words that follow the names of the nodes, or a whole sentence if there are no nodes. */
   readonly text: string;
-  /** `trouble` marks a fault or a loss, `turn` a new leader, and `printed` a student's line. */
+  /**
+   * The item's style: `trouble` for a fault or a loss, `turn` for a new leader, and `printed` for
+   * the output of a student's code.
+   */
   readonly tone: "plain" | "trouble" | "turn" | "printed";
   /** The term that begins, if the item is about a new leader. */
   readonly term?: number | undefined;
@@ -30,7 +33,9 @@ const TOGETHER_MS = 600;
 
 type Facts = Readonly<Record<string, unknown>>;
 
-/** The texts for actions on nodes, and for what the page sees in their messages. */
+/**
+ * The texts for actions on nodes, such as a kill, and for events that are derived from messages.
+ */
 const TEXTS: Readonly<Record<string, (facts: Facts) => string>> = {
   "world.process started": () => "starts",
   "world.process halted": ({ kind, reason }) =>
@@ -154,7 +159,10 @@ const TROUBLE: ReadonlySet<string> = new Set([
   "disk.forgot",
 ]);
 
-/** These events bring their own text. They are never joined, because a student needs each one. */
+/**
+ * The styles of the events from a student's lab run. These events carry their own text, and are
+ * never merged, because the student needs to see each one.
+ */
 const LAB_TONES: Readonly<Record<string, StoryItem["tone"]>> = {
   "lab.step": "plain",
   "lab.fault": "trouble",
@@ -219,7 +227,10 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
   return [...items, ...ofClients].sort((a, b) => a.timeMs - b.timeMs);
 }
 
-/** A node that has installed a snapshot still applies the entries that took older ones. */
+/**
+ * Whether a `snapshot.taken` event is older than a snapshot that the node has already installed.
+ * Such events occur because the node still applies the entries that triggered older snapshots.
+ */
 function isOutdatedSnapshot(history: SceneHistory, record: EventRecord): boolean {
   const { event, node = "", timeMs, facts } = record;
   if (event !== "snapshot.taken") return false;
@@ -365,7 +376,8 @@ function withLeader(moment: Moment, leader: string): string {
   // A new leader learns what is committed only when it commits an entry of its own.
   if (ready === false) return `${leads}, and accepts no appends yet.`;
   if (commitIndex === undefined) return `${leads}.`;
-  // A student's Raft may have no such entry, so an earlier leader can know more.
+  // A student's Raft may lack that first entry of a term, so another node can have a higher commit
+  // index.
   const count = Math.max(...moment.running.map((node) => moment.of(node).commitIndex ?? 0));
   return `${leads}. ${count} ${count === 1 ? "entry is" : "entries are"} committed.`;
 }

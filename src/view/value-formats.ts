@@ -14,7 +14,7 @@ export function visible(text: string): string {
   });
 }
 
-/** Splits a text so that every second part is the wanted one, in upper or lower case. */
+/** Splits a text at each match of `wanted`, ignoring case. The matches are at the odd indexes. */
 export function splitAtMatches(text: string, wanted: string | undefined): string[] {
   if (wanted === undefined) return [text];
   const escaped = wanted.replaceAll(/[$()*+./?[\\\]^{|}]/g, "\\$&");

@@ -51,7 +51,7 @@ export const CLIENT_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "client/producer-session.ts",
-        find: "      if (this.#mayPipelineConditions) this.#buffer.rejectPassed();\n",
+        find: "      if (this.#mayPipelineConditions) this.#buffer.rejectOvertaken();\n",
         replace: "",
       },
     ],

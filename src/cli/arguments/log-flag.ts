@@ -27,12 +27,18 @@ export function chosenLog(args: LogArguments): string | undefined {
   return name && storedName(name);
 }
 
-/** Returns the arguments for the calls that a command about a whole topic makes in partition 0. */
+/**
+ * Returns the arguments with the log name pinned to one partition (`orders` becomes `orders@0`). A
+ * command that covers a whole topic uses them to avoid the warning about other partitions.
+ */
 export function inOnePartition<Arguments extends LogArguments>(args: Arguments): Arguments {
   return { ...args, log: exactName(chosenLog(args) ?? DEFAULT_LOG_NAME) };
 }
 
-/** Works like {@link chosenLog}, but keeps `orders@0`, which means partition 0 alone. */
+/**
+ * Returns the log name as the user wrote it. Unlike {@link chosenLog}, it keeps the `@0` of
+ * `orders@0`, which means partition 0 and not the whole topic.
+ */
 export function givenLog({ log }: LogArguments): string | undefined {
   const name = log ?? (process.env["BALSA_LOG"] || undefined);
   return name === undefined ? name : logNameIn(log === undefined ? "BALSA_LOG" : "--log", name);
@@ -49,7 +55,10 @@ export function logNameIn(source: string, name: string): string {
   }
 }
 
-/** Returns ` --log NAME` for a change of settings, or an empty text for the default log. */
+/**
+ * Returns ` --log TOPIC` for a suggested `balsa config set`, because settings belong to the whole
+ * topic. Returns an empty string for the default log.
+ */
 export function topicOption(args: LogArguments): string {
   const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
   return name === DEFAULT_LOG_NAME ? "" : logSuffix(topicOf(name));

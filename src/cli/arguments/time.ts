@@ -3,10 +3,10 @@ import { InvalidValue, parseDurationMs, quoted } from "../../runtime/config/quan
 import { readFromIn } from "../../wire/read-from.ts";
 import { say } from "../output/terminal.ts";
 
-/** The forms of a time, for help texts and errors. */
+/** Examples of valid times, for help texts and errors. */
 export const TIME_EXAMPLES = '@2026-01-31T12:00:00Z, "an hour ago" or "in 10m"';
 
-/** A date, a time of day or a month has more than one meaning in these forms. */
+/** Ways to write a time that have several meanings, each with advice on what to write instead. */
 const AMBIGUOUS: readonly (readonly [form: RegExp, advice: string])[] = [
   [
     /^(yesterday|today|tomorrow|midnight|noon|last \w+|next \w+)\b/i,
@@ -18,10 +18,10 @@ const AMBIGUOUS: readonly (readonly [form: RegExp, advice: string])[] = [
 ];
 
 /**
- * Reads a time: a date in ISO form, `@` and a Unix time, `now`, `DURATION ago` or `in DURATION`.
- * A whole date needs no `@`. A Unix time does, because a number alone is an offset.
+ * Parses a time: an ISO date, `@` and a Unix time, `now`, `DURATION ago` or `in DURATION`. The `@`
+ * is optional before a full date. A Unix time needs it, because a bare number is an offset.
  * @returns undefined if the text is not a time
- * @throws InvalidValue if it may mean several times
+ * @throws InvalidValue if the text is ambiguous
  */
 export function timeIn(text: string, nowMs: number): number | undefined {
   const words = text.replace(/^@/, "");
@@ -50,7 +50,7 @@ function relativeTimeIn(text: string, nowMs: number): number | undefined {
   return past === undefined ? nowMs + distanceMs : nowMs - distanceMs;
 }
 
-/** Reads a duration as all flags do, and also `an hour` and `2 weeks`. */
+/** Parses a duration such as `10m`, and also accepts `an hour` and `2 weeks`. */
 function durationIn(text: string): number | undefined {
   const counted = text
     .replace(/^an? /, "1 ")
@@ -63,9 +63,9 @@ function durationIn(text: string): number | undefined {
 }
 
 /**
- * Reads a time as {@link timeIn} does, and says on stderr which moment that is. A date alone is in
- * UTC, but a time of day without a zone is local, so the same text differs between machines.
- * @param what the flag or argument that has the text
+ * Parses a time as {@link timeIn} does, and prints the result on stderr. A date alone is in UTC,
+ * but a time of day without a zone is local, so the same text differs between machines.
+ * @param what the name of the flag or argument, for the message
  */
 export function readTime(what: string, text: string): number | undefined {
   const timeMs = timeIn(text, Date.now());
@@ -74,7 +74,7 @@ export function readTime(what: string, text: string): number | undefined {
   return timeMs;
 }
 
-/** Shows the time on this machine's clock too, unless that is in UTC. */
+/** Returns the local time in parentheses, or an empty string if this machine's zone is UTC. */
 function localText(timeMs: number): string {
   const aheadMs = -60_000 * new Date(timeMs).getTimezoneOffset();
   if (aheadMs === 0 || timeMs + aheadMs > MAX_DATE_MS) return "";

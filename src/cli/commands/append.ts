@@ -126,7 +126,10 @@ function parseRunAt(text: string): number {
   return timeMs;
 }
 
-/** Returns the delay of the records. A time in `--header` gets the checks of `--run-at`. */
+/**
+ * Returns the delay that `--delay`, `--run-at` or the header `balsa-run-at` gives the records.
+ * @throws Failure if more than one of them is given, or if the header is not a valid time
+ */
 function delayIn({ delay, runAt, header }: Arguments): DelayOptions {
   const inHeader = header.findLast(([name]) => name === RUN_AT_HEADER)?.[1];
   if ([delay, runAt, inHeader].filter((given) => given !== undefined).length > 1)

@@ -80,7 +80,8 @@ export const create = defineCommand({
       throw invalidValue(path, "exists already", "`balsa certs renew` replaces certificates");
     }
     mkdirSync(dir, { recursive: true, mode: 0o700 });
-    // A new authority would replace ca.crt, and so lock out all who have a certificate.
+    // A new certificate authority would overwrite ca.crt, and so invalidate all issued
+    // certificates.
     const hasAuthority = existsSync(authorityPath(dir)) || existsSync(join(dir, "ca.crt"));
     const authority = hasAuthority ? await readAuthority(dir) : await newAuthority(dir);
     await issue(authority, dir, subjects, days);

@@ -92,8 +92,8 @@ export const run = defineCommand({
     process.on("SIGINT", onInt).on("SIGTERM", onTerm).on("SIGHUP", onTerm);
     const log = (line: string) => say(`${clockTime(Date.now())} ${line}`);
     const options = { scenario, seed, durationMs, signal: interrupted.signal, log };
-    const sparesStdout = writeOut === "json" || writeOut === "ndjson";
-    const command = words && { words, timeoutMs, sparesStdout, signal: interrupted.signal, log };
+    const redirectsStdout = writeOut === "json" || writeOut === "ndjson";
+    const command = words && { words, timeoutMs, redirectsStdout, signal: interrupted.signal, log };
     try {
       log(`${scenario.name}, seed ${seed}: ${scenario.summary}`);
       const result = own
@@ -105,14 +105,17 @@ export const run = defineCommand({
         writeFileSync(join(report.kept, "report.json"), `${json}\n`);
       }
       await printObject(writeOut, report, reportText(report));
-      requireKept(report);
+      requirePassed(report);
     } finally {
       process.off("SIGINT", onInt).off("SIGTERM", onTerm).off("SIGHUP", onTerm);
     }
   },
 });
 
-/** @throws Failure if there is a command that cannot be run, before any node is started */
+/**
+ * Returns the command line of the program to test, and checks it before any node is started.
+ * @throws Failure if the program cannot be run
+ */
 function commandIn(
   [program, ...args]: readonly string[],
   own: boolean,
@@ -258,10 +261,12 @@ function keptDirectory(keep: string | undefined): string {
   return keep;
 }
 
-/** @throws Failure if a promise was broken, the command failed, or a check was not possible */
-function requireKept(report: ChaosReport): void {
+/**
+ * @throws Failure if a guarantee was violated, the tested program failed, or a check could not run
+ */
+function requirePassed(report: ChaosReport): void {
   const [first] = report.violations;
-  // A broken promise comes first, because it may be why the command has failed.
+  // A violated guarantee is reported first, because it may be why the tested program has failed.
   if (first === undefined && report.command?.passed === false) {
     const { how, timedOut } = report.command;
     throw new Failure(

@@ -257,7 +257,7 @@ async function control(
   const wantsLeader = request.nodes.includes("leader");
   if (request.log !== undefined && !wantsLeader)
     say("warning: --log has no effect without `leader`: a node serves all logs");
-  // Scripts that set `BALSA_LOG` rely on `leader` meaning the leader of the default log.
+  // Only `--log` counts here: scripts that set `BALSA_LOG` expect the default log's leader.
   const name = wantsLeader && request.log !== undefined ? chosenLog(request) : undefined;
   const log = name === DEFAULT_LOG_NAME ? undefined : name;
   const answer = await requireAnswer(procfile, { ...request, log }, requester);

@@ -17,7 +17,7 @@ import {
   joinedPosition,
   type ListedGroup,
   onlyTopic,
-  positionsMeant,
+  selectedPositions,
   topicKeyOf,
 } from "../connection/listed-groups.ts";
 import {
@@ -49,7 +49,7 @@ const COLUMNS: readonly Column<ConsumerGroup>[] = [
   { header: "LAST USED", value: ({ usedTimestamp }) => new Date(usedTimestamp).toISOString() },
 ];
 
-/** These columns come last, because scripts count the others from the left. */
+/** These columns come last, so that scripts still find the older columns at the same positions. */
 const ACTIVITY: readonly Column<ConsumerGroup>[] = [
   { header: "MEMBERS", align: "right", value: membersText },
   { header: "LAG AGE", align: "right", value: lagAgeText },
@@ -129,7 +129,7 @@ export const describe = defineCommand({
     const { groups: named, notes } = await askGroups(args, args.group);
     for (const note of notes) say(`balsa: ${note}`);
     const own = args.kafka ? undefined : named.find(({ kafka }) => !kafka);
-    const positions = own ? ([own] as const) : positionsMeant(named, chosenLog(args));
+    const positions = own ? ([own] as const) : selectedPositions(named, chosenLog(args));
     if (positions === undefined) {
       const what = `the log has no ${args.kafka ? "Kafka " : ""}group "${args.group}"`;
       throw invalidValue("group", what, "`balsa group list`");
@@ -235,7 +235,7 @@ interface SeekArguments extends LogArguments {
   readonly topic?: string | undefined;
 }
 
-/** Returns the logs in which a Kafka group is moved. */
+/** Returns the names of the partitions in which `group seek` moves a Kafka group. */
 async function partitionsToSeek(
   client: Client,
   args: SeekArguments,

@@ -61,7 +61,7 @@ export const create = defineCommand({
     const { log, actual } = await withClient(args, async ({ logs }) => {
       const created = await logs.create(args.name, settings, { ifNotExists, partitions });
       if (!changesAge(settings)) return { log: created, actual: undefined };
-      // The log exists now, so the command must not fail for the sake of a note.
+      // The log is created, so a failure to read its settings must not fail the command.
       return { log: created, actual: await created.admin.settings().catch(() => undefined) };
     });
     const text = ifNotExists
@@ -95,7 +95,10 @@ export const extend = defineCommand({
   },
 });
 
-/** A node that does not have a log open knows its term and offsets only if the leader answers. */
+/**
+ * Whether the term and offsets of a log are known. A node that does not have the log open knows
+ * them only if the log's leader has answered.
+ */
 function hasStatus({ notOpen, term }: LogInfo): boolean {
   return notOpen !== true || term > 0;
 }
@@ -152,7 +155,7 @@ const NOTE: Column<Row> = {
       .join("; "),
 };
 
-/** The last two columns are shown only if a row needs them. */
+/** Returns the columns of the table. PARTITIONS and NOTE appear only if some row needs them. */
 function columnsFor(rows: readonly Row[]): readonly Column<Row>[] {
   return [
     ...COLUMNS,

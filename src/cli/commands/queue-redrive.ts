@@ -59,7 +59,10 @@ export const redrive = defineCommand({
   },
 });
 
-/** Says what else the new records do in the queue's source. */
+/**
+ * Returns warnings about appending the dead letters to the log of jobs again: other readers get
+ * them too, and in a compacted log they replace newer records.
+ */
 async function sideEffects(
   client: Client,
   log: Log,

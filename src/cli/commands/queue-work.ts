@@ -220,10 +220,10 @@ export const work = defineCommand({
 });
 
 /**
- * The worker ends a slow command itself, and reports the failure only when its processes are gone.
- * The leader's own limit is longer by this much, so that no other worker gets the job before that.
+ * The leader's timeout for a job is this much longer than the worker's. The worker thus has time to
+ * end a slow command's processes before the leader assigns the job to another worker.
  */
-const LEADER_WAITS_MS = 30_000;
+const LEADER_TIMEOUT_MARGIN_MS = 30_000;
 
 /** Works until the worker is stopped. Returns the queue if `--until-empty` has stopped it. */
 async function workOn(
@@ -239,11 +239,11 @@ async function workOn(
     failure ??= error;
     stop.abort();
   };
-  const leaderLimitMs = Math.min(args.jobTimeout + LEADER_WAITS_MS, MAX_JOB_TIMEOUT_MS);
+  const leaderLimitMs = Math.min(args.jobTimeout + LEADER_TIMEOUT_MARGIN_MS, MAX_JOB_TIMEOUT_MS);
   await using processes = new JobProcesses({
     command,
     keepsStdout: source !== undefined,
-    timeoutMs: leaderLimitMs - LEADER_WAITS_MS,
+    timeoutMs: leaderLimitMs - LEADER_TIMEOUT_MARGIN_MS,
     isOrdered: order === "key",
     cannotStart: fail,
   });
@@ -254,7 +254,7 @@ async function workOn(
       const stdout = await processes.run(jobInputOf(job, input), laneOf(job, args), job.signal);
       return await resultsIn(stdout, args);
     } catch (thrown) {
-      throw thrown instanceof CommandFailure ? meaningOf(thrown, job, args) : thrown;
+      throw thrown instanceof CommandFailure ? errorForExitCode(thrown, job, args) : thrown;
     }
   };
   const retryMs =
@@ -291,14 +291,20 @@ async function workOn(
   return await emptied;
 }
 
-/** Returns the same name for all jobs whose commands must not overlap. */
+/**
+ * Returns the name of a job's lane. The commands of one lane run one after the other. In a queue
+ * with order by key, each key is a lane; otherwise each job is.
+ */
 function laneOf({ key, offset }: Job, { order }: Arguments): string {
   if (order === undefined || key === null) return `offset ${offset}`;
   return `key ${Buffer.from(key).toString("latin1")}`;
 }
 
-/** Returns the error that has the meaning which the flags give to the command's exit code. */
-function meaningOf(failure: CommandFailure, { offset }: Job, args: Arguments): Error {
+/**
+ * Turns a failed command into a GiveUp or a RetryLater, if `--give-up-exit` or `--retry-later-exit`
+ * lists its exit code. Any other failure is returned unchanged.
+ */
+function errorForExitCode(failure: CommandFailure, { offset }: Job, args: Arguments): Error {
   const { exitCode, message } = failure;
   if (exitCode === null) return failure;
   if (args.giveUpExit?.includes(exitCode)) return new GiveUp(message);

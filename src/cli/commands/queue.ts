@@ -137,7 +137,7 @@ export const retry = defineCommand({
   },
 });
 
-/** Returns undefined to a caller who may retry jobs, but not see them. */
+/** Describes a queue. Returns undefined if the caller lacks the right to inspect it. */
 async function infoOf(admin: Admin, name: string): Promise<QueueInfo | undefined> {
   try {
     return await admin.describeQueue(name, { maxJobs: 1 });

@@ -162,7 +162,10 @@ export function statusText(nodes: Nodes, log?: string): string {
   return `${wrapped(parts)}${table}${namingLog(snapshotNote(leaderOf(nodes)), log)}`;
 }
 
-/** Returns lines that explain the column SNAPSHOT, if the leader would send another snapshot. */
+/**
+ * Returns a footnote for the column SNAPSHOT, if the leader still keeps entries that its newest
+ * snapshot covers. A follower that is far behind then does not get that snapshot.
+ */
 function snapshotNote(leader: WireNodeStatus | undefined): string {
   if (leader === undefined) return "";
   const { nodeId, segments, snapshotIndex } = leader;
@@ -227,8 +230,8 @@ function segmentsText(segments: WireNodeStatus["segments"]): string {
 }
 
 /**
- * Returns the note on a node: why it does not serve or follow, what is corrupt, its problems and
- * its transfers.
+ * Returns the NOTE cell of a node: why it does not serve or follow the leader, what is corrupt, its
+ * other problems, and its snapshot transfers.
  */
 function noteOn(node: WireNodeStatus, leader: WireNodeStatus | undefined): string {
   const { corruption, waiting, error, problems = [], transfers } = node;

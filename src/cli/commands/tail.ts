@@ -131,7 +131,7 @@ function checkGroup({ exitAtEnd, fromNode, group, until }: Arguments): void {
   throw invalidValue("--group", "a group has no end and no node of its own", "use -n, or no group");
 }
 
-/** @throws Failure if --last lacks its key, or another flag also says where to begin */
+/** @throws Failure if `--last` is given without `--key`, or together with `-o` or `--group` */
 function checkLast({ group, key, last, offset }: Arguments): void {
   if (last === undefined) return;
   if (key === undefined)
@@ -151,7 +151,7 @@ function suggestLast(from: ReadFrom): void {
   say(`-o -${from.last} counts the records of all keys; --last ${from.last} counts this key's`);
 }
 
-/** Explains why a tail with `-u` may print fewer records than there are before that place. */
+/** Prints a hint if a tail with `-u` (until) is likely to show fewer records than expected. */
 function explainRange(from: ReadFrom, until: ReadUntil, isDefaultStart: boolean): void {
   if (isDefaultStart)
     return say("without -o, only the last 10 records count; -o start prints all before -u");
@@ -247,7 +247,7 @@ async function presentEnd(
   consistency: TailOptions["consistency"],
 ): Promise<number | "end"> {
   if (to === undefined) return "end";
-  // This tail has no records. It only looks up where it would begin.
+  // This tail yields no record. It is opened only to resolve the end or the time to an offset.
   const empty = log.tail({ from: typeof to === "number" ? "end" : to, to: 0, consistency });
   await empty[Symbol.asyncIterator]().next();
   return Math.min(empty.position ?? 0, typeof to === "number" ? to : Number.POSITIVE_INFINITY);

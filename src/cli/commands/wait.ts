@@ -124,7 +124,7 @@ async function look(
     const unmet = whyUnmet(condition, nodes);
     if (leader === undefined || unmet !== undefined) return unmet ?? NO_LEADER;
     const named =
-      typeof condition === "string" ? await whyNotInOthers(condition, nodes, args) : undefined;
+      typeof condition === "string" ? await whyUnmetInOtherLogs(condition, nodes, args) : undefined;
     if (named !== undefined) return named;
     const { connect } = await import("../../client/index.ts");
     const retry = { maxElapsedMs: timeoutMs };
@@ -174,7 +174,7 @@ function whyNot(
     : noteOn(found) || "no progress is known";
 }
 
-/** Returns why the nodes of one log lack the leader or the health that the condition needs. */
+/** Returns why the condition does not hold on the nodes of one log, or undefined if it holds. */
 function whyUnmet(condition: Condition, nodes: readonly WireNodeStatus[]): string | undefined {
   const leader = leaderOf(nodes);
   if (leader === undefined) return whyStopped(nodes) ?? NO_LEADER;
@@ -188,10 +188,11 @@ function whyStopped(nodes: readonly WireNodeStatus[]): string | undefined {
 }
 
 /**
- * Returns why the condition does not hold in another log that the command means: a further
- * partition, or for `healthy` without a log any named one. A starting node opens these later.
+ * Returns why the condition does not hold in the other logs that the command covers. These are the
+ * other partitions of a topic, or all named logs for `healthy` without `--log`. They need a check
+ * of their own, because a starting node opens them later.
  */
-async function whyNotInOthers(
+async function whyUnmetInOtherLogs(
   condition: "leader" | "healthy",
   ofFirst: readonly WireNodeStatus[],
   args: LogCommandArguments,

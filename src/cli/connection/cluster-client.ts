@@ -44,7 +44,7 @@ export type ClusterArguments = ArgumentsOf<typeof clusterFlags>;
 /** The time that a failed command spends on finding the cause of its failure. */
 const DIAGNOSIS_TIMEOUT_MS = 2_000;
 
-/** Returns the warnings of the client library, which from now on are printed like all others. */
+/** Makes the client library print its warnings as the command does, and returns its reporter. */
 export async function clientWarnings(): Promise<Mistakes> {
   const { processMistakes, redirectWarnings } = await import("../../client/client-warnings.ts");
   redirectWarnings((text) => say(`warning: ${text}`));

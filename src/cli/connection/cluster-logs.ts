@@ -49,13 +49,16 @@ export function withLog<T>(
   return withClient(args, useLog, () => log?.id);
 }
 
-/** Lists all partitions of a named log's topic. It asks nothing about the default log. */
+/**
+ * Lists all partitions of the topic to which a log belongs. The list is empty for the default log.
+ */
 export async function partitionsIn({ logs }: Client, name: string): Promise<readonly LogInfo[]> {
   return name === DEFAULT_LOG_NAME ? [] : logsOfTopic(await logs.list(), name);
 }
 
 /**
- * Returns the id of the log that the command line names, and warns if it has further partitions.
+ * Returns the id of the log that the command line names. Warns if the name is that of a topic with
+ * several partitions, because the id is only that of partition 0.
  * @throws LogError LOG_NOT_FOUND
  */
 export async function logIdOf(args: LogCommandArguments): Promise<LogId> {

@@ -1,5 +1,5 @@
-// This file finds the groups that `balsa group` means. Kafka's groups have names of their own, and
-// the default log keeps their positions, one for each partition.
+// This file finds the consumer groups for `balsa group`. Kafka groups have a separate namespace,
+// and their positions, one for each partition, are stored in the default log.
 import type { Client, ConsumerGroup, Log } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { namingLog } from "../../common/log-hints.ts";
@@ -26,14 +26,19 @@ const PATIENCE_MS = 2000;
 
 export type ListedGroup = ConsumerGroup & { readonly kafka?: true };
 
-/** The groups that a command line means, and sentences about what their rows leave out. */
-interface GroupsMeant {
+/**
+ * The groups that a command line selects, and notes for the user about what the list leaves out.
+ */
+interface SelectedGroups {
   readonly groups: readonly ListedGroup[];
   readonly notes: readonly string[];
 }
 
-/** @param only the name of the only group to return */
-export function askGroups(args: LogCommandArguments, only?: string): Promise<GroupsMeant> {
+/**
+ * Lists the consumer groups of the log that the command line names.
+ * @param only if given, only the groups with this name are returned
+ */
+export function askGroups(args: LogCommandArguments, only?: string): Promise<SelectedGroups> {
   const given = givenLog(args) ?? DEFAULT_LOG_NAME;
   const isMeant = ({ name }: { readonly name?: string | undefined }) =>
     only === undefined || name === only;
@@ -59,7 +64,7 @@ export function askGroups(args: LogCommandArguments, only?: string): Promise<Gro
   });
 }
 
-/** Names the partitions in which a Kafka group has no position, although it reads their topic. */
+/** Returns a note for each Kafka group that has a position in only some partitions of its topic. */
 function missingPositions(
   groups: readonly ListedGroup[],
   logs: readonly { readonly name: string }[],
@@ -90,12 +95,12 @@ async function listGroups(
   return [...groups, ...ofKafka.map((group) => ({ ...group, kafka: true }) as const)];
 }
 
-/** Whether the position is in this log, or in a further partition of it. */
+/** Whether a group's position is in `log`, which names either one partition or a whole topic. */
 function reads({ source }: ConsumerGroup, log: string): boolean {
   return exactName(source ?? "") === log || topicOf(source ?? "") === log;
 }
 
-/** Returns the same key for the positions of one Kafka group in one topic. */
+/** Returns a key for grouping rows, which the positions of one Kafka group in one topic share. */
 export function topicKeyOf(group: ListedGroup): unknown {
   const { kafka, name, source } = group;
   return kafka && name !== undefined && source ? `${topicOf(source)} ${name}` : group;
@@ -141,10 +146,10 @@ export async function isKafkaGroup(client: Client, group: string): Promise<boole
 }
 
 /**
- * Returns a Kafka group's positions in the log that the command names, or else in its only topic.
- * @throws Failure if it reads several topics, and the command names no log
+ * Returns a Kafka group's positions in `log`, or in the group's only topic if `log` is undefined.
+ * @throws Failure if the group reads several topics, and `log` is undefined
  */
-export function positionsMeant(
+export function selectedPositions(
   named: readonly ListedGroup[],
   log: string | undefined,
 ): Some<ListedGroup> | undefined {
@@ -160,7 +165,7 @@ export function positionsMeant(
 
 /** @throws Failure unless the Kafka group has a position in exactly one topic */
 export async function onlyTopic(client: Client, group: string): Promise<string> {
-  const log = positionsMeant(await positionsOf(client, group), undefined)?.[0].source;
+  const log = selectedPositions(await positionsOf(client, group), undefined)?.[0].source;
   if (log) return topicOf(log);
   throw invalidValue("group", "the Kafka group has no position yet", "name its topic with --log");
 }

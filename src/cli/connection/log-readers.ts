@@ -11,13 +11,13 @@ const PATIENCE_MS = 2000;
 const LOGS_AT_ONCE = 16;
 const LOGS_SHOWN = 5;
 
-/** A group, a Kafka group or a queue. */
+/** A consumer of a log: a group, a Kafka group or a queue. */
 export interface Reader {
   readonly kind: string;
   readonly name: string;
-  /** The log that stores its state. */
+  /** The log that stores the reader's position. */
   readonly log: { readonly id: LogId; readonly name: string };
-  /** The log that it reads, unless that is hidden. */
+  /** The log whose records the reader consumes. Undefined if the caller has no right to see it. */
   readonly sourceId: LogId | undefined;
 }
 
@@ -38,7 +38,10 @@ export async function askReaders(
   return [...new Set(outside.map(readerText))];
 }
 
-/** Explains an empty list, whose reader may have forgotten `--log`. */
+/**
+ * Tells the user which other logs have groups or queues. It is called after an empty list, because
+ * the user may have forgotten `--log`.
+ */
 export async function mentionOtherLogs(
   kind: "group" | "queue",
   own: string | undefined,
@@ -60,8 +63,8 @@ export async function mentionOtherLogs(
 }
 
 /**
- * Returns the readers of all logs, as far as one node knows them. The answer serves only for hints
- * and warnings, so it leaves out whatever cannot be asked.
+ * Returns the groups and queues of all logs, as far as one node knows them. The result is used only
+ * for hints and warnings, so a log whose request fails is left out.
  */
 export async function askAllReaders({
   connection,

@@ -35,13 +35,16 @@ export async function requireReachable(endpoints: readonly string[]): Promise<vo
   }
 }
 
-/** Loading gRPC takes time, so it is loaded only if the environment may name a proxy. */
+/**
+ * Returns the proxy for an endpoint, if any. The gRPC module that knows this is slow to load, so it
+ * is loaded only if a `*_proxy` variable is set.
+ */
 async function proxyOf(endpoint: string): Promise<string | undefined> {
   if (!Object.keys(process.env).some((name) => name.endsWith("_proxy"))) return undefined;
   return (await import("../../wire/grpc/calls.ts")).proxyOf(endpoint);
 }
 
-/** Returns a lookup that `signal` withdraws, so that it does not delay the end of the command. */
+/** Returns a DNS lookup that `signal` cancels, so that a slow one does not delay the exit. */
 function lookupUntil(signal: AbortSignal): LookupFunction {
   return (host, _options, done) =>
     void lookUp(host, signal).then(

@@ -25,7 +25,7 @@ export async function stateIn(path: string, journals: Journals): Promise<LogStat
   }
 }
 
-/** Whether a data directory is that of the only member of its cluster. */
+/** Whether the data directory belongs to a cluster with a single member. */
 export async function isOnlyMember(path: string, journals: Journals): Promise<boolean> {
   const { cluster } = (await storedIdentity(nodeFileSystem, path)) ?? {};
   if (cluster === undefined) return false;
@@ -35,7 +35,8 @@ export async function isOnlyMember(path: string, journals: Journals): Promise<bo
   });
   const { membership } = state?.configuration ?? {};
   if (membership !== undefined) return membersOf(membership).size === 1;
-  // Corruption may hide that the cluster has grown, but the node then knows of other disks.
+  // The current membership is unreadable, so the initial one decides. If the cluster has grown
+  // since, the node has recorded the disks of other members.
   const names = (await nodeFileSystem.list(path)) ?? [];
   const disks = winnerOf(await lookAtPair(nodeFileSystem, path, KNOWN_DISKS_FORMAT, names));
   return cluster.voters.length === 1 && (disks?.value.marks.size ?? 0) === 0;

@@ -62,7 +62,8 @@ function fixOf(page: MetricsPage): string {
 
 /** Returns the sizes of the logs, the largest first. */
 function sizesIn(page: MetricsPage): readonly MetricSample[] {
-  // An older node reports only the size with its remote segments, and before compression.
+  // An older node lacks the first metric. The second includes remote segments and ignores
+  // compression.
   const sizes = page.get("balsa_log_disk_bytes") ?? page.get("balsa_log_size_bytes") ?? [];
   return sizes.toSorted((one, other) => other.value - one.value);
 }

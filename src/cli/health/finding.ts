@@ -13,7 +13,9 @@ export interface Finding {
   readonly fix: string;
   /** Findings of several logs with the same cause are shown as one. Default: `what`. */
   readonly cause?: string;
-  /** The state may be intended, so it does not change the exit code of `balsa check`. */
+  /**
+   * Marks a state that may be intended. The finding does not change the exit code of `balsa check`.
+   */
   readonly advisory?: true;
 }
 
@@ -33,7 +35,7 @@ export function unknown(what: string): Finding {
   return { level: "unknown", what, fix: "" };
 }
 
-/** Whether the finding makes the cluster unhealthy for a script. */
+/** Whether the finding makes `balsa check` exit with the code for an unhealthy cluster. */
 export function isFault({ advisory, level }: Finding): boolean {
   return level !== "ok" && advisory !== true;
 }

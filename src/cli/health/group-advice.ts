@@ -1,10 +1,10 @@
-// This file says what to do about a group, for `balsa check` and `balsa group`.
+// This file words the advice about consumer groups that `balsa check` and `balsa group` print.
 import { nameInCommand, namingLog } from "../../common/log-hints.ts";
 
 export interface AdvisedGroup {
-  /** Undefined if the name is encrypted. */
+  /** The name of the group, or undefined if the name is encrypted. */
   readonly name: string | undefined;
-  /** The log by which `balsa group` finds the group. For a Kafka group, this is the partition. */
+  /** The `--log` with which `balsa group` finds the group. For a Kafka group, it is a partition. */
   readonly log: string | undefined;
   readonly isOfKafka: boolean;
 }

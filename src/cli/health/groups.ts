@@ -17,10 +17,10 @@ import {
 import type { MetricsPage } from "./metrics-page.ts";
 import type { Observed } from "./observed.ts";
 
-/** A sample about a group. */
+/** A sample of a metric, with the consumer group that its labels name. */
 export interface GroupSample extends MetricSample {
   readonly group: AdvisedGroup & { readonly log: string };
-  /** The metrics that the sample is from. */
+  /** All metrics of the node that has reported the sample. */
   readonly page: MetricsPage;
 }
 
@@ -28,11 +28,11 @@ export interface GroupSample extends MetricSample {
 const FINDINGS: Readonly<Record<string, (sample: GroupSample) => Finding>> = {
   balsa_group_stopped(sample) {
     const { group } = sample;
-    const stopped = `log ${group.log}: ${who(group)} is stopped, because`;
+    const stopped = `log ${group.log}: ${groupText(group)} is stopped, because`;
     const seek = `${listAdvice(group)}; ${stoppedAdvice(group)}`;
     if (group.isOfKafka) return warning(`${stopped} the log has lost records`, seek);
-    // A group has a lag as long as its source is open.
-    if (sibling(sample, "balsa_group_lag") !== undefined)
+    // A group reports a lag only while the log that it reads is open.
+    if (groupMetric(sample, "balsa_group_lag") !== undefined)
       return warning(`${stopped} its source has lost records`, seek);
     return warning(
       `${stopped} its source was deleted, or is not open`,
@@ -43,26 +43,27 @@ const FINDINGS: Readonly<Record<string, (sample: GroupSample) => Finding>> = {
   balsa_group_lost_records: ({ group, value }) =>
     critical(
       `log ${group.log}: retention or a trim has deleted ${counted(value, "record")} before ` +
-        `${who(group)} read them`,
+        `${groupText(group)} read them`,
       `${listAdvice(group)}; ${lostAdvice(group)}; then keep records for longer`,
     ),
 
   balsa_group_unattended(sample) {
     const { group } = sample;
-    const records = counted(sibling(sample, "balsa_group_lag") ?? 0, "record");
-    const seconds = sibling(sample, "balsa_group_lag_seconds");
+    const records = counted(groupMetric(sample, "balsa_group_lag") ?? 0, "record");
+    const seconds = groupMetric(sample, "balsa_group_lag_seconds");
     const age = seconds === undefined ? "" : `; the oldest is ${elapsedText(seconds * 1000)} old`;
     const found = warning(
-      `log ${group.log}: ${who(group)} has no member for ${records}${age}`,
+      `log ${group.log}: ${groupText(group)} has no member for ${records}${age}`,
       `${unattendedAdvice(group)}; ${listAdvice(group)}`,
     );
-    // A consumer that runs on a schedule looks the same between its runs.
+    // The warning is only advisory, because a scheduled consumer also has no member between its
+    // runs.
     return { ...found, advisory: true };
   },
 };
 
-/** The metrics of an encrypted log do not show the names of its groups. */
-function who({ isOfKafka, name }: AdvisedGroup): string {
+/** Names a group in a sentence. The metrics of an encrypted log do not show the group's name. */
+function groupText({ isOfKafka, name }: AdvisedGroup): string {
   const kind = isOfKafka ? "Kafka group" : "group";
   return name === undefined ? `a ${kind}` : `the ${kind} ${printable(name)}`;
 }
@@ -71,16 +72,19 @@ function listAdvice(group: GroupSample["group"]): string {
   return `\`balsa group list${logSuffix(listedIn(group))}\` shows all such groups`;
 }
 
-/** A Kafka group has a position in each partition, and one line is enough for all of them. */
+/**
+ * Returns the log under which a group is reported. For a Kafka group it is the topic, so that the
+ * group gets one finding and not one for each partition.
+ */
 function listedIn({ isOfKafka, log }: GroupSample["group"]): string {
   return isOfKafka ? topicOf(log) : log;
 }
 
-/** A metric can have thousands of samples, so each list of them is indexed once. */
+/** Caches the values of each metric by group, because a metric can have thousands of samples. */
 const VALUES = new WeakMap<object, ReadonlyMap<string, number>>();
 
-/** Returns another metric of the same group. */
-function sibling({ labels, page }: GroupSample, metric: string): number | undefined {
+/** Returns the value of another metric for the same group as the sample. */
+function groupMetric({ labels, page }: GroupSample, metric: string): number | undefined {
   const keyOf = ({ id, log }: GroupSample["labels"]): string => `${id} ${log}`;
   const samples = page.get(metric) ?? [];
   const values =
@@ -89,16 +93,16 @@ function sibling({ labels, page }: GroupSample, metric: string): number | undefi
   return values.get(keyOf(labels));
 }
 
-/** Reports the groups that are stopped, have lost records, or have no member for their lag. */
+/** Reports groups that are stopped, have lost records, or have unread records but no member. */
 export const checkGroups: Check = (cluster) => [
   ...Object.entries(FINDINGS).flatMap(([metric, finding]) =>
     worstByLog(cluster, metric).map(finding),
   ),
-  ...worstByLog(cluster, "balsa_kafka_positions_used_ratio").flatMap(findingsOnRoom),
+  ...worstByLog(cluster, "balsa_kafka_positions_used_ratio").flatMap(positionSpaceFindings),
 ];
 
-/** Reports that the positions of Kafka's groups have taken nine tenths of their room. */
-function findingsOnRoom({ value }: MetricSample): readonly Finding[] {
+/** Reports that the space for the positions of Kafka groups is at least 90% used. */
+function positionSpaceFindings({ value }: MetricSample): readonly Finding[] {
   if (value < 0.9) return [];
   const advice =
     "find unused groups with `balsa group list --log default`; " +

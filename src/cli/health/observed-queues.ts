@@ -12,7 +12,9 @@ const NEED_DETAILS = [
   "balsa_queue_expiring_jobs",
   "balsa_queue_failing_workers",
 ];
-/** The oldest jobs are enough to say what fills a window. */
+/**
+ * The number of a queue's oldest open jobs that `check` fetches to explain why the queue is full.
+ */
 const SAMPLED_JOBS = 1024;
 
 /** The part of what `check` has observed from which the queues of a log are known. */
@@ -31,7 +33,10 @@ export interface QueueMetrics {
 }
 
 export interface QueueFacts {
-  /** The queues whose findings need more than metrics, by id, or the errors of the requests. */
+  /**
+   * By queue id, the details of each queue whose metrics show a problem, or the error of the
+   * request.
+   */
   readonly details: ReadonlyMap<number, QueueDetails | LogError | undefined>;
   /** True if the log has neither retention nor compaction. */
   readonly keepsAll: boolean;

@@ -38,7 +38,7 @@ type Asking = Pick<ClusterArguments, "connection" | "endpoints" | "timeout">;
 /** So many logs are asked at the same time. */
 const LOGS_AT_ONCE = 10;
 
-/** A segment for which retention waits is among so many of the oldest ones. */
+/** The number of oldest segments that are searched for the one at which retention is held up. */
 const OLDEST_SEGMENTS = 100;
 
 /**
@@ -104,7 +104,7 @@ async function observeLogs(nodes: Observed["nodes"], args: Asking): Promise<Obse
     const log = { name, nodes: withLogNames(ofLog, logs), metrics };
     try {
       const ofLeader = await askLeader(ofLog, id, args);
-      const held = await withHolder(log.nodes, id, args);
+      const held = await withBlockingConsumer(log.nodes, id, args);
       return [{ ...log, nodes: held, ...ofLeader, queueFacts: await askQueueFacts(log, id, args) }];
     } catch (thrown) {
       const unconfirmed = LogError.from(thrown);
@@ -115,13 +115,13 @@ async function observeLogs(nodes: Observed["nodes"], args: Asking): Promise<Obse
   for (let at = 0; at < logs.length; at += LOGS_AT_ONCE)
     named.push(...(await Promise.all(logs.slice(at, at + LOGS_AT_ONCE).map(observeLog))).flat());
   const queueFacts = await askQueueFacts({ nodes, metrics }, undefined, args);
-  const held = await withHolder(withLogNames(nodes, logs), undefined, args);
+  const held = await withBlockingConsumer(withLogNames(nodes, logs), undefined, args);
   return { nodes: held, ...ofDefault, metrics, queueFacts, named, unseen };
 }
 
 /**
- * A problem gives only the id of another log, because not every caller has a right to its name.
- * This adds the names that this caller may see.
+ * Adds log names to the nodes' problem reports. A node reports only the id of another log, because
+ * not every caller may see its name.
  */
 function withLogNames(nodes: Observed["nodes"], logs: readonly LogOnNodes[]): Observed["nodes"] {
   const named = (what: string): string =>
@@ -135,10 +135,11 @@ function withLogNames(nodes: Observed["nodes"], logs: readonly LogOnNodes[]): Ob
 }
 
 /**
- * A problem does not name the consumer for which retention waits, because not every caller has a
- * right to that name. The leader's list of segments has the name if this caller may see it.
+ * Adds to the leader's `retentionHeld` problem the consumer that retention waits for. The problem
+ * omits that name, because not every caller may see it. The leader's list of segments has it for
+ * those who may.
  */
-async function withHolder(
+async function withBlockingConsumer(
   nodes: Observed["nodes"],
   logId: LogId | undefined,
   { connection, timeout: timeoutMs }: Asking,

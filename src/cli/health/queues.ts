@@ -9,12 +9,12 @@ import {
   BUDGET_ADVICE,
   FAILING_ADVICE,
   failingText,
-  fillersText,
+  windowContentsText,
   OVER_BUDGET,
   parkedAdvice,
   pausedAdvice,
   stopText,
-  widerAdvice,
+  largerWindowAdvice,
 } from "../queues/queue-text.ts";
 import { type Check, critical, type Finding, warning } from "./finding.ts";
 import { valueIn } from "./metrics-page.ts";
@@ -47,11 +47,11 @@ export function valueOfQueue(
 /** What is known about one queue. */
 interface Facts {
   readonly name: string | undefined;
-  /** How a sentence calls the queue. */
+  /** The words that name the queue in a finding, such as `the queue send`. */
   readonly who: string;
   readonly valueOf: (metric: string, state?: string) => number | undefined;
   readonly details: QueueDetails | undefined;
-  /** Why the details are missing. */
+  /** The error of the request for `details`, if that has failed. */
   readonly error: LogError | undefined;
 }
 
@@ -97,7 +97,7 @@ function parkedJobs({ name, valueOf, who }: Facts): Finding | undefined {
 
 function fullWindow({ details, error, name, valueOf, who }: Facts): Finding | undefined {
   if (valueOf("balsa_queue_blocked") !== 1) return undefined;
-  const fillers = fillersText(details?.jobs ?? [], details?.moreJobsFrom === undefined);
+  const fillers = windowContentsText(details?.jobs ?? [], details?.moreJobsFrom === undefined);
   const cause = error === undefined ? fillers : `which is not known: ${error.message}`;
   const what = `${who} has a full window, so later jobs wait although workers are idle`;
   const steps = [
@@ -107,15 +107,19 @@ function fullWindow({ details, error, name, valueOf, who }: Facts): Finding | un
   return warning(cause === "" ? what : `${what}: ${cause}`, steps.join("; "));
 }
 
-/** `retry --delayed` is never advised, because it would also run jobs that are meant for later. */
+/**
+ * Returns the advice for a queue that has reached its limit of open jobs. It never suggests
+ * `retry --delayed`, which would also run the jobs that are scheduled for later.
+ */
 function windowAdvice(name: string | undefined, details: QueueDetails): readonly string[] {
   const { delayed, jobs, parked, window } = details;
   const queue = nameInCommand(name);
-  // A leader of an earlier release can neither change a window nor end a delay.
+  // A leader of an earlier release omits `delayed`. It cannot resize a queue or run delayed jobs
+  // early.
   const isOld = delayed === undefined;
   const wider = isOld
     ? "the window can grow once the cluster is upgraded"
-    : widerAdvice(name, window);
+    : largerWindowAdvice(name, window);
   const steps = [wider ?? "the window cannot grow, so spread the jobs over several logs"];
   if (parked > 0) steps.push(`\`balsa queue retry ${queue} --parked\` runs the parked jobs again`);
   if (!isOld && jobs.some(({ attempt, dueTimestamp }) => attempt > 0 && dueTimestamp !== undefined))
@@ -157,7 +161,9 @@ function expiringJobs({ details, valueOf, who }: Facts): Finding | undefined {
   );
 }
 
-/** A pause is intended, so it fails no script. It is a warning because it is easily forgotten. */
+/**
+ * Warns of a paused queue, which is easily forgotten. The warning does not change the exit code.
+ */
 function pause(facts: Facts): Finding | undefined {
   const { name, valueOf, who } = facts;
   if (valueOf("balsa_queue_paused") !== 1) return undefined;

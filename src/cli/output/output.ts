@@ -11,7 +11,10 @@ export type OutputFormat = (typeof OUTPUT_FORMATS)[number];
 export interface Column<Row> {
   readonly header: string;
   readonly align?: "right";
-  /** A cell that takes more than a third of the terminal ends its line, and widens no other row. */
+  /**
+   * If true, a cell wider than a third of the terminal does not widen the column. The rest of its
+   * row continues on the next line.
+   */
   readonly mayBeLong?: boolean;
   readonly value: (row: Row) => string | number;
 }
@@ -31,7 +34,10 @@ export async function printRows<Row>(
   return write(rows.map((row) => `${cellsOf(row, columns).join("\t")}\n`).join(""));
 }
 
-/** Prints items with the same key as one row of a table. The formats for scripts have each item. */
+/**
+ * Prints items with the same key as one row of a table. The other formats print each item
+ * separately.
+ */
 export function printJoined<Item>(
   format: OutputFormat,
   items: readonly Item[],
@@ -149,9 +155,9 @@ export async function printObject(
 }
 
 /**
- * Prints the result of a change. For a topic, the text has the name of each partition before its
- * lines.
- * @param textOf also gets the name of the partition, if there are several
+ * Prints the result of a change. If the change has covered several partitions, the text has the
+ * result of each partition after its name.
+ * @param textOf formats one result, and gets the name of the partition if there are several
  */
 export function printOfTopic<Result extends object>(
   format: OutputFormat,

@@ -1,4 +1,5 @@
-// A snapshot *covers* the entries that a node may delete, and *replaces* those that it has deleted.
+// This file describes snapshots to the user. A snapshot *covers* the entries that a node may
+// delete, and *replaces* those that the node has actually deleted.
 import type { SnapshotCleanup, TriggeredSnapshot } from "../../client/admin.ts";
 import { sizeText } from "../../common/event-text.ts";
 import { counted } from "./numbers.ts";
@@ -40,8 +41,8 @@ function cleanupLines(cleanup: SnapshotCleanup): readonly string[] {
 }
 
 /**
- * Returns the last entry that a node's snapshot replaces. It is below `snapshotIndex` while the log
- * keeps segments that the newest snapshot covers.
+ * Returns the index up to which a node has deleted its entries in favour of a snapshot. It is below
+ * `snapshotIndex` while the log keeps segments that the newest snapshot covers.
  */
 export function replacedUpTo(
   snapshotIndex: number,

@@ -42,10 +42,10 @@ const SEARCH_STEP_MS = 500;
 /** The processes of a cluster on this machine, and what can be done to them. */
 export interface LocalProcesses {
   readonly verbs: readonly string[];
-  /** Only `reconnect` may lack a node, and then means all nodes. */
+  /** Performs an action on a node. Only `reconnect` may omit the node, and then applies to all. */
   run(verb: string, nodeId: string | undefined): Promise<void>;
   dataDirectoryOf(nodeId: string): string | undefined;
-  /** The identity with which the page acts. If undefined, it is that of the command. */
+  /** The credentials for the web page's requests. By default, those of the command are used. */
   readonly client?: IdentityArguments | undefined;
 }
 
@@ -230,7 +230,7 @@ export class LiveSource implements ViewSource {
   }
 }
 
-/** Connects a client that has the identity with which the page acts. */
+/** Connects a client with the credentials for the web page's requests. */
 export async function connectPage(
   connection: ClusterConnection,
   nodes: readonly LiveNode[],

@@ -16,7 +16,7 @@ import { requestErrorOf } from "./request-error.ts";
 const JOBS_PER_PAGE = 50;
 const LIMIT = { timeoutMs: 5000 } as const;
 
-/** Shows and changes the queues of all logs for the page, with the rights of one client. */
+/** Lists and changes the queues of all logs for the web page, through one shared client. */
 export class LiveQueues implements QueueSource {
   readonly #connect: () => Promise<Client>;
   readonly #mayChange: boolean;
@@ -62,7 +62,8 @@ export class LiveQueues implements QueueSource {
       return await use(client.log(exactName(log)).admin);
     } catch (thrown) {
       if (client === undefined) this.#client = undefined;
-      // The hint may say that a change was perhaps made, and the page shows only messages.
+      // The page shows only the message, so the hint is added: it may say that the outcome is
+      // unknown.
       const error = LogError.from(thrown);
       const message = error.hint === undefined ? error.message : `${error.message}; ${error.hint}`;
       throw requestErrorOf(copyError(error, { message }));

@@ -7,7 +7,7 @@ const STATUS_OF_CODE: Partial<Record<ErrorCode, number>> = {
   LOG_NOT_FOUND: 404,
 };
 
-/** Turns an error of the nodes into the answer for the page. */
+/** Turns an error from the cluster into an HTTP error for the web page. */
 export function requestErrorOf(thrown: unknown): RequestError {
   const { code, message } = LogError.from(thrown);
   return new RequestError(STATUS_OF_CODE[code] ?? 503, message);

@@ -6,7 +6,10 @@ export const RUN_VARIABLE = "JOB_RUN_ID";
 
 /** A command has this much time to clean up between SIGTERM and SIGKILL. */
 export const CLEAN_UP_MS = 2000;
-/** A killed process needs a moment to close its files. A zombie may stay in its group for ever. */
+/**
+ * The longest wait after SIGKILL. A killed process needs a moment to close its files, but a zombie
+ * may stay in its process group for ever.
+ */
 const KILL_MS = 500;
 const POLL_MS = 20;
 

@@ -2,7 +2,10 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { packagePath } from "../../server/package-files.ts";
 import { CLEAN_UP_MS } from "./end-group.ts";
 
-/** A process that ends the commands of this one, if this one is killed. */
+/**
+ * A helper process that ends the commands which this process has spawned, if this process is
+ * killed.
+ */
 export class GuardProcess implements Disposable {
   readonly #child: ChildProcess;
 
@@ -15,13 +18,16 @@ export class GuardProcess implements Disposable {
     this.#child = spawn(process.execPath, args, {
       stdio: ["pipe", "ignore", "inherit"],
       detached: true,
-      // A debugger or a tracer that the options load is meant for this process.
+      // A debugger or a tracer in NODE_OPTIONS is meant for the parent, and not for the guard.
       env: { ...process.env, NODE_OPTIONS: "" },
     });
     this.#child.on("error", cannotStart).stdin?.on("error", () => {});
   }
 
-  /** Reports a step of a command's run. `started` comes with the id of its process group. */
+  /**
+   * Tells the guard that a command is starting, has started or has ended. `started` includes the id
+   * of the command's process group.
+   */
   tell(line: `${"starting" | "ended"} ${string}` | `started ${string} ${number}`): void {
     this.#child.stdin?.write(`${line}\n`);
   }

@@ -14,10 +14,13 @@ import { errorIn } from "./stderr-error.ts";
 const STDERR_BYTES = 64 << 10;
 /** A process that the command has left behind may keep its output open, so the wait is short. */
 const LAST_OUTPUT_MS = 200;
-/** The commands of a killed worker must be gone when the leader deals their jobs, after 250 ms. */
+/**
+ * The time from SIGTERM to SIGKILL for the commands of a killed worker, in a queue with order by
+ * key. They must be gone before the leader reassigns their jobs, which it does after 250 ms.
+ */
 const ORDERED_CLEAN_UP_MS = 100;
 
-/** A command has ended by itself, and not with 0. */
+/** The error for a job's command that has exited with a code other than 0, or died of a signal. */
 export class CommandFailure extends Error {
   /** Null if a signal has ended the command. */
   readonly exitCode: number | null;
@@ -47,7 +50,7 @@ export interface ProcessOptions {
   readonly keepsStdout: boolean;
   /** A command that runs for this long is ended. */
   readonly timeoutMs: number;
-  /** Whether the queue has order by key. */
+  /** Whether the queue runs the jobs of each key in order. */
   readonly isOrdered: boolean;
   /** Receives the error if the command cannot be started, which is not the fault of the job. */
   readonly cannotStart: (error: Error) => void;
@@ -76,13 +79,13 @@ export class JobProcesses implements AsyncDisposable {
   }
 
   /**
-   * Resolves with the command's stdout if it exits with 0.
-   * @param lane the command waits until earlier commands with this name are gone
-   * @param taken ends the command
+   * Runs the command for one job. Resolves with the command's stdout if it exits with 0.
+   * @param lane the command starts only after the earlier commands of this lane have ended
+   * @param taken aborts when the leader takes the job away, which ends the command
    * @throws Error with the text that becomes the job's last error
    */
   async run(input: JobInput, lane: string, taken: AbortSignal): Promise<Buffer> {
-    // The leader does not wait for the command of a job that it has taken from this worker.
+    // The leader can assign a lane's next job while the command of a revoked job is still ending.
     const earlier = [...this.#runs.values()].filter((run) => run.lane === lane);
     await Promise.allSettled(earlier.map(({ ended }) => ended));
     taken.throwIfAborted();

@@ -1,4 +1,4 @@
-// This file fetches the open jobs that a command shows. A queue can have too many for one answer.
+// This file fetches a queue's open jobs for display. They come in pages, because there can be many.
 import type { Admin, JobFilter, OpenJob, QueueDetails } from "../../client/index.ts";
 import { MAX_DETAILED_JOBS } from "../../common/limits.ts";
 
@@ -22,14 +22,16 @@ export async function withAllJobs(
   return { ...queue, jobs: pages.flat() };
 }
 
-/** Returns a queue with enough jobs to tell which keys fill its window. */
+/**
+ * Returns a queue with its oldest open jobs, which show the keys that have the most jobs waiting.
+ */
 export function withOldestJobs(admin: Admin, name: string): Promise<QueueDetails> {
   return admin.describeQueue(name, { maxJobs: MAX_DETAILED_JOBS });
 }
 
 /**
- * Returns the jobs that are parked, and then those that have failed or have run for long.
- * @param enough beyond the queue's page, only this many parked and failed jobs are fetched
+ * Returns the jobs that need attention: parked ones first, then failed and long-running ones.
+ * @param enough the most parked jobs, and the most failed ones, to fetch in addition to `jobs`
  */
 export async function notableJobs(
   admin: Admin,

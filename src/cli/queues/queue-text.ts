@@ -11,8 +11,8 @@ import { rateText } from "./rate.ts";
 
 export const JOBS_SHOWN = 20;
 const KEYS_SHOWN = 3;
-/** A longer delay is shown in days. */
-const DAYS_FROM_MS = 2 * 86_400_000;
+/** A delay longer than this is shown in days. */
+const SHOWN_IN_DAYS_MS = 2 * 86_400_000;
 
 /** Says why a queue is stopped, and what lets it continue. */
 export function stopText(
@@ -51,8 +51,8 @@ export function pausedAdvice(name: string | undefined): string {
   return `\`balsa queue resume ${nameInCommand(name)}\` lets its jobs start again`;
 }
 
-/** Returns undefined if the window cannot grow. */
-export function widerAdvice(name: string | undefined, window: number): string | undefined {
+/** Advises a larger window (limit of open jobs). Returns undefined if it is at its maximum. */
+export function largerWindowAdvice(name: string | undefined, window: number): string | undefined {
   if (window >= MAX_QUEUE_WINDOW) return undefined;
   const wider = window < DEFAULT_QUEUE_WINDOW ? DEFAULT_QUEUE_WINDOW : MAX_QUEUE_WINDOW;
   return `\`balsa queue set ${nameInCommand(name)} --window ${wider}\` makes room for later jobs`;
@@ -65,7 +65,10 @@ export const BUDGET_ADVICE =
   "most open jobs, retry the failed ones, and set a smaller window to leave room for the others";
 export const FAILING_ADVICE = "repair or stop each such worker";
 
-/** Returns undefined if no worker is failing. */
+/**
+ * Names the workers on which jobs fail that succeed elsewhere, or returns undefined if there are
+ * none.
+ */
 export function failingText({ workers = [] }: QueueInfo): string | undefined {
   const names = workers.filter(({ failing }) => failing).map(({ id, name }) => name || String(id));
   if (names.length === 0) return undefined;
@@ -134,11 +137,11 @@ function keyText(key: Uint8Array): string {
 }
 
 /**
- * Names the keys that have the most open jobs, each with the job that holds the others back. If the
- * keys are not known, it names the oldest jobs.
- * @param isAll false if the queue has more open jobs than these
+ * Describes what fills a queue's window: the keys with the most open jobs, each with its oldest
+ * job, which blocks the later ones. If the keys are not known, it names the oldest jobs.
+ * @param isAll false if the queue has more open jobs than `jobs`
  */
-export function fillersText(jobs: readonly OpenJob[], isAll = true): string {
+export function windowContentsText(jobs: readonly OpenJob[], isAll = true): string {
   const byKey = new Map<string, { readonly first: OpenJob; count: number }>();
   for (const job of jobs) {
     if (job.key === undefined) continue;
@@ -162,7 +165,7 @@ export function fillersText(jobs: readonly OpenJob[], isAll = true): string {
 
 interface Showing {
   readonly chosen: readonly OpenJob[];
-  /** If false, only the first of the chosen jobs are shown. */
+  /** If false, only the first `JOBS_SHOWN` jobs of `chosen` are shown. */
   readonly all: boolean;
   /** The log that the advised commands must name. */
   readonly log: string | undefined;
@@ -235,8 +238,8 @@ function summaryOf(queue: QueueDetails, { log, nowMs }: Showing): (readonly [str
 function windowText({ jobs, lag, name, parked, running, waiting, window }: QueueDetails): string {
   const open = running + waiting + parked;
   if (open < window) return grouped(window);
-  const fillers = jobs.length === 0 ? "" : `: ${fillersText(jobs, jobs.length >= open)}`;
-  const advice = lag > open && running === 0 ? widerAdvice(name, window) : undefined;
+  const fillers = jobs.length === 0 ? "" : `: ${windowContentsText(jobs, jobs.length >= open)}`;
+  const advice = lag > open && running === 0 ? largerWindowAdvice(name, window) : undefined;
   return `${grouped(window)}, full${fillers}${advice === undefined ? "" : `; ${advice}`}`;
 }
 
@@ -263,7 +266,7 @@ function jobsText(
 
 function stateText({ dead, dueTimestamp = 0, state }: OpenJob, nowMs: number): string {
   if (dead && state !== "parked") return "dead";
-  if (dueTimestamp - nowMs > DAYS_FROM_MS) return `due in ${ageText(dueTimestamp - nowMs)}`;
+  if (dueTimestamp - nowMs > SHOWN_IN_DAYS_MS) return `due in ${ageText(dueTimestamp - nowMs)}`;
   // The time is rounded up, so that a job that is still delayed never shows 0s.
   return dueTimestamp > nowMs ? `due in ${elapsedText(dueTimestamp - nowMs + 999)}` : state;
 }

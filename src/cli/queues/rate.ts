@@ -8,7 +8,10 @@ import {
   quoted,
 } from "../../runtime/config/quantity.ts";
 
-/** @throws InvalidValue */
+/**
+ * Parses a rate limit such as `10/s`, or `off`.
+ * @throws InvalidValue
+ */
 export function parseRate(text: string): QueueRate | "off" {
   if (text === "off") return text;
   const [, count, period] = /^(\d+)\/(.+)$/.exec(text.trim()) ?? [];

@@ -3,41 +3,46 @@ import { stripVTControlCharacters } from "node:util";
 import { isStackFrame, joinedWithin, oneLine } from "../../common/job-error.ts";
 
 const MAX_MESSAGES = 3;
-/** The first line of an exception, or of its cause. */
+/** Matches the first line of an exception, or of its cause. */
 const EXCEPTION = /^\s*(?:\[cause\]: |Caused by:|[\w.$]*(?:Error|Exception)(?: \[\w+\])?:)/;
-/** The first line of a crash of Go, Java or Rust. */
+/** Matches the first line of a crash report of Go, Java or Rust. */
 const CRASH = /^(?:panic: |Exception in thread |thread '.{0,80} panicked)/;
-/** The lines that Node.js, Rust, Python and Go print around every crash. */
+/** Matches the boilerplate that Node.js, Rust, Python and Go print around every crash. */
 const NOISE = /^(?:Node\.js v\d|note: run with `RUST_BACKTRACE|Traceback\b|goroutine \d)/;
 
-/** Returns the last exceptions with their causes, or else the last lines. */
+/** Returns the last exceptions in `stderr` with their causes, or its last lines if it has none. */
 export function errorIn(stderr: string, maxBytes: number): string | undefined {
   const lines = stripVTControlCharacters(stderr)
     .split("\n")
-    // A progress bar overwrites its line.
+    // A progress bar redraws its line after a carriage return, so only the last version counts.
     .map((line) => line.trimEnd().split("\r").at(-1) ?? "")
     .map((line) => (NOISE.test(line) ? "" : line));
-  const starts = lines.flatMap((line, at) => (isHeadline(line) ? [at] : []));
+  const starts = lines.flatMap((line, at) => (beginsException(line) ? [at] : []));
   if (starts.length === 0) return lastLines(lines, maxBytes);
   const exceptions = starts.slice(-MAX_MESSAGES).map((at) => messageAt(lines, at));
-  // The program may have survived these exceptions, and failed for another reason.
-  const last = lines.slice(starts.at(-1)).findLast(isStatement) ?? "";
+  // The last line is added too, because the program may have survived the exceptions and failed
+  // later.
+  const last = lines.slice(starts.at(-1)).findLast(isUnindentedText) ?? "";
   if (!exceptions.at(-1)?.includes(last)) exceptions.push(last);
   return joinedWithin([...new Set(exceptions)], "; ", maxBytes);
 }
 
 /** Returns the message that begins at this line. It may continue until a stack trace begins. */
 function messageAt(lines: readonly string[], start: number): string {
-  const isEnd = (line: string): boolean => line === "" || isStackFrame(line) || isHeadline(line);
+  const isEnd = (line: string): boolean =>
+    line === "" || isStackFrame(line) || beginsException(line);
   const end = lines.findIndex((line, at) => at > start && isEnd(line));
   return oneLine(lines.slice(start, end === -1 ? undefined : end).join("\n"));
 }
 
-/** Returns the last statement with its indented details, and the ones before it if they fit. */
+/**
+ * Returns the last unindented line with its indented details, and earlier unindented lines that
+ * fit.
+ */
 function lastLines(lines: readonly string[], maxBytes: number): string | undefined {
-  const start = Math.max(0, lines.findLastIndex(isStatement));
+  const start = Math.max(0, lines.findLastIndex(isUnindentedText));
   const kept = [oneLine(lines.slice(start).join("\n"))];
-  for (const line of lines.slice(0, start).filter(isStatement).toReversed()) {
+  for (const line of lines.slice(0, start).filter(isUnindentedText).toReversed()) {
     if (kept.length === MAX_MESSAGES || Buffer.byteLength([line, ...kept].join("; ")) > maxBytes)
       break;
     kept.unshift(line);
@@ -45,11 +50,11 @@ function lastLines(lines: readonly string[], maxBytes: number): string | undefin
   return joinedWithin(kept, "; ", maxBytes) || undefined;
 }
 
-function isHeadline(line: string): boolean {
+function beginsException(line: string): boolean {
   return EXCEPTION.test(line) || CRASH.test(line);
 }
 
-/** Programs indent their stack traces and hints. */
-function isStatement(line: string): boolean {
+/** Whether a line has text and is not indented. Indented lines are stack traces and hints. */
+function isUnindentedText(line: string): boolean {
   return /^\S/.test(line) && /[\p{L}\p{N}]/u.test(line);
 }

@@ -6,10 +6,13 @@ import { printable } from "../../common/printable.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { counted } from "../output/numbers.ts";
 import { say } from "../output/terminal.ts";
-import { BUDGET_ADVICE, parkedAdvice, pausedAdvice, widerAdvice } from "./queue-text.ts";
+import { BUDGET_ADVICE, parkedAdvice, pausedAdvice, largerWindowAdvice } from "./queue-text.ts";
 
 const POLL_MS = 200;
-/** A look at many jobs burdens the leader, so the pause after it is this many times as long. */
+/**
+ * Polling many jobs burdens the leader, so the pause after a poll grows by this many times the
+ * poll's duration.
+ */
 const PAUSE_FACTOR = 5;
 const MAX_PAUSE_MS = 10_000;
 /** The worker waits for a job that was appended for later only if it is due this soon. */
@@ -18,14 +21,14 @@ const SOON_MS = 60_000;
 interface Watch {
   /** Returns true while this worker runs a job, so that the leader need not be asked. */
   readonly isBusy: () => boolean;
-  /** The longest delay between two attempts for which the worker waits. */
+  /** The longest retry delay of a failed job that the worker waits out before it exits. */
   readonly retryMs: number;
   readonly signal: AbortSignal;
 }
 
 /**
- * Waits until a queue has no job that can run soon and without an operator, and resolves with the
- * queue at that moment. Resolves with undefined if the signal aborts first.
+ * Waits until a queue has no job that can run soon without an operator's help, and resolves with
+ * the queue's state at that moment. Resolves with undefined if the signal aborts first.
  */
 export async function untilEmpty(
   admin: Admin,
@@ -55,7 +58,7 @@ async function queueIfIdle(
   name: string,
   { retryMs, signal }: Watch,
 ): Promise<QueueInfo | undefined> {
-  // The counts and the oldest job usually show that there is work, and cost far less than a page.
+  // A request for one job is far cheaper than a full page, and usually shows that work remains.
   const brief = await admin.describeQueue(name, { maxJobs: 1, signal });
   if (!hasNothingToRun(brief, Date.now(), retryMs)) return undefined;
   let from: number | undefined;
@@ -67,7 +70,10 @@ async function queueIfIdle(
   }
 }
 
-/** Whether every job of this page is paused, parked, not due soon, or behind another of its key. */
+/**
+ * Whether no job in this page can run soon, because the queue is paused, or each job is parked, is
+ * due much later, or waits for an earlier job of its key.
+ */
 export function hasNothingToRun(queue: QueueDetails, nowMs: number, retryMs: number): boolean {
   const {
     jobs,
@@ -86,7 +92,7 @@ export function hasNothingToRun(queue: QueueDetails, nowMs: number, retryMs: num
   if (paused) return true;
   const open = queue.waiting + queue.parked;
   if (lag > open && open < window && !overBudget) return false;
-  // A node of an earlier release has no `waitsFor`, so the keys must show what is held back.
+  // An older node does not send `waitsFor`, so blocked jobs are found by the keys of parked jobs.
   const isOldNode = queue.delayed === undefined;
   const parkedKeys = new Set<string>();
   return jobs.every(({ attempt, dueTimestamp = 0, key, state, waitsFor }) => {
@@ -98,7 +104,10 @@ export function hasNothingToRun(queue: QueueDetails, nowMs: number, retryMs: num
   });
 }
 
-/** Says which jobs the worker leaves behind. @throws Failure if they need an operator */
+/**
+ * Reports the jobs that remain when `--until-empty` ends the worker.
+ * @throws Failure if those jobs cannot run without an operator's help
+ */
 export function reportLeftJobs(log: string | undefined, name: string, queue: QueueInfo): void {
   const { lag, overBudget, parked, paused, waiting, window } = queue;
   if (lag === 0) return;
@@ -110,7 +119,7 @@ export function reportLeftJobs(log: string | undefined, name: string, queue: Que
   if (lag > waiting)
     throw unhealthy(
       `and delayed jobs leave no room for ${lag - waiting} of them`,
-      overBudget ? BUDGET_ADVICE : widerAdvice(name, window),
+      overBudget ? BUDGET_ADVICE : largerWindowAdvice(name, window),
     );
   say(`balsa: ${messageAbout(log, left)} for later`);
 }

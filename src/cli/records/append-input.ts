@@ -16,7 +16,7 @@ import { counted } from "../output/numbers.ts";
 /** Batches are large enough for speed and far below the limits. */
 const BATCH_RECORDS = 2_000;
 const BATCH_BYTES = 512 << 10;
-/** An array of this size was probably not meant to be one record. */
+/** A line with a JSON array of this size was probably meant to be many records, and not one. */
 const LARGE_ARRAY_BYTES = 64 << 10;
 const WITH_OBJECTS = "with --objects, each of its objects becomes a record";
 
@@ -41,7 +41,7 @@ export class InputNotes {
   readonly marks: TextMarks;
   #withoutKey = 0;
   #firstWithoutKey = "";
-  #ofArray: string | undefined;
+  #arrayNote: string | undefined;
 
   constructor(delimiter: number | "none") {
     this.marks = new TextMarks(delimiter === "none" ? "whole" : "lines");
@@ -52,14 +52,18 @@ export class InputNotes {
       `${counted(this.#withoutKey, "record")} got no key, first ${this.#firstWithoutKey}: ` +
       String.raw`the --key-delimiter is not in it (a tab is written $'\t')`;
     const ofKeys = this.#withoutKey === 0 ? [] : withoutKey;
-    return [this.marks.warning ?? [], ofKeys, this.#ofArray ?? []].flat();
+    return [this.marks.warning ?? [], ofKeys, this.#arrayNote ?? []].flat();
   }
 
-  /** Notices a JSON array that is stored as text, either in one long line or in many lines. */
+  /**
+   * Notes a warning if the first line of the input begins a JSON array that would be stored as
+   * text.
+   */
   firstLine(line: Buffer): void {
     const isLarge = line.length >= LARGE_ARRAY_BYTES && beginsArrayOfObjects(line);
     if (isLarge || /^\[\r?$/.test(line.toString("latin1", 0, 3)))
-      this.#ofArray = `the input looks like a JSON array, and is stored by lines: ${WITH_OBJECTS}`;
+      this.#arrayNote =
+        "the input looks like a JSON array, and is stored by lines: " + WITH_OBJECTS;
   }
 
   /** @param name the place of the record in the input, such as `line 3` */

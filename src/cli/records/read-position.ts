@@ -41,7 +41,7 @@ function positionIn(flag: string, text: string): ReadFrom | undefined {
   }
 }
 
-/** Returns the reader of a flag or argument that is an offset or a time. */
+/** Returns a parser for the flag or argument `what`, whose value is an offset or a time. */
 export function offsetOrTime(what: string): (text: string) => ReadUntil {
   return (text) => {
     const timestamp = readTime(what, text);

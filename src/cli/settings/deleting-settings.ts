@@ -30,8 +30,8 @@ export function deletionsBy(before: LogSettings, after: LogSettings): readonly s
 }
 
 /**
- * Says how long records really stay, if `given` affects that. Users expect `retention.ms` to be an
- * upper limit, but it is a lower one.
+ * Returns a note on how long records really stay, if the `given` settings affect that. Users expect
+ * `retention.ms` to be the longest time that a record stays, but it is the shortest.
  */
 export function retentionNote(
   given: Partial<LogSettings>,
@@ -54,7 +54,7 @@ function ageAtDeletion(retentionMs: number, settings: LogSettings): string {
   return `${after} ${latest}, because it deletes whole segments and segment.ms is ${span}`;
 }
 
-/** Formats a duration with its days apart, because `7d1h` is easier to read than `169h`. */
+/** Formats a duration as days and a remainder, because `7d1h` is easier to read than `169h`. */
 function withDays(ms: number): string {
   const rest = ms % DAY_MS;
   const parts = [ms - rest, rest].filter((part) => part > 0);
@@ -67,8 +67,8 @@ export function changesAge(given: Partial<LogSettings>): boolean {
 }
 
 /**
- * Adds the settings that must fall with a lower retention, because the nodes would refuse it
- * otherwise. A value that the user has given stays.
+ * Lowers `local.retention.*` to the wanted `retention.*`, because the nodes refuse a local limit
+ * above the total one. A value that the user has given is not changed.
  */
 export function withImpliedLimits(
   current: LogSettings,
@@ -84,8 +84,8 @@ export function withImpliedLimits(
 }
 
 /**
- * Adds the smaller segments that a lower retention needs below cluster version 10. Returns
- * undefined if that would not help.
+ * Lowers `segment.bytes` to the wanted `retention.bytes`, as clusters before version 10 require.
+ * Returns undefined if that would not make the change acceptable.
  */
 export function withSmallerSegments(
   current: LogSettings,

@@ -34,7 +34,7 @@ export interface ClusterFile {
   readonly supervisor: ProcessIdentity;
   /** Loopback port and secret of the supervisor's control channel. */
   readonly control: { readonly port: number; readonly token: string };
-  /** Whether the supervisor has proxies between its nodes. Earlier releases do not say. */
+  /** Whether the supervisor has proxies between its nodes. Earlier releases omit this field. */
   readonly proxies?: boolean;
   readonly startedAtMs: number;
   /** Client addresses of all nodes. */

@@ -32,7 +32,9 @@ export interface ControlRequest {
   readonly verb: ControlVerb;
   /** Names of processes, or `leader`, or `all`. */
   readonly nodes: readonly string[];
-  /** The named log whose leader `leader` means. If undefined, it is the default log. */
+  /**
+   * The log whose leader is meant if `nodes` contains `leader`. By default, it is the default log.
+   */
   readonly log?: string | undefined;
   readonly signal?: NodeJS.Signals;
   /** For a restart, whether each node waits until the one before has caught up. */
@@ -220,7 +222,7 @@ export async function requireAnswer(
   requester?: Requester,
 ): Promise<ControlAnswer> {
   const file = readClusterFile(clusterFilePath(dirname(resolve(procfile))));
-  // An earlier release would ignore the log, and so act on another node.
+  // An older supervisor would ignore `log`, and so act on the leader of the wrong log.
   const isNew = request.log !== undefined || request.verb === "isolate" || request.verb === "heal";
   if (isNew && file?.proxies === undefined && (await findSupervisor(procfile)).kind === "running")
     throw new Failure(

@@ -15,19 +15,19 @@ export class LocalNetwork {
   readonly #path: string;
   readonly #links = new PeerNetwork();
   readonly #isolated = new Set<NodeId>();
-  /** Additions run one at a time, because they write the same file. */
+  /** Runs the calls of `add` one at a time, because they write the same file. */
   readonly #additions = new Sequencer();
 
   constructor(directory: string) {
     this.#path = join(directory, "data", "proxies.json");
   }
 
-  /** The variables with which a node finds the proxies. */
+  /** The environment variables that tell a node where the list of proxies is. */
   get environment(): NodeJS.ProcessEnv {
     return { [PROXIES_VARIABLE]: this.#path };
   }
 
-  /** Opens the proxies of a node before it starts, or leads them to its new address. */
+  /** Opens the proxies of a node before it starts, or points them at the node's new address. */
   add(node: NodeProcess): Promise<void> {
     return this.#additions.run(() => this.#add(node));
   }
@@ -44,7 +44,7 @@ export class LocalNetwork {
 
   async close(): Promise<void> {
     this.#links.close();
-    // A file that stays does no harm: the next supervisor replaces it.
+    // A leftover file does no harm, because the next supervisor overwrites it.
     await rm(this.#path).catch(() => undefined);
   }
 

@@ -46,7 +46,9 @@ function isRunning(node: ManagedNode): boolean {
   return node.report().state === "running";
 }
 
-/** Whether a node's claim to lead counts. An isolated leader notices late that it is alone. */
+/**
+ * Whether to believe a node that claims to lead. An isolated leader steps down only after a delay.
+ */
 function canLead(node: ManagedNode): boolean {
   return isRunning(node) && !node.isIsolated;
 }
@@ -326,7 +328,10 @@ export class NodeActions {
       .catch(() => []);
   }
 
-  /** @param log the named log whose leader `leader` means */
+  /**
+   * Returns the nodes that the selectors name. A selector is a node's name, `all` or `leader`.
+   * @param log the log whose leader `leader` selects; by default, the default log
+   */
   async select(selectors: readonly string[], log?: string): Promise<readonly ManagedNode[]> {
     const chosen = new Set<ManagedNode>();
     for (const selector of selectors) {
@@ -372,8 +377,7 @@ export class NodeActions {
   }
 
   /**
-   * Returns the leader of a named log, or else of the default log. It waits a while for an election
-   * that is in progress.
+   * Returns the leader of `log`, or of the default log. It waits a while if an election is running.
    */
   async leader(log?: string): Promise<Leader> {
     const logId = log === undefined ? undefined : (await this.resolve(log)).id;
@@ -394,7 +398,10 @@ export class NodeActions {
     );
   }
 
-  /** The nodes' output tells who leads the default log, unless the leader's output is not seen. */
+  /**
+   * Finds the leader of the default log in the nodes' log output. It asks the nodes only if the
+   * supervisor may be missing the leader's output.
+   */
   async #defaultLeader(): Promise<Leader | undefined> {
     const leading = this.#nodes.filter((node) => canLead(node) && roleOf(node) === "leader");
     // A deposed leader may still claim to lead: the highest term is right.

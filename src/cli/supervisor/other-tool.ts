@@ -5,9 +5,9 @@ import { readLocalCluster } from "./local-cluster.ts";
 import { survivorsOf } from "./processes.ts";
 
 /**
- * Looks for nodes that run here although no supervisor answers. The locks of the data directories
- * decide, because the ports may belong to the cluster of another folder.
- * @throws Failure if there are such nodes
+ * Checks that no other tool, such as honcho, runs the nodes of this Procfile. It looks at the locks
+ * of the data directories, because the ports may belong to a cluster in another folder.
+ * @throws Failure if another tool runs the nodes
  */
 export async function requireNoOtherTool(
   procfile: string,

@@ -32,7 +32,7 @@ import { NodeActions, POLL_TIMEOUT_MS } from "./node-actions.ts";
 
 const PUBLISH_RETRY_MS = 1_000;
 
-/** The actions of the page on a node, each with the request that does it. */
+/** Maps the web page's actions on a node to the supervisor's control requests. */
 const PAGE_VERBS: ReadonlyMap<string, ControlVerb> = new Map([
   ["kill", "kill"],
   ["pause", "pause"],
@@ -269,7 +269,7 @@ export class Supervisor {
       throw new RequestError(404, `${nodeId} was started elsewhere: only there can it be stopped`);
     const known = PAGE_VERBS.get(verb);
     if (known === undefined) throw new RequestError(400, `"${verb}" is not an action on a node`);
-    // A node is also cut off if all others are isolated. Reconnecting it then means healing them.
+    // A node that is not isolated itself is cut off if all its peers are, so all nodes are healed.
     const isForAll = node === undefined || (known === "heal" && !node.isIsolated);
     const page = { signal: new AbortController().signal, progress: () => undefined };
     try {

@@ -2,7 +2,7 @@ import type { Moment } from "../moment.ts";
 import type { Lesson } from "./lesson.ts";
 import { append, on, servedFollower } from "./solutions.ts";
 
-/** The followers whose disks the learner has made slow, and has left so. */
+/** Returns the followers whose disks the student has made slow, and that are still slow. */
 function slowFollowers(now: Moment): readonly string[] {
   const events = now.history.eventsBetween(0, now.timeMs);
   return now.followers.filter((node) => {

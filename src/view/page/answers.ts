@@ -61,7 +61,9 @@ export function messageOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
 
-/** Says why a request to the page's server has failed. `fetch` throws a TypeError without one. */
+/**
+ * Says why a request to the page's server has failed. A TypeError from `fetch` means no connection.
+ */
 export function failureOf(thrown: unknown): string {
   return thrown instanceof TypeError
     ? "the program that serves this page has ended"

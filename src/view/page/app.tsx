@@ -64,7 +64,7 @@ export function App({ viewer, state, stage }: AppProps) {
                   viewer={viewer}
                   lane={lane}
                   left={stage?.layout?.logLeft}
-                  isPassed={stage?.isPassing(lane) === true}
+                  isTitleCovered={stage?.isTitleCovered(lane) === true}
                 />
               ))}
             </Part>
@@ -107,23 +107,23 @@ interface LaneProps {
   readonly viewer: Viewer;
   readonly lane: Lane;
   readonly left: number | undefined;
-  readonly isPassed: boolean;
+  readonly isTitleCovered: boolean;
 }
 
-function LaneHead({ viewer, lane, left, isPassed }: LaneProps) {
+function LaneHead({ viewer, lane, left, isTitleCovered }: LaneProps) {
   const { node, view, isCutOff, membership, top } = lane;
   const isMissed = membership !== undefined && (isDown(view) || view.process === "paused");
   const title = `${node} ${stateText(lane)}`;
   const incoming = transfersAt(viewer.history, viewer.nowMs).filter(({ to }) => to === node);
   const window = windowText(new Moment(viewer.history, viewer.nowMs), node);
-  // A screen reader gets in words what only the canvas shows.
+  // This hidden text gives screen readers what is otherwise drawn only on the canvas.
   const drawn = [snapshotText(node, view), ...incoming.map(transferText), window].join(" ").trim();
   return (
     <div class="lane-head" style={{ top: `${top}px`, left: `${left}px` }}>
       <b
         class={isCutOff || isMissed ? "failure" : ""}
         title={title}
-        style={{ opacity: isPassed ? 0 : 1 }}
+        style={{ opacity: isTitleCovered ? 0 : 1 }}
       >
         {title}
       </b>

@@ -59,7 +59,7 @@ export function drawCursors(pen: Pen, layout: Layout, axis: LogSpan, lane: Lane)
   const isTooWide = apart.flat().some(({ right }) => right > pen.width);
   const isCrowded = lane.view.role === "leader" && (!fits(apart) || isTooWide);
   const rows = [
-    ownRow(lane, place, pen.width),
+    commitAndSnapshotRow(lane, place, pen.width),
     ...(isCrowded ? [[place(summaryOf(others))]] : apart),
   ];
   return rows.flatMap((cursors, row) =>
@@ -74,8 +74,14 @@ export function drawCursors(pen: Pen, layout: Layout, axis: LogSpan, lane: Lane)
   );
 }
 
-/** Places the commit index and the newest snapshot. They become one if they would touch. */
-function ownRow(lane: Lane, place: (cursor: Cursor) => Placed, width: number): readonly Placed[] {
+/**
+ * Places the markers of the commit index and the newest snapshot, and merges them if they overlap.
+ */
+function commitAndSnapshotRow(
+  lane: Lane,
+  place: (cursor: Cursor) => Placed,
+  width: number,
+): readonly Placed[] {
   const cursors = [...newestSnapshotOf(lane), ...commitOf(lane)];
   const [apart = [], touching] = rowsOf(cursors.map(place));
   const together: Cursor = {

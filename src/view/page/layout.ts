@@ -23,7 +23,7 @@ export interface Layout {
   /** The logs begin and end here. */
   readonly logLeft: number;
   readonly logRight: number;
-  /** The room for a snapshot, however many entries it replaces. */
+  /** The width reserved for drawing a snapshot, however many entries it replaces. */
   readonly snapshotWidth: number;
   readonly cellWidth: number;
   readonly cellHeight: number;
@@ -91,7 +91,8 @@ export function laneOf(
 }
 
 /**
- * Fits the segments to the first and the last entry, which are often newer than their pictures.
+ * Returns a node's segments, adjusted to its first and last index. The indexes are often more
+ * recent than the list of segments.
  */
 export function segmentsOf(view: NodeView): readonly SegmentPicture[] {
   const { lastIndex = 0 } = view;
@@ -139,7 +140,10 @@ export function stageText(view: NodeView, index: number): string {
   return "Committed: it stays.";
 }
 
-/** Whether the scene has the syncs and the windows. */
+/**
+ * Whether the scene records each disk sync and the leader's in-flight messages, so they can be
+ * drawn.
+ */
 export function showsStreams({ maxInflightMessages }: NodeView): boolean {
   return maxInflightMessages !== undefined;
 }
@@ -170,11 +174,11 @@ export function stateText({
   if (process !== "up") return "is down";
   if (view.reason === COPY_CLOSED) return "has closed its corrupt copy of this log";
   const follows = membership === "learner" ? "learns from" : "follows";
-  // A foreign node does not say whom it follows.
-  const unled = view.commands === undefined ? "knows no leader" : "is a follower";
+  // A node of another Raft implementation, which has `commands`, does not report its leader.
+  const withoutLeader = view.commands === undefined ? "knows no leader" : "is a follower";
   const words = {
     leader: `leads term ${term}${ready === false ? ", and accepts no appends yet" : ""}`,
-    follower: leaderId === undefined ? unled : `${follows} ${leaderId}`,
+    follower: leaderId === undefined ? withoutLeader : `${follows} ${leaderId}`,
     preCandidate: "asks who would vote for it",
     candidate: `is a candidate in term ${term}`,
     learner: leaderId === undefined ? "is a learner" : `learns from ${leaderId}, without a vote`,

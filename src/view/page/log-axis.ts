@@ -4,7 +4,9 @@ import { type Lane, type Layout, showsStreams } from "./layout.ts";
 
 /** The horizontal position of each entry, which is the same in all lanes. */
 export interface LogSpan {
-  /** The entries before this one lie in the room of the snapshots. */
+  /**
+   * The entries before this index are drawn in the area at the left that is reserved for snapshots.
+   */
   readonly first: number;
   /** The first entry with a cell of its own. Older entries are squeezed together at the left. */
   readonly from: number;
@@ -17,7 +19,7 @@ interface Moment {
   readonly history: SceneHistory;
   readonly nowMs: number;
   readonly isPlaying: boolean;
-  /** A deleted segment keeps its place for this long. */
+  /** How long a deleted segment stays visible before the axis closes the gap. */
   readonly lingerMs: number;
 }
 
@@ -39,7 +41,8 @@ export class LogAxis {
     const width = layout.logRight - logLeft;
     const first = this.#glideFirst(lanes, moment);
     const last = Math.max(1, ...lanes.map(({ view }) => view.lastIndex ?? 0));
-    // Syncs and batches can be counted only while each entry has a cell.
+    // Cells keep their full width if syncs are shown, so that the user can count the entries of
+    // each.
     const cellWidth = lanes.some(({ view }) => showsStreams(view))
       ? layout.cellWidth
       : this.#glideWidth(layout, last, width, moment);
@@ -94,15 +97,18 @@ export class LogAxis {
   }
 }
 
-/** Remote segments lie before the first entry of the Raft log, and keep places of their own. */
+/**
+ * Returns the first index to draw for a node. Segments in remote storage are drawn too, although
+ * they lie before the first entry of the Raft log.
+ */
 export function firstPlaceOf({ segments = [], firstIndex = 1 }: NodeView): number {
   const remote = segments.find(({ state }) => state === "remote");
   return Math.min(firstIndex, remote?.firstIndex ?? firstIndex);
 }
 
 /**
- * Places an entry before `first` in the room of the snapshots, from 0 to 1. The ends of the logs
- * divide that room evenly, so that a node which is far behind stays visible.
+ * Returns the position, from 0 to 1, of an index within the area for snapshots. The starts and ends
+ * of the nodes' logs are spaced evenly there, so that a node which is far behind stays visible.
  */
 function shareOf(index: number, first: number, lanes: readonly Lane[]): number {
   const ends = lanes.flatMap(({ view }) => [view.firstIndex ?? 1, (view.lastIndex ?? 0) + 1]);

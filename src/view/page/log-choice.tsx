@@ -13,7 +13,7 @@ export function LogChoice({ viewer }: { readonly viewer: Viewer }) {
   const logs = source?.logs ?? [];
   if (shown.source !== "live" || (logs.length < 2 && shown.log === undefined)) return null;
   const { log: chosen = DEFAULT_LOG_NAME } = shown;
-  // A view shows one partition, so the menu must not offer the name of a whole topic.
+  // The page shows one partition at a time, so the menu lists partition 0 as `orders@0`.
   const divided = new Set(
     logs.filter(({ name }) => namesOnePartition(name)).map(({ name }) => topicOf(name)),
   );
@@ -35,7 +35,9 @@ export function LogChoice({ viewer }: { readonly viewer: Viewer }) {
   );
 }
 
-/** A menu cannot be wider than the window, and the end of a name tells the partitions apart. */
+/**
+ * Cuts out the middle of a long name so that the menu fits. The end stays, as it has the partition.
+ */
 function shortened(name: string): string {
   return name.length > 100 ? `${name.slice(0, 50)}…${name.slice(-49)}` : name;
 }

@@ -37,7 +37,8 @@ function canvas(id: string): HTMLCanvasElement {
 /** Returns how much time the timeline shows, which is at most one minute. */
 function spanMs(): number {
   const { head, history } = viewer;
-  // The shortened run of a lab may last only a few milliseconds.
+  // A student's failing run, once minimized, may last only a few milliseconds, so it can zoom
+  // further.
   const leastMs = head?.isForeign === true ? Math.min(400, 2 + history.endMs / 4) : 400;
   return leastMs * 150 ** (state.zoom / 100);
 }

@@ -130,7 +130,7 @@ export function messageText({
     TimeoutNow: `${from} to ${to}: you have all my entries. Take over.`,
     RequestVoteResult: `${from} to ${to}: ${fields["voteGranted"] === true ? "yes" : "no"}.`,
   };
-  // Only the paper's result has this field, and it does not say that anything is synced.
+  // `success` comes from a Raft that follows the paper. Unlike Balsa's answer, it implies no sync.
   if (typeof fields["success"] === "boolean")
     return `${from} to ${to}: ${fields["success"] ? "success" : "no success"}.${end}`;
   return `${texts[type] ?? `${from} to ${to}: ${type}`}${end}`;

@@ -12,9 +12,11 @@ import { firstPlaceOf, type LogSpan } from "./log-axis.ts";
 import type { Pen } from "./pen.ts";
 import type { Spot } from "./selection.ts";
 
-/** A snapshot that is not known to arrive takes this long, and waits near its goal. */
+/**
+ * A snapshot whose arrival is not known moves for this long, and then waits next to the receiver.
+ */
 const APPROACH_MS = 1200;
-/** A thinner segment has no room for a cross. */
+/** A deleted segment is crossed out only if it is wider than this many pixels. */
 const CROSSED_PX_MIN = 12;
 
 /** Draws a node's snapshot in the place of the entries that it has replaced. */
@@ -42,7 +44,8 @@ export function drawDeleted(
   const { bad, panel } = pen.theme;
   const [y, height] = [cellY - 5, layout.cellHeight + 10];
   const spots = segmentsOf(before)
-    // The old log of a node that was far behind would hide the name of its new snapshot.
+    // Segments within the area for snapshots are skipped, because they would cover the snapshot's
+    // label.
     .filter((segment) => isReplaced(segment, view) && segment.lastIndex >= axis.first)
     .map(({ file, firstIndex, lastIndex }): Spot => {
       const x = axis.x(Math.max(firstIndex, axis.first));
@@ -96,7 +99,7 @@ export function drawTransfer(pen: Pen, layout: Layout, axis: LogSpan, flight: Fl
   return { x, y, width, height, text: transferText(transfer) };
 }
 
-/** Writes into a snapshot what it is, on two lines, as far as it has room. */
+/** Draws the label of a snapshot on up to two lines, and leaves out what does not fit. */
 function drawName(pen: Pen, layout: Layout, y: number, width: number, index: number): void {
   const { logLeft, cellHeight, snapshotWidth } = layout;
   const room = Math.min(width, snapshotWidth);

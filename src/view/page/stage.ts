@@ -35,9 +35,9 @@ const LEARNER_SCALE = 0.8;
 const TIGHT_RADIUS = 24;
 /** The title of a lane ends this far below its top. */
 const TITLE_PX = 24;
-/** A deleted segment stays in sight for this long. Scenes usually play in slow motion. */
+/** How long a deleted segment stays visible, in scene time, which usually plays in slow motion. */
 const LINGER_MS = 250;
-/** Running nodes play in real time, in which a deletion or a transfer is too short to be seen. */
+/** How long a deletion or a transfer stays visible for live nodes, which play in real time. */
 const LIVE_LINGER_MS = 1500;
 
 const SEGMENT_TEXTS: Readonly<Record<SegmentPicture["state"], string>> = {
@@ -62,7 +62,7 @@ export class Stage {
   readonly #axis = new LogAxis();
   /** The areas that the user can point at. Later ones lie on top. */
   spots: Spot[] = [];
-  /** The snapshots that are on their way. */
+  /** The areas of the canvas that are covered by snapshots in transit. */
   #transfers: readonly Spot[] = [];
   lanes: readonly Lane[] = [];
   layout: Layout | undefined;
@@ -103,8 +103,8 @@ export class Stage {
     return axis.isMoving;
   }
 
-  /** Whether a snapshot passes the title of a lane, which would be written across it. */
-  isPassing({ top }: Lane): boolean {
+  /** Whether a snapshot in transit overlaps the title of a node's lane, which is then hidden. */
+  isTitleCovered({ top }: Lane): boolean {
     return this.#transfers.some(({ y, height }) => y < top + TITLE_PX && y + height > top);
   }
 
@@ -125,7 +125,8 @@ export class Stage {
     pen.faded(isDown(view) ? 0.45 : 1, () => {
       for (const segment of segmentsOf(view)) this.#drawSegment(pen, axis, lane, segment);
     });
-    // A click on a compacted or remote segment must reach it through the snapshot.
+    // The snapshot's area goes to the bottom, so that clicks reach compacted and remote segments on
+    // it.
     this.spots.unshift(...drawSnapshot(pen, layout, axis, lane));
     const before = now.earlier(lingerOf(scene)).of(lane.node);
     this.spots.push(...drawDeleted(pen, layout, axis, lane, before));
@@ -177,14 +178,18 @@ export class Stage {
     this.spots.push({ ...place, text, selection: { kind: "node", node } });
   }
 
-  /** Sealed segments have a closed frame. A thin bar is the size of an active or compacted one. */
+  /**
+   * Draws a segment. A sealed one has a closed frame. A thin bar shows the size of an active or
+   * compacted one.
+   */
   #drawSegment(pen: Pen, axis: LogSpan, lane: Lane, segment: SegmentPicture): void {
     const { layout } = this;
     if (layout === undefined) return;
     const { theme } = pen;
     const { node, cellY, view } = lane;
     const { firstIndex, lastIndex, bytes, state, file } = segment;
-    // Compaction also removes the entries before the first one that it keeps.
+    // The first compacted segment is drawn from the left edge, as it also stands for the removed
+    // entries.
     const isFirstPart = state === "compacted" && segment === view.segments?.[0];
     const left = isFirstPart ? layout.logLeft : Math.max(layout.logLeft, axis.x(firstIndex));
     const right = axis.x(lastIndex + 1);
@@ -206,7 +211,7 @@ export class Stage {
         ? [`${state}, ${sizeText(bytes)}`, state]
         : [`${range}, ${isClosed ? word : full}`, range];
     const label = labels.find((text) => pen.widthOf(text, style) < width - 4);
-    // The brackets of the syncs need the place of the label.
+    // The label is left out if syncs are shown, because their brackets are drawn in the same place.
     if (label !== undefined && lastIndex >= firstIndex && !showsStreams(view))
       pen.text(label, left + 1, cellY - layout.labelGap, style);
     if (!isClosed || state === "compacted")

@@ -1,4 +1,5 @@
-// This file draws the syncs and the windows, for a scene that has them.
+// This file draws disk syncs and the leader's windows of in-flight messages, if a scene records
+// them.
 import type { Moment } from "../moment.ts";
 import type { Lane, Layout } from "./layout.ts";
 import type { LogSpan } from "./log-axis.ts";
@@ -24,7 +25,7 @@ export function drawSyncs(
   let end = view.durableIndex ?? 0;
   for (const sync of now.eventsSince(now.earlier(Infinity), "entries.synced").toReversed()) {
     const [first, last] = [Number(sync.facts["first"]), Number(sync.facts["last"])];
-    // An older sync of the same place was for entries that a new leader has replaced.
+    // A sync that overlaps a later one is skipped, because a new leader has replaced its entries.
     if (sync.node !== node || last > end || last < axis.from) continue;
     end = first - 1;
     const [x, right] = [axis.x(first) + 2.5, axis.x(last + 1) - 2.5];
@@ -49,7 +50,7 @@ export function drawWindow(pen: Pen, layout: Layout, lane: Lane, now: Moment): r
   const { size, used, waiting } = window;
   const { theme } = pen;
   const { logLeft, logRight, cellHeight, cursorGaps, isSmall } = layout;
-  // At the right, the first messages do not fly across it.
+  // The window is drawn at the right edge, where the first messages do not fly across it.
   const x = Math.max(logLeft, logRight - WINDOW_PX);
   const y = cellY + cellHeight + cursorGaps[1];
   const style = { size: isSmall ? 11 : 12 };

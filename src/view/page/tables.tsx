@@ -199,7 +199,7 @@ function hasSources(groups: readonly GroupPicture[]): boolean {
   return groups.some(({ source }) => source !== undefined);
 }
 
-/** Only the leader knows the members. */
+/** Whether the rows list the groups' members, which only the leader's answer does. */
 function hasMembers(groups: readonly GroupPicture[]): boolean {
   return groups.some(({ members }) => members !== undefined);
 }

@@ -307,7 +307,8 @@ export class Viewer {
   table<Name extends Query["table"]>(query: Query & { table: Name }): Answer<Tables[Name]> {
     const view = this.history.at(query.node, this.nowMs) ?? {};
     const { process, appliedIndex, firstIndex, segments = [] } = view;
-    // The members of a group, the age of its lag and its source change without an entry here.
+    // The table of live groups is refreshed as time passes, because members, lag age and the log
+    // that a group reads can change without a new entry in this log.
     const timeMs = query.table === "groups" && this.head?.isLive === true ? this.nowMs : 0;
     const stamp = [process, appliedIndex, firstIndex, JSON.stringify(segments[0]), timeMs].join();
     return this.#ask(query.table, query, stamp);

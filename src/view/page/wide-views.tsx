@@ -41,7 +41,7 @@ const VIEWS: readonly View[] = [
   {
     name: "queues",
     title: "Queues",
-    // Without queues, the headline needs the room more.
+    // The button is hidden if the cluster has no queues, to leave more room for the headline.
     isOffered: ({ shown }) =>
       shown.source === "live" && (shown.view === "queues" || mayHaveQueues()),
     Content: QueueView,

@@ -3,7 +3,7 @@ import { parseMetrics } from "../../../src/cli/health/metrics-page.ts";
 import { inEveryLog } from "../../../src/cli/health/named-logs.ts";
 import type { Observed } from "../../../src/cli/health/observed.ts";
 import { checkQueues } from "../../../src/cli/health/queues.ts";
-import { fillersText } from "../../../src/cli/queues/queue-text.ts";
+import { windowContentsText } from "../../../src/cli/queues/queue-text.ts";
 import type { OpenJob } from "../../../src/client/index.ts";
 
 /** Checks a log whose leader has one idle queue, apart from the differences. */
@@ -92,11 +92,11 @@ describe("a full window", () => {
     const jobs = ["a", "b", "b"].map((key, offset) => {
       return { offset, key: Buffer.from(key), state: offset === 0 ? "running" : "parked" };
     }) as unknown as OpenJob[];
-    expect(fillersText(jobs)).toBe(
+    expect(windowContentsText(jobs)).toBe(
       'the key "b" has 2 jobs (job 1 is parked) and the key "a" has 1 job (job 0 is running)',
     );
     const delayed = { offset: 4, state: "waiting", dueTimestamp: 1 } as OpenJob;
-    expect(fillersText([delayed])).toBe("job 4 is delayed");
+    expect(windowContentsText([delayed])).toBe("job 4 is delayed");
   });
 
   it("gets only advice that works, and none that runs jobs before their time", () => {

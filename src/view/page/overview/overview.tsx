@@ -19,7 +19,10 @@ const LOOK_EVERY_MS = 200;
 
 const overviewFeed = new OverviewFeed();
 
-/** Whether the cluster has queues, or the overview cannot tell. */
+/**
+ * Whether the cluster has queues. Also true if that is unknown, because the metrics are
+ * unavailable.
+ */
 export function mayHaveQueues(): boolean {
   const { overview, error } = overviewFeed;
   if (overview === undefined) return error !== undefined;
@@ -107,14 +110,14 @@ interface TablesProps extends Props {
 
 function Tables({ viewer, overview, filter }: TablesProps) {
   const { problems, nodes, queues, withoutMetrics } = overview;
-  // Only the names of partitions have this character.
+  // A filter with `@` asks for single partitions, so their rows are not merged by topic.
   const showsPartitions = filter.includes("@");
   const groups = showsPartitions ? overview.groups : joinedGroups(overview.groups);
   const logs = showsPartitions ? overview.logs : joinedLogs(overview.logs, groups);
   const show = (name: string): void => showLog(viewer, name, undefined);
   const showJobs = ({ id, log }: QueueRow): void => showLog(viewer, log, "queues", id);
   const part = filter.trim().toLowerCase();
-  // The added characters let `orders@` find partition 0, too.
+  // An `@` is appended to each name, so that the filter `orders@` also finds partition 0, `orders`.
   const matching = <R extends Row & { readonly log?: string }>(rows: readonly R[]) => ({
     rows: rows.filter(({ name, log = "" }) => `${name}@\n${log}@`.toLowerCase().includes(part)),
     total: rows.length,

@@ -1,12 +1,15 @@
-// This file joins the rows about the partitions of a topic. The worst partition comes first in the
-// overview, so it gives the joined row its place, its verdict and its link.
+// This file merges the overview's rows for the partitions of a topic. The least healthy partition
+// is listed first, so the merged row takes its position, its health and its link.
 import { type GroupRow, largest, type LogRow, type Row } from "../../../common/overview.ts";
 import { gatherBy, type Some, topicOf } from "../../../common/topics.ts";
 
 /** A row that may stand for several partitions. */
 export type Joined<R> = R & { readonly partitions?: number };
 
-/** @param groups the joined rows of the groups */
+/**
+ * Merges the rows of each topic's partitions into one row.
+ * @param groups the merged rows of the consumer groups
+ */
 export function joinedLogs(
   logs: readonly LogRow[],
   groups: readonly GroupRow[],
@@ -28,7 +31,7 @@ export function joinedLogs(
   });
 }
 
-/** Only a Kafka group spans partitions. Balsa's own groups belong to one log. */
+/** Merges the rows of each Kafka group in a topic. Balsa's own groups never span partitions. */
 export function joinedGroups(groups: readonly GroupRow[]): readonly Joined<GroupRow>[] {
   const keyOf = (row: GroupRow) => (row.isOfKafka ? `${topicOf(row.log)} ${row.name}` : row);
   return gatherBy(groups, keyOf).map((rows) => ({
@@ -45,7 +48,7 @@ function joined<R extends Row>(rows: Some<R>): Joined<R> {
   return { ...rows[0], isUnconfirmed, partitions: rows.length };
 }
 
-/** A sum is not known if one of its parts is not. */
+/** Adds the values. Returns undefined if any of them is unknown. */
 function sum(values: readonly (number | undefined)[]): number | undefined {
   return values.reduce((a, b) => (a === undefined || b === undefined ? undefined : a + b));
 }

@@ -2,16 +2,16 @@ import type { JobRow, QueueChange } from "../../../common/queue-page.ts";
 
 interface Props {
   readonly jobs: readonly JobRow[];
-  /** Undefined if the page is read-only. */
+  /** Performs the action of a button. Undefined if the page is read-only. */
   readonly act: ((change: QueueChange) => void) | undefined;
 }
 
-/** Swedish writes the local time in the order of ISO 8601. */
+/** The Swedish locale is used because it formats local time as `2026-01-31 12:00:00`. */
 const TIME = new Intl.DateTimeFormat("sv", { dateStyle: "short", timeStyle: "medium" });
 
 export function JobTable({ jobs, act }: Props) {
   if (jobs.length === 0) return <p class="quiet">There are no such open jobs.</p>;
-  // Only a queue with order by key knows the keys.
+  // Jobs come with their keys only if the queue runs the jobs of each key in order.
   const hasKeys = jobs.some(({ key }) => key !== undefined);
   return (
     <div class="scrolls">

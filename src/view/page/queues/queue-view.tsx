@@ -32,7 +32,10 @@ interface QueuesProps {
   readonly choose: (id: number) => void;
 }
 
-/** Which jobs are listed. `starts` has the first offset of each page after the first, so far. */
+/**
+ * The filter and the page of the job list. `starts` has the first offset of each page from the
+ * second to the current one.
+ */
 interface Listing {
   readonly filter?: JobsQuery["filter"];
   readonly starts: readonly number[];
@@ -60,7 +63,7 @@ function Queues({ source, log, queue, choose }: QueuesProps) {
     } catch (thrown) {
       setOutcome({ error: `The request to ${what} has failed: ${failureOf(thrown)}` });
     }
-    // A new listing is requested at once.
+    // A copy of the state makes `useQueuePage` reload the list at once.
     setListing((present) => ({ ...present }));
   };
   const act = mayChange && shown ? (change: QueueChange) => void send(shown, change) : undefined;
@@ -100,14 +103,17 @@ function targetOf(change: QueueChange, name: string): string {
   return `${change.jobs === "parked" ? "all parked jobs" : `job ${change.jobs}`} of ${name}`;
 }
 
-/** Asks for a page again and again. After a failure, the last page stays beside the error. */
+/**
+ * Polls the server for a page of jobs. After a failure, it returns the last page with the error.
+ */
 function useQueuePage(
   source: ServedSource,
   queue: number | undefined,
   listing: Listing,
 ): Answer<QueuePage> {
   const [answer, setAnswer] = useState<Answer<QueuePage>>({});
-  // Without this, a new first queue would take the place of the one that the user looks at.
+  // The id of the queue shown by default is remembered, so that another queue cannot take its
+  // place.
   const [first, setFirst] = useState<number>();
   const id = queue ?? first;
   useEffect(() => {
@@ -142,7 +148,7 @@ function useQueuePage(
 
 interface SummaryProps {
   readonly queue: ShownQueue;
-  /** Undefined if the page is read-only. */
+  /** Performs the action of a button. Undefined if the page is read-only. */
   readonly act: ((change: QueueChange) => void) | undefined;
 }
 

@@ -4,7 +4,7 @@ import type { Query } from "../../../common/scene.ts";
 import { type Bound, boundIn } from "../../record-place.ts";
 import { visible } from "../../value-formats.ts";
 
-/** What the user has filled in. */
+/** The values of the search form. */
 export interface Wanted extends Pick<Query, "key" | "text"> {
   readonly from: Bound | undefined;
   readonly to: Bound | undefined;
@@ -17,12 +17,14 @@ interface Props {
   readonly children: ComponentChildren;
 }
 
-/** The one form for offsets, times, a key and a text. All that is filled in must hold. */
+/**
+ * The form that searches by offsets, times, key and text. A record must match all filled-in fields.
+ */
 export function SearchForm({ submit, children }: Props) {
   const [mistake, setMistake] = useState<string | undefined>(undefined);
   const read = (form: HTMLFormElement): void => {
     const data = new FormData(form);
-    // The spaces round a text stay, because they may be part of a key.
+    // The key and the text are not trimmed, because spaces may be part of them.
     const field = (name: string) => (data.get(name) as string) || undefined;
     const bounds = [field("from"), field("to")].map((text) => text?.trim() || undefined);
     const wrong = bounds.find((text) => text !== undefined && boundIn(text) === undefined);
@@ -66,7 +68,10 @@ interface FieldProps {
   readonly hint: string;
 }
 
-/** A request has room for a key and a text of this many characters, whatever they are. */
+/**
+ * The longest key or text to search for. Both fit into a request, even if every character is
+ * escaped.
+ */
 const MAX_CHARACTERS = 600;
 
 function Field({ name, label, hint }: FieldProps) {

@@ -3,8 +3,8 @@ import { PAGE_ROWS } from "../../../wire/answers/record-pages.ts";
 import { messageOf } from "../answers.ts";
 
 /**
- * A search in a part of the log. It asks for one step at a time, and can stop between them. If the
- * query has `before`, the search begins at the newest record.
+ * A search in a range of the log. It makes one request for each step, and can stop between steps.
+ * If the query has `before`, the search runs backwards from the newest record.
  */
 export class Search {
   readonly query: Query;
@@ -12,11 +12,11 @@ export class Search {
   readonly #changed: () => void;
   /** The records that were found, in the order of the search. */
   records: readonly RecordPicture[] = [];
-  /** The latest step. */
+  /** The server's answer to the latest step of the search. */
   step: RecordsPicture | undefined;
-  /** The offsets that the query named when the search began. */
+  /** The range of offsets to search, as resolved by the first step. */
   wanted: OffsetRange | undefined;
-  /** The offsets that the search has passed. */
+  /** The range of offsets that has been searched so far. */
   searched: OffsetRange | undefined;
   /** How many offsets were deleted before the search reached them. */
   missed = 0;
@@ -44,7 +44,7 @@ export class Search {
     return this.isNewestFirst ? from <= wanted.from : nextOffset >= wanted.to;
   }
 
-  /** Searches until its part ends, a page of records is found, or the user stops it. */
+  /** Searches until the range ends, a page of records is found, or the user stops the search. */
   async run(): Promise<void> {
     const run = Symbol("run");
     const enough = this.records.length + PAGE_ROWS;

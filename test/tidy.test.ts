@@ -129,9 +129,9 @@ describe("imports", () => {
 });
 
 describe("sizes", () => {
-  it("of functions stay at or below 80 lines", () => expectNone(longFunctions(shortFunctions)));
+  it("stay at or below 80 lines per function", () => expectNone(longFunctions(shortFunctions)));
 
-  it("of lines stay below 100 columns", () => expectNone(longLines(typeScript)));
+  it("stay below 100 columns per line", () => expectNone(longLines(typeScript)));
 
   it("are not kept down by packing several fields into a line", () => {
     expectNone(packedLiterals(src));
@@ -164,7 +164,7 @@ describe("sizes", () => {
 });
 
 describe("words", () => {
-  it("that are banned do not occur", () => expectNone(bannedWords(everything)));
+  it("do not occur if they are banned", () => expectNone(bannedWords(everything)));
 
   it.each([
     ["work that is left open belongs in an issue", `// ${"TO" + "DO"}: later`],
@@ -196,7 +196,7 @@ describe("tests", () => {
 
   it("all run", () => expectNone(narrowedTests(tests)));
 
-  it("that are short cover every folder of src/", () => {
+  it("cover every folder of src/, even without the long ones", () => {
     expectNone(foldersWithoutShortTest(src, tests, LONG_TESTS));
     for (const path of LONG_TESTS) expect(exists(path), path).toBe(true);
   });

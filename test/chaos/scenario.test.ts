@@ -91,7 +91,7 @@ describe("a scenario file", () => {
     ["a number without unit", MINIMAL.replace("1s", "'1'"), "mine.yaml:3: calm"],
     ["no faults", "summary: a\ncalm: 1s\nfaults: []", "mine.yaml:3: faults"],
     ["what is not YAML", "summary: [", "mine.yaml:1: "],
-  ])("with %s is refused, and the error says where", (_what, text, message) => {
+  ])("is refused if it has %s, and the error says where", (_what, text, message) => {
     expect(() => parseScenario("mine", text, "mine.yaml")).toThrow(message);
   });
 });

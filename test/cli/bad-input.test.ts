@@ -131,7 +131,7 @@ describe("bad input", () => {
     expect(stderr).toMatch(/^\s+at /m);
   });
 
-  it("such as the port of another service is reported as a wrong port", async () => {
+  it("is reported as a wrong port if it is the port of another service", async () => {
     const other = createServer((_, response) => response.end("hello"));
     await new Promise<void>((done) => other.listen(0, "127.0.0.1", done));
     const address = `127.0.0.1:${(other.address() as AddressInfo).port}`;
@@ -147,7 +147,7 @@ describe("bad input", () => {
     other.close();
   });
 
-  it.runIf(existsSync("/dev/full"))("such as a full disk for the output is reported", async () => {
+  it.runIf(existsSync("/dev/full"))("is reported if the disk for the output is full", async () => {
     const full = openSync("/dev/full", "w");
     const child = spawn(process.execPath, [BALSA, "--help"], { stdio: ["ignore", full, "pipe"] });
     closeSync(full);
@@ -157,7 +157,7 @@ describe("bad input", () => {
     expect(stderr).toMatch(/^balsa: the output cannot be written: ENOSPC.*\n$/);
   });
 
-  it("in the environment is reported with the name of the variable", async () => {
+  it("is reported with the name of the variable if it is in the environment", async () => {
     const typo = await balsa(["config", "print", "--data-dir", "d"], {
       env: { BALSA_SEGMENT_BYTE: "1MiB" },
     });

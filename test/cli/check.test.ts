@@ -348,15 +348,15 @@ describe("a check finds", () => {
   });
 });
 
-describe("a node may be stopped", () => {
-  it("when a majority remains, and also when it is already down", () => {
+describe("stopping a node", () => {
+  it("is allowed when a majority remains, and also when the node is already down", () => {
     expect(mayStop(cluster(), "n1")).toMatch(/^n2 and n3 go on without n1; no other voter may/);
     expect(mayStop(cluster({ down: ["n3"] }), "n3")).toMatch(/^n1 and n2 go on/);
     const five = cluster({ members: { n4: "voter", n5: "voter" } });
     expect(mayStop(five, "n1")).toBe("n2, n3, n4 and n5 go on without n1; 1 more may fail");
   });
 
-  it("when it does not vote", () => {
+  it("is allowed when the node does not vote", () => {
     const observed = cluster({ down: ["n3"], members: { n4: "learner" } });
     expect(mayStop(observed, "n4")).toMatch(/^n4 does not vote/);
   });
@@ -378,12 +378,12 @@ describe("a node may be stopped", () => {
       cluster({ status: { n3: { problems: problemsOf({ diskStalled: "it hangs" }) } } }),
     ],
     ["n3 may need n2 to repair an entry", cluster({ metrics: { n3: "balsa_raft_damaged 1\n" } })],
-  ])("but not when %s", (reason, observed) => {
+  ])("is refused when %s", (reason, observed) => {
     const what = `the log would stop without n2: ${reason}`;
     expect(mayStop(observed, "n2")).toEqual([expect.objectContaining({ level: "critical", what })]);
   });
 
-  it("but not while the members change, or while no node leads", () => {
+  it("is refused while the members change, or while no node leads", () => {
     const changing = cluster({ members: { n4: "becomes a voter" } });
     expect(mayStop(changing, "n2")).toMatchObject([{ what: "the members are changing" }]);
     const stopped = cluster({ status: { n1: { role: "follower", leaderId: "" } } });

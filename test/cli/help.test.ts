@@ -44,7 +44,7 @@ function expectHelp(text: string, title: string, section: string): void {
 }
 
 describe("--help", () => {
-  it("of a command has examples, and fits in 100 columns", async () => {
+  it("has examples for each command, and fits in 100 columns", async () => {
     const pages = await runLines(
       process.cwd(),
       COMMANDS.map((command) => `${command} --help`),
@@ -57,7 +57,7 @@ describe("--help", () => {
       );
   });
 
-  it("of a group lists its commands, as does the word help", async () => {
+  it("lists the commands of a group, as does the word help", async () => {
     const lines = Object.keys(GROUPS).flatMap((group) => [`${group} --help`, `${group} help`]);
     for (const { line, stdout } of await runLines(
       process.cwd(),

@@ -78,7 +78,7 @@ const ends = (code: number, text: string) => ({ code, text: expect.stringContain
 const lines = (values: readonly string[]) => ({ code: 0, text: `${values.join("\n")}\n` });
 
 describe("a single node with a corrupt record", { timeout: 120_000 }, () => {
-  it("in a sealed segment accepts appends, refuses to read it, and can trim it", async () => {
+  it("accepts appends if the segment is sealed, refuses that read, and can trim", async () => {
     await using node = await Node.filled();
     await node.stop();
     node.corrupt(1);
@@ -146,7 +146,7 @@ describe("a single node with a corrupt record", { timeout: 120_000 }, () => {
       expect(await node.run(...restore, enough)).toEqual(ends(0, "would restore"));
   });
 
-  it("in the active segment refuses everything with the cause, until it is rescued", async () => {
+  it("refuses everything with the cause if the segment is active, until a rescue", async () => {
     await using node = await Node.filled();
     await node.stop();
     node.corrupt(4);

@@ -53,7 +53,7 @@ describe("A producer whose client has many unanswered batches", () => {
   it.each([
     [32, 2],
     [31, 3],
-  ])("beside %i of them, sends three appends in %i batches", async (unanswered, batches) => {
+  ])("adds to %i of them three appends in %i batches", async (unanswered, batches) => {
     const other = client.producer<string>({ codec: codecs.text });
     await other.append({ value: "first" });
     n1.autoCommit = false;

@@ -131,7 +131,7 @@ describe("A producer with a wrong clock", () => {
     ["five minutes behind", -300_000, 180_000, "5m0s behind"],
     ["in 1970", Number.NEGATIVE_INFINITY, 180_000, "behind"],
     ["five minutes ahead", 300_000, 480_000, "5m0s ahead"],
-  ])("that is %s runs no job early, and is warned once", async (_, skewMs, waitMs, words) => {
+  ])("runs no job early if it is %s, and is warned once", async (_, skewMs, waitMs, words) => {
     const cluster = await SmallCluster.started(1, {});
     const program = new ClientProcess(cluster.simulation, cluster.simulation.fork());
     const rightMs = program.clock.wallMs.bind(program.clock);

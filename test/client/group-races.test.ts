@@ -34,7 +34,7 @@ describe("A commit", () => {
     expect(outcome).toBe("unknown");
   });
 
-  it.each([0, null, { timeoutMs: 100 }])("of %j is refused", async (given) => {
+  it.each([0, null, { timeoutMs: 100 }])("is refused for %j", async (given) => {
     const { group, next } = await start();
     await next();
     const commit = given as unknown as LogRecord<string>;

@@ -20,7 +20,7 @@ describe("RetryLater", () => {
     expect(runs.map(({ startMs }) => Math.round((startMs - firstMs) / 1000))).toEqual([0, 5, 7, 7]);
   });
 
-  it("with a wrong delay fails its job with a clear error, and the job stays", async () => {
+  it("fails its job with a clear error if the delay is wrong, and the job stays", async () => {
     const { bills, cluster, order, start } = await startRig({ nodes: 1 });
     const delays = [undefined, Number.NaN, -1, "30", new Date(0), 1.8e12];
     await order(numbered(delays.length));

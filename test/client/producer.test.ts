@@ -282,7 +282,7 @@ describe("Options", () => {
     ["maxMessageBytes", 0],
     ["maxInFlight", 0],
     ["maxBufferedBytes", -5],
-  ])("with %s: %d are refused, and the error names the option", (name, value) => {
+  ])("are refused with %s: %d, and the error names the option", (name, value) => {
     expect(() => client.producer({ [name]: value })).toThrow(`${name} is ${value}`);
   });
 });

@@ -8,7 +8,7 @@ describe("Beside a worker that throws at once", () => {
     [1, 100, 200, 5],
     [2, 1000, 100, 2],
     [1, 30_000, 24, 5],
-  ])("%i of four, jobs of %i ms all finish", async (broken, jobMs, jobs, maxAttempts) => {
+  ])("%i of four throw, yet jobs of %i ms finish", async (broken, jobMs, jobs, maxAttempts) => {
     const { bills, cluster, order, start, written } = await startRig({ nodes: 1 });
     let isRepaired = false;
     for (let at = 0; at < 4; at++)
@@ -70,12 +70,12 @@ it("calls no worker failing after an outage that has made all of them fail", asy
   expect(workers?.filter(({ failing }) => failing)).toEqual([]);
 });
 
-describe("After deployments that kill all workers", () => {
+describe("Deployments that kill all workers", () => {
   it.each([
     [2, 1, 25],
     [2, 2, 50],
     [7, 2, 25],
-  ])("%i times, %i workers of 50 places run at least %i jobs", async (kills, workers, least) => {
+  ])("occur %i times, yet %i workers of 50 places run %i jobs", async (kills, workers, least) => {
     const { bills, cluster, order, start } = await startRig({ nodes: 1 });
     await order(numbered(1000));
     for (let round = 0; round <= kills; round++) {

@@ -151,7 +151,7 @@ describe("A leader that has not recovered the source yet", () => {
 });
 
 describe("A change of leader", () => {
-  it.each(["handover", "kill", "partition"])("by a %s runs no job twice", async (how) => {
+  it.each(["handover", "kill", "partition"])("runs no job twice (%s)", async (how) => {
     const { bills, cluster, failures, order, runs, start, written } = await startRig();
     await order(keyed(300, 20));
     const handler = (job: Job<string>) =>

@@ -254,7 +254,7 @@ describe("A dead job", () => {
     expect(await values("bills")).toEqual(["bill 2"]);
   });
 
-  it("that is parked continues in the order of its key after a retry", async () => {
+  it("continues in the order of its key after a retry if it was parked", async () => {
     const { attemptsOf, bills, cluster, order, start, written } = await startRig({ nodes: 1 });
     await order(numbered(2).map((value) => ({ key: "k", value })));
     const handler = (job: Job<string>) =>
@@ -387,8 +387,8 @@ describe("A stopped worker", () => {
   });
 });
 
-describe("A worker ends", () => {
-  it("at its start if a log that it names does not exist", async () => {
+describe("A worker", () => {
+  it("ends at its start if a log that it names does not exist", async () => {
     const { start } = await startRig({ nodes: 1 });
     expect(await start(bill, { deadLetters: "daed" }).done).toMatchObject({
       code: "LOG_NOT_FOUND",
@@ -400,7 +400,7 @@ describe("A worker ends", () => {
     });
   });
 
-  it("at its start if the queue has other options, or its name is too long", async () => {
+  it("ends at its start if the queue has other options, or its name is too long", async () => {
     const { bills, order, start, written } = await startRig({ nodes: 1 });
     await order(numbered(1));
     start(bill, {}, { window: 16_000 });
@@ -412,7 +412,7 @@ describe("A worker ends", () => {
     });
   });
 
-  it("when the log of its queue is deleted, and aborts its jobs", async () => {
+  it("ends when the log of its queue is deleted, and aborts its jobs", async () => {
     const { client, cluster, order, runs, start } = await startRig();
     await order(numbered(1));
     const worker = start(never);
@@ -422,7 +422,7 @@ describe("A worker ends", () => {
     expect(runs[0]?.job.signal.aborted).toBe(true);
   });
 
-  it("when its source is deleted, after it has finished its jobs", async () => {
+  it("ends when its source is deleted, after it has finished its jobs", async () => {
     const { client, cluster, order, runs, start, values } = await startRig();
     await order(numbered(2));
     const worker = start((job) => cluster.sleep(3000).then(() => bill(job)));
@@ -435,7 +435,7 @@ describe("A worker ends", () => {
     expect(await values("bills")).toEqual(["bill 0"]);
   });
 
-  it("when its queue is deleted, and a new worker begins again", async () => {
+  it("ends when its queue is deleted, and a new worker begins again", async () => {
     const { bills, cluster, order, runs, start, written } = await startRig();
     await order(numbered(2));
     const worker = start((job) => (job.offset === 0 ? bill(job) : never()));
@@ -450,7 +450,7 @@ describe("A worker ends", () => {
     expect(await written(3)).toEqual(["bill 0", "bill 0", "bill 1"]);
   });
 
-  it("when retention has deleted jobs, unless it may skip them", async () => {
+  it("ends when retention has deleted jobs, unless it may skip them", async () => {
     const { order, orders, start, written } = await startRig();
     await order(numbered(1));
     const stop = new AbortController();
@@ -467,7 +467,7 @@ describe("A worker ends", () => {
     expect(await written(2)).toEqual(["bill 0", "bill 3"]);
   });
 
-  it("when its first job is deleted before the queue exists, unless it may skip it", async () => {
+  it("ends if its first job is deleted before the queue exists, unless it may skip", async () => {
     const { order, orders } = await startRig({ nodes: 1 });
     await order(["0", "1"]);
     await orders.admin.roll();

@@ -136,7 +136,7 @@ describe("A node that names the leader", () => {
   it.each([
     [undefined, 2],
     [700, 1],
-  ])("and asks for a pause of %s ms gets it", async (retryAfterMs, attempts) => {
+  ])("gets the pause of %s ms that it asks for", async (retryAfterMs, attempts) => {
     const loops = new Loops();
     const pausesMs = [retryAfterMs, 5000];
     void loops.run("orders", Infinity, {}, () => naming(pausesMs.shift()));

@@ -10,9 +10,9 @@ describe("the nearest word", () => {
     ["formta", "format"],
     ["form", "format"],
     ["FORMAT", "format"],
-  ])("to %s is %s", (word, meant) => expect(nearest(word, KNOWN)).toBe(meant));
+  ])("is found for %s: %s", (word, meant) => expect(nearest(word, KNOWN)).toBe(meant));
 
-  it.each(["x", "zebra", "retention.bytes"])("to %s does not exist", (word) =>
+  it.each(["x", "zebra", "retention.bytes"])("does not exist for %s", (word) =>
     expect(nearest(word, KNOWN)).toBeUndefined(),
   );
 });

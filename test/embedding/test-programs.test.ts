@@ -267,7 +267,7 @@ describe("Random faults of a test cluster", () => {
     "program-crash",
     "program-pause",
     "program-cut",
-  ])("of the kind %s occur, and stop on request", async (fault) => {
+  ])("include the kind %s, and stop on request", async (fault) => {
     const { cluster, bills } = await billUnderFaults(3, [fault]);
     const faults = () => cluster.trace.filter((line) => line.includes(" - fault "));
     const before = faults();

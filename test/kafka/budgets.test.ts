@@ -78,13 +78,16 @@ describe("the size of a request", () => {
     [MAX_REQUEST_BYTES + 1, ["append"], true],
     [MAX_STRANGER_REQUEST_BYTES, [], false],
     [MAX_STRANGER_REQUEST_BYTES + 1, [], true],
-  ])("of %d with the rights %j closes the connection at once: %s", (size, rights, isClosed) => {
-    const { connection, socket } = new Port().connect(undefined, rights);
-    connection.receive(request(size, FETCH.key, 2));
-    expect(socket.isClosed).toBe(isClosed);
-  });
+  ])(
+    "is %d with the rights %j, and closes the connection at once: %s",
+    (size, rights, isClosed) => {
+      const { connection, socket } = new Port().connect(undefined, rights);
+      connection.receive(request(size, FETCH.key, 2));
+      expect(socket.isClosed).toBe(isClosed);
+    },
+  );
 
-  it("of a stranger is not read beyond its limit while an earlier request waits", () => {
+  it("limits what is read from a stranger while an earlier request waits", () => {
     const { connection, socket } = new Port().connect(() => new Promise(() => undefined), []);
     connection.receive(request(8));
     connection.receive(request(MAX_REQUEST_BYTES, FETCH.key, 2));

@@ -129,7 +129,7 @@ describe("the members of a Kafka group", () => {
     expect((await replica()).state.cursors.generations.size).toBe(0);
   });
 
-  it.each(["consumer", "connect"])("of the type %s keep data that only they read", async (type) => {
+  it.each(["consumer", "connect"])("keep data that only they read (type %s)", async (type) => {
     const { member, restart, run } = await started();
     const traits = { protocolType: type, userData: Buffer.from([255, 0, 255]) };
     const create = (name: string) => Object.assign(member(name), traits);

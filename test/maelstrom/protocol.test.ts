@@ -156,7 +156,7 @@ describe("a bad message", () => {
     );
   });
 
-  it("without a sender is only logged", async () => {
+  it("is only logged if it has no sender", async () => {
     const lines = [
       "echo hello",
       '["src","c1"]',
@@ -173,7 +173,7 @@ describe("a bad message", () => {
     expect(said.code).toBe(0);
   });
 
-  it("before init is refused as temporarily unavailable", async () => {
+  it("is refused as temporarily unavailable before init", async () => {
     const said = await speak([request("c1", { type: "read", msg_id: 4, key: 1 }), INIT, ECHO]);
     expect(said.messages[0]).toEqual({
       src: "n1",
@@ -208,7 +208,7 @@ describe("a bad message", () => {
     expect(answersTo(said, "c9")).toHaveLength(1);
   });
 
-  it("that is an error is not answered", async () => {
+  it("is not answered if it is an error", async () => {
     const error = request("n7", { type: "error", msg_id: 3, code: 10, text: "?" });
     const answer = request("n7", { type: "what", msg_id: 3, in_reply_to: 2 });
     expect((await speak([INIT, error, answer])).messages).toHaveLength(1);

@@ -104,7 +104,7 @@ describe("a command", () => {
     expect(commandsIn(node)).toEqual([]);
   });
 
-  it("of lin-kv gets that definite error within the second that its client waits", async () => {
+  it("gets that definite error within the second that a client of lin-kv waits", async () => {
     const { service, hands } = serviceOf(new FakeNode("n1"), requestKind("write")?.withinMs);
     // The request has waited for its turn.
     hands.pass(300);

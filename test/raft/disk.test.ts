@@ -133,8 +133,8 @@ describe("corruption", () => {
   });
 
   it.each([
-    ["of a committed entry does so if another log has no corruption", undefined, "follower"],
-    ["of a committed entry does not if every other log has corruption too", LogIndex(1), "leader"],
+    ["deposes a leader if the entry is committed and another log is intact", undefined, "follower"],
+    ["deposes no leader if the entry is committed and no log is intact", LogIndex(1), "leader"],
   ] as const)("%s", (_name, firstFaulty, role) => {
     const solo = new Solo();
     solo.lead("n2");

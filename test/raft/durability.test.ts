@@ -92,7 +92,7 @@ describe("a follower's match index", () => {
     ]);
   });
 
-  it("for an old leader's entries is not sent to a new leader before it verifies them", () => {
+  it("is not sent to a new leader before that leader verifies the old leader's entries", () => {
     const solo = new Solo({ term: 1 });
     solo.receive("n2", append(1, "n2", { terms: [1, 1] }));
     solo.receive("n3", append(2, "n3"));

@@ -90,7 +90,7 @@ describe("a voter", () => {
 });
 
 describe("a candidate", () => {
-  it("that campaigns again does not win when its earlier vote reaches the disk", () => {
+  it("does not win a later campaign when its earlier vote reaches the disk", () => {
     const solo = new Solo({ voters: ["n1"] });
     solo.timeOut();
     expect(solo.status).toMatchObject({ role: "candidate", currentTerm: 2 });
@@ -130,7 +130,7 @@ describe("a term", () => {
     { type: "ReadIndex", term, requestId: 1 },
     { type: "ReadIndexResult", term, requestId: 1, readIndex: undefined },
     vote(7, { voteGranted: false }),
-  ] as const)("that is newer is adopted from a $type", (message) => {
+  ] as const)("is adopted from a $type if it is newer", (message) => {
     const solo = new Solo({ log: [1] });
     solo.receive("n2", message);
     expect(solo.status.currentTerm).toBe(7);
@@ -146,7 +146,7 @@ describe("settings", () => {
     ["a message has room", { maxAppendEntriesBytes: 0 }],
     ["room for a message", { maxInflightMessages: 0 }],
     ["room for an entry", { maxInflightBytes: 0 }],
-  ])("with which nothing could work are refused: %s", (sentence, changes) => {
+  ])("are refused if nothing could work with them: %s", (sentence, changes) => {
     const config = raftConfig("n1", ["n1", "n2", "n3"], changes);
     expect(() => new Raft(config, seededRandom(1))).toThrow(sentence);
   });
@@ -166,7 +166,7 @@ describe("data that moves on a slow link", () => {
   it.each([
     ["n2", "follower"],
     ["n3", "preCandidate"],
-  ])("from %s leaves a follower of n2 a %s", (peer, role) => {
+  ])("comes from %s, and leaves a follower of n2 a %s", (peer, role) => {
     const solo = new Solo();
     solo.receive("n2", append(1, "n2"));
     onlyDataFrom(solo, peer);

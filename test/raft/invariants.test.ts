@@ -26,7 +26,7 @@ describe("a state", () => {
       "a leader whose follower needs a snapshot because of corruption",
       leaderWith({ ...IN_NEED, matchIndex: at(3), nextIndex: at(4) }),
     ],
-  ])("of %s passes if it is correct", (_role, state) => {
+  ])("passes if it is a correct state of %s", (_role, state) => {
     expect(() => checkState(state)).not.toThrow();
   });
 

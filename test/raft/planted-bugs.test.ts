@@ -162,7 +162,7 @@ const MEMBER_BUGS = [
 ];
 
 describe("random schedules", () => {
-  it.each(MEMBER_BUGS)("while the members change find $title", async ({ edits, finding }) => {
+  it.each(MEMBER_BUGS)("find, while the members change, $title", async ({ edits, finding }) => {
     const found = await findingOf(edits, anyScheduleWithChanges, { founders: ["n1", "n2", "n3"] });
     expect(found).toMatch(finding);
   });
@@ -196,11 +196,11 @@ describe("random schedules", () => {
       finding: /State Machine Safety|Leader Completeness|committed/,
     },
     { ...mutant("corrupt-entries-count"), finding: /Durability/ },
-  ])("with corrupt entries find $title", async ({ edits, finding }) => {
+  ])("find, with corrupt entries, $title", async ({ edits, finding }) => {
     expect(await findingOf(edits, anyScheduleWithCorruption)).toMatch(finding);
   });
 
-  it("with the invariant checker find a no-op before the repair", async () => {
+  it("find a no-op before the repair, with the invariant checker", async () => {
     const found = await findingOf(mutant("no-op-before-repair").edits, anyScheduleWithCorruption, {
       checked: true,
     });
@@ -225,7 +225,7 @@ describe("random schedules", () => {
       finding: /only the snapshot that was asked for is installed/,
     },
     { ...dropsWholeLog, finding: /are gone|only committed entries|State Machine Safety/ },
-  ])("with truncated logs find $title", async ({ edits, finding }) => {
+  ])("find, with truncated logs, $title", async ({ edits, finding }) => {
     expect(await findingOf(edits, anyScheduleWithTrims)).toMatch(finding);
   });
 });

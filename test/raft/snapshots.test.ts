@@ -84,13 +84,13 @@ describe("a received snapshot", () => {
     expect(solo.status).toMatchObject({ prev: id(3, 2), lastIndex: 5, commitIndex: 3 });
   });
 
-  it("of an older term is discarded, and its sender is told the newer term", () => {
+  it("is discarded if its term is older, and its sender is told the newer term", () => {
     const solo = follower([1]);
     expect(solo.receive("n3", snapshot(2, "n3", [7, 2]))).toMatchObject([{ term: 3 }]);
     expect(asked(solo)).toEqual(["discardSnapshot"]);
   });
 
-  it("of a newer term makes the node a follower of its sender", () => {
+  it("makes the node a follower of its sender if its term is newer", () => {
     const solo = follower([1]);
     solo.receive("n3", snapshot(5, "n3", [7, 4]));
     expect(solo.status).toMatchObject({ currentTerm: 5, leaderId: "n3" });

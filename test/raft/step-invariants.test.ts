@@ -169,7 +169,7 @@ function serves(inNeed: string, other: string): Step {
 }
 
 describe("a step", () => {
-  it("without effects passes", () => {
+  it("passes if it has no effects", () => {
     expect(() => checkStep(QUIET)).not.toThrow();
     expect(() => checkStep(LEADS)).not.toThrow();
   });

@@ -28,7 +28,7 @@ async function changeAfterClose(simulation: Simulation, host: SimHost) {
 }
 
 /** Another process may lock the directory as soon as the node is closed. */
-describe("a node that is closed writes nothing more", () => {
+describe("a node", () => {
   const sizes = drawSimulationOptions(seededRandom(1), 3);
 
   // A node that is closed while it starts must not go on to open its log.
@@ -37,7 +37,7 @@ describe("a node that is closed writes nothing more", () => {
     { nodes: 1, starts: 2 },
     { nodes: 3, starts: 1 },
     { nodes: 3, starts: 2 },
-  ])("at any moment of start number $starts with $nodes nodes", async ({ nodes, starts }) => {
+  ])("writes nothing if closed in start $starts of $nodes nodes", async ({ nodes, starts }) => {
     for (let ms = 0; ms < 40; ms += 2) {
       const simulation = new Simulation(1, { ...sizes, nodes });
       for (const host of simulation.hosts) simulation.start(host);
@@ -57,7 +57,7 @@ describe("a node that is closed writes nothing more", () => {
   it.each([
     { work: "deletes or compacts segments", draw: drawMaintenance },
     { work: "moves segments to a remote store", draw: drawRemoteStorage },
-  ])("while it $work", async ({ draw }) => {
+  ])("writes nothing after it is closed while it $work", async ({ draw }) => {
     for (let seed = 1; seed <= rounds(4); seed++) {
       const random = seededRandom(seed);
       const sizes = drawSimulationOptions(random, 3);

@@ -23,8 +23,8 @@ function samplesOf(node: LogNode | undefined, metric: string) {
   return node?.metrics().find(({ name }) => name === metric)?.samples ?? [];
 }
 
-describe("a node is ready", () => {
-  it("after a restart only when it has what every log had committed", async () => {
+describe("a node's readiness", () => {
+  it("returns after a restart only when the node has what every log had committed", async () => {
     const { cluster, ids } = await withLogs(1, "a", "b", "c", "d", "e", "f");
     const host = cluster.host("n2");
     cluster.simulation.kill(host);
@@ -36,7 +36,7 @@ describe("a node is ready", () => {
     expect(ends).toEqual([3, 3, 3, 3, 3, 3, 3]);
   });
 
-  it("on an empty disk only when it votes in every log again", async () => {
+  it("returns on an empty disk only when the node votes in every log again", async () => {
     const { cluster } = await withLogs(2, "orders", "bills");
     const host = cluster.host("n3");
     cluster.simulation.kill(host);
@@ -65,7 +65,7 @@ describe("a node is ready", () => {
     expect(votes).toEqual([true, true, true]);
   });
 
-  it("when it is a permanent learner", async () => {
+  it("is reported by a permanent learner", async () => {
     const { cluster } = await withLogs(3, "orders");
     await cluster.changeMembers((present) => ({
       ...present,
@@ -76,7 +76,7 @@ describe("a node is ready", () => {
     await allReady(cluster);
   });
 
-  it("although one named log is corrupt on all nodes", async () => {
+  it("is reported although one named log is corrupt on all nodes", async () => {
     const { cluster, ids } = await withLogs(4, "orders");
     const [id = ""] = ids;
     for (const value of ["first", "second"]) await cluster.appendTo(id, value.repeat(20));
@@ -100,11 +100,11 @@ describe("a node is ready", () => {
   });
 });
 
-describe("a node reports", () => {
+describe("a node", () => {
   const kindsAt = (node: LogNode | undefined) =>
     node?.defaultLog.problems().map(({ kind }) => kind);
 
-  it("a disk that hangs, and is not ready", async () => {
+  it("reports a disk that hangs, and is not ready", async () => {
     const { cluster } = await withLogs(5);
     const { disk, node } = await cluster.follower();
     for (const operation of ["sync", "write"] as const)
@@ -119,7 +119,7 @@ describe("a node reports", () => {
     expect(node?.whyNotReady()).toContain("its disk has finished no write");
   });
 
-  it("a wrong clock once for all logs, until it is right again", async () => {
+  it("reports a wrong clock once for all logs, until it is right again", async () => {
     const { cluster } = await withLogs(6, "orders");
     const host = await cluster.follower();
     const all = () => cluster.nodes.flatMap((node) => node.logs().flatMap((log) => log.problems()));
@@ -132,7 +132,7 @@ describe("a node reports", () => {
     await cluster.until("the problem ends", () => all().length === 0);
   });
 
-  it("that it does not reach another follower", async () => {
+  it("reports that it does not reach another follower", async () => {
     const { cluster } = await withLogs(7);
     const one = await cluster.follower();
     const other = await cluster.follower(one.nodeId);

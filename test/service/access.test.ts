@@ -193,7 +193,7 @@ describe("a caller", () => {
     );
   });
 
-  it("that is a node may read, but not append or administer", () => {
+  it("may read if it is a node, but not append or administer", () => {
     const access = accessWith({ clients: new Map([["n1", RIGHTS]]) });
     const caller: Caller = { name: { kind: "node", name: "n1" }, fault: "" };
     expect(reasonFor(access, callOf(READ, { caller }))).toBe("allowed");

@@ -149,7 +149,7 @@ describe("a snapshot", () => {
   });
 
   it.each(["STORAGE_FULL", "BACKPRESSURE", "UNAVAILABLE"] as const)(
-    "that the receiver does not take is refused with its reason: %s",
+    "is refused with a reason if the receiver does not take it: %s",
     async (code) => {
       await using peers = new TestPeers("n1", "n2");
       const { n1, n2 } = await twoNodes(peers);

@@ -30,7 +30,7 @@ describe("votes", () => {
     expect(n1.handler.checked).toEqual([identityOf("n2")]);
   });
 
-  it("and pre-votes of the same term get their own answers", async () => {
+  it("get their own answers, apart from pre-votes of the same term", async () => {
     await using peers = new TestPeers("n1", "n2");
     const n1 = await peers.start("n1");
     const n2 = await peers.start("n2");
@@ -45,7 +45,7 @@ describe("votes", () => {
     expect(results).toContainEqual(voteResult(3, true, true));
   });
 
-  it("of a newer term are not answered by the result of an older one", async () => {
+  it("are not answered by the result of an older term", async () => {
     await using peers = new TestPeers("n1", "n2");
     const n1 = await peers.start("n1");
     const n2 = await peers.start("n2");
@@ -227,7 +227,7 @@ describe("the AppendEntries stream", () => {
     expect(n1.handler.streams, "a closed transport tells nothing").toEqual(["+n2"]);
   });
 
-  it("of a restarted leader replaces the old one", async () => {
+  it("is replaced by the new stream of a restarted leader", async () => {
     await using peers = new TestPeers("n1", "n2");
     const n2 = await peers.start("n2");
     const old = await peers.start("n1");

@@ -117,7 +117,7 @@ describe("malformed messages", () => {
     expect(n2.handler.messages).toEqual([]);
   });
 
-  it("with random changes are decoded to a message or an error", async () => {
+  it("are decoded to a message or an error after random changes", async () => {
     await using peers = new TestPeers("n1", "n2", "n3");
     const n2 = await peers.start("n2");
     const random = seededRandom(7);

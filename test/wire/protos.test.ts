@@ -51,7 +51,7 @@ describe("messages", () => {
     [LOG_PROTO, logService],
     [ADMIN_PROTO, adminService],
     [RAFT_PROTO, raftService],
-  ])("of %s are encoded and decoded without loss", (file, service) => {
+  ])("are encoded and decoded without loss: %s", (file, service) => {
     const calls = Object.entries(service()) as [string, MethodDefinition<object, object>][];
     expect(calls.length).toBeGreaterThan(5);
     for (const [name, call] of calls) {

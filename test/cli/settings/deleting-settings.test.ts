@@ -32,7 +32,7 @@ describe("the note on retention", () => {
     [`${COMPACT},delete`, "retention.ms=7d", /after 7d or later, .* compacted files$/],
     ["retention.bytes=1GiB", "retention.ms=7d", /retention.bytes may delete it earlier$/],
     ["retention.keep.unprocessed=true", "retention.ms=7d", /unprocessed record stays longer$/],
-  ])("with '%s' and the new '%s' says when a record goes", (before, given, note) => {
+  ])("says when a record is deleted, with '%s' and the new '%s'", (before, given, note) => {
     expect(noteOn(before, given)).toMatch(note);
   });
 
@@ -53,7 +53,7 @@ describe("a change of settings", () => {
     ["", COMPACT, /all records of a key but the newest/],
     [`${COMPACT} min.compaction.lag.ms=1h`, COMPACT, /all records of a key but the newest/],
     [COMPACT, `${COMPACT} delete.retention.ms=1s`, /^tombstones/],
-  ])("from '%s' to '%s' deletes records", (before, after, records) => {
+  ])("deletes records if it goes from '%s' to '%s'", (before, after, records) => {
     expect(deletionsBy(settings(before), settings(after)).join()).toMatch(records);
   });
 
@@ -64,7 +64,7 @@ describe("a change of settings", () => {
     [COMPACT, "cleanup.policy=delete"],
     [COMPACT, "cleanup.policy=compact,delete"],
     ["", "delete.retention.ms=1s local.retention.ms=1s"],
-  ])("from '%s' to '%s' deletes none", (before, after) => {
+  ])("deletes no records if it goes from '%s' to '%s'", (before, after) => {
     expect(deletionsBy(settings(before), settings(after))).toEqual([]);
   });
 
@@ -73,7 +73,7 @@ describe("a change of settings", () => {
     ["local.retention.bytes=2GiB", "retention.bytes=1GiB", "local.retention.bytes=1GiB"],
     ["local.retention.ms=7d", "retention.ms=1d", "local.retention.ms=1d"],
     ["local.retention.ms=7d", "retention.bytes=unlimited retention.ms=unlimited", ""],
-  ])("from '%s' to '%s' also sets '%s'", (before, given, implied) => {
+  ])("goes from '%s' to '%s' and also sets '%s'", (before, given, implied) => {
     const all = withImpliedLimits(settings(before), changes(given));
     expect(all).toEqual(changes(`${given} ${implied}`));
   });
@@ -82,7 +82,7 @@ describe("a change of settings", () => {
     ["retention.bytes=2MiB", 2 << 20],
     ["retention.bytes=2MiB segment.bytes=4MiB", undefined],
     ["retention.bytes=5000", undefined],
-  ])("to '%s' offers an older cluster segments of %s bytes", (given, bytes) => {
+  ])("sets '%s', and offers an older cluster segments of %s bytes", (given, bytes) => {
     const smaller = withSmallerSegments(settings("segment.bytes=8MiB"), changes(given));
     expect(smaller?.segmentBytes).toBe(bytes);
   });

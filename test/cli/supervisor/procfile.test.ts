@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { parseProcfile, readLocalCluster } from "../../../src/cli/supervisor/local-cluster.ts";
 
-describe("a Procfile", () => {
-  it("of the project starts three nodes with fixed ports", async () => {
+describe("the project's Procfile", () => {
+  it("starts three nodes with fixed ports", async () => {
     const { processes } = await readLocalCluster("Procfile");
     expect(processes.map(({ name, nodeId, listenClient }) => [name, nodeId, listenClient])).toEqual(
       [
@@ -16,14 +16,14 @@ describe("a Procfile", () => {
     );
   });
 
-  it("of the project has plain `exec` commands that any other runner can start", () => {
+  it("has plain `exec` commands that any other runner can start", () => {
     const commands = parseProcfile(readFileSync("Procfile", "utf8"), "Procfile");
     expect(commands.map(({ command }) => command)).toEqual(
       ["n1", "n2", "n3"].map((name) => `exec bin/balsa start --config cluster/${name}.yaml`),
     );
   });
 
-  describe("of another program", () => {
+  describe("the Procfile of another program", () => {
     const home = process.cwd();
     const folder = mkdtempSync(join(tmpdir(), "balsa-procfile-"));
     const write = (...lines: readonly string[]) =>

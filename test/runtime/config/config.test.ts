@@ -58,7 +58,7 @@ describe("the addresses of the Kafka port", () => {
     [{ "listen-kafka": "0.0.0.0:7501", "advertise-client": "a.example:7101" }, "a.example:7501"],
     [{ "listen-kafka": "[::]:7501", "listen-client": "[fd00::1]:7101" }, "[fd00::1]:7501"],
     [{ "listen-kafka": "0.0.0.0:7501", "advertise-kafka": "localhost:9092" }, "localhost:9092"],
-  ])("with %j send clients to %s", (flags, expected) => {
+  ])("are given as %j, and send clients to %s", (flags, expected) => {
     expect(resolveConfig(sourcesOf(flags)).config.kafka?.advertise).toBe(expected);
   });
 
@@ -81,7 +81,7 @@ describe("the addresses of the Kafka port", () => {
       },
       "the names n11zjstk and nhepqh4 give the same broker number",
     ],
-  ])("with %j are refused", (flags, expected) => {
+  ])("are refused if they are %j", (flags, expected) => {
     expect(problemsOf(sourcesOf(flags))).toEqual([expect.stringContaining(expected)]);
   });
 });
@@ -154,7 +154,7 @@ describe("a setting", () => {
     });
   });
 
-  it("of the log is proposed by the first leader", () => {
+  it("is proposed by the first leader if it belongs to the log", () => {
     const text = "node.data-dir: d\nlog: { retention.ms: 1h, cleanup.policy: 'compact,delete' }";
     const flags = { "retention-bytes": "1GiB", "snapshot-max-interval": "10s" };
     const { settings } = resolveConfig({ ...NOTHING, flags, file: { path: "f", text } }).config
@@ -312,18 +312,18 @@ describe("a mistake", () => {
     ["a list", ["- a", "- b"], "n1.yaml:1: a map of settings is expected"],
     ["a key that is set twice", ["node.data-dir: d", "node: { data-dir: e }"], "n1.yaml:2: "],
     ["a key without a value", ["node:", "  data-dir:"], 'n1.yaml:2: "node.data-dir" needs'],
-  ])("such as %s names its line", (_, lines, expected) => {
+  ])("is reported with its line: %s", (_, lines, expected) => {
     expect(problemsOf(fileOf(...lines)).join("\n")).toContain(expected);
   });
 
-  it("in a variable names the variable", () => {
+  it("is reported with the name of the variable that contains it", () => {
     const environment = { BALSA_SEGMENT_BYTES: "lots" };
     expect(problemsOf({ ...NOTHING, flags: { "data-dir": "d" }, environment })).toEqual([
       'BALSA_SEGMENT_BYTES: log.segment.bytes: "lots" is not a size such as 65536, 64KiB or 8MiB',
     ]);
   });
 
-  it("in a variable's name is reported, but Kubernetes' variables are ignored", () => {
+  it("is reported in a variable's name, but Kubernetes' variables are ignored", () => {
     const flags = { "data-dir": "d" };
     const typo = { BALSA_SEGMENT_BYTE: "1MiB" };
     const kubernetes = { BALSA_SERVICE_HOST: "10.0.0.1", BALSA_PORT: "tcp://10.0.0.1:1" };

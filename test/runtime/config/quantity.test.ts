@@ -31,7 +31,7 @@ describe("a duration", () => {
   });
 
   it.each([0, 1, 250, 1_000, 1_500, 60_000, 90_000, 86_400_000])(
-    "of %i ms is unchanged after formatting and parsing",
+    "stays %i ms after formatting and parsing",
     (ms) => expect(parseDurationMs(formatDuration(ms))).toBe(ms),
   );
 });
@@ -56,7 +56,7 @@ describe("a size", () => {
   );
 
   it.each([0, 100, 1_024, 1_500, 8_388_608, 2 ** 30])(
-    "of %i bytes is unchanged after formatting and parsing",
+    "stays %i bytes after formatting and parsing",
     (bytes) => expect(parseSizeBytes(formatSize(bytes))).toBe(bytes),
   );
 });

@@ -99,7 +99,7 @@ describe("a value", () => {
     expect(found).toEqual(Array.from({ length: 5 }, () => expected));
   });
 
-  it("of -1 in a flag removes the limit of the file", () => {
+  it("removes the file's limit if it is -1 in a flag", () => {
     const flags = { "retention-ms": "-1" };
     expect(settingsOf("log.retention.ms: 1h", {}, flags).retentionMs).toBeUndefined();
   });

@@ -353,7 +353,7 @@ describe("a single node without the directory of a log", () => {
 });
 
 describe("a running node", () => {
-  it.each([1, 3])("of %i closes a log that it cannot read, and loses nothing", async (nodes) => {
+  it.each([1, 3])("closes a log that it cannot read, and loses nothing (of %i)", async (nodes) => {
     const { cluster, host, id, other, untilClosed, values } = await withOrders(nodes);
     const { simulation } = cluster;
     await cluster.result((await cluster.leaderOf(id)).replica().maintenance.roll(false));

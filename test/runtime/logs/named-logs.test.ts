@@ -106,7 +106,7 @@ describe("a power loss at each step on disk", () => {
     return true;
   }
 
-  it("during a creation leaves a working log or no log", async () => {
+  it("leaves a working log or no log if it interrupts a creation", async () => {
     let step = 1;
     for (; ; step++) {
       const cluster = await LogsCluster.withLogs(4, { nodes: 1 });
@@ -118,7 +118,7 @@ describe("a power loss at each step on disk", () => {
     expect(step).toBeGreaterThan(20);
   });
 
-  it("during a deletion leaves the whole log or none of its files", async () => {
+  it("leaves the whole log or none of its files if it interrupts a deletion", async () => {
     let step = 1;
     for (; ; step++) {
       const cluster = await LogsCluster.withLogs(5, { nodes: 1 });

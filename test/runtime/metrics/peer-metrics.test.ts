@@ -107,7 +107,7 @@ describe("the streams of a leader", () => {
 });
 
 describe("the last contact", () => {
-  it("of a leader is shown by its followers, and grows while they receive nothing", () => {
+  it("is shown by a leader's followers, and grows while they receive nothing", () => {
     const { peers, time, of, labelled } = peerMetrics();
     expect(of("raft_leader_last_contact_seconds")).toBeUndefined();
     peers.received(N2, entries());
@@ -121,7 +121,7 @@ describe("the last contact", () => {
     expect(of("raft_leader_last_contact_seconds")).toBeUndefined();
   });
 
-  it("of a follower is shown by the leader after its first message", () => {
+  it("is shown by the leader for each follower, after that follower's first message", () => {
     const { peers, time, labelled } = peerMetrics();
     for (const peer of [N2, N3]) peers.sent(peer, entries());
     peers.received(N3, result(0));

@@ -69,8 +69,8 @@ describe("a follower whose link is faster than the writes", () => {
   });
 });
 
-describe("the leader reports a follower", () => {
-  it("that needs one snapshot after the other, until it has caught up", async () => {
+describe("the leader", () => {
+  it("reports a follower that needs snapshot after snapshot, until it catches up", async () => {
     const { cluster, simulation, follower, write, problems } = await started(PURGED);
     simulation.start(follower);
     await write(30_000, 0.6);
@@ -79,7 +79,7 @@ describe("the leader reports a follower", () => {
     await cluster.until("the problem ends", () => problems().length === 0);
   });
 
-  it("that falls behind by few but large entries, and none that returns", async () => {
+  it("reports a follower behind by few large entries, but none that catches up", async () => {
     const { simulation, follower, write, problems, lag } = await started({});
     simulation.start(follower);
     for (let second = 0; second < 50; second++) {
@@ -92,7 +92,7 @@ describe("the leader reports a follower", () => {
     expect(problems()).toEqual([expect.stringContaining("falls further and further behind")]);
   });
 
-  it("whose disk is not low, but has no room for the snapshot", async () => {
+  it("reports a follower whose disk is not low, but has no room for the snapshot", async () => {
     const { cluster, simulation, follower, problems } = await started(PURGED, MARKS);
     leaveFree(follower, 100_000);
     simulation.start(follower);

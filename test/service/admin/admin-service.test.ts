@@ -51,7 +51,7 @@ const NO_CHANGE = {
 };
 
 describe("a member", () => {
-  it("that leads transfers leadership before its removal, but for no other change", async () => {
+  it("transfers its leadership before its removal, but for no other change", async () => {
     await using one = await oneNode();
     one.node.membership = { voters: ["n1", "n2", "n3"] };
     const remove = { ...NO_CHANGE, change: "remove" };

@@ -8,7 +8,7 @@ import { rounds } from "../../support/seed.ts";
 const OPERATIONS = Number(process.env["OPERATIONS"] ?? rounds(200_000));
 
 describe("a long history", () => {
-  it(`of ${OPERATIONS} operations is judged whole, and how long that took is printed`, () => {
+  it(`is judged whole at ${OPERATIONS} operations, and the time is printed`, () => {
     const record = longHistory(OPERATIONS);
     const [began, cpuBegan] = [performance.now(), process.cpuUsage()];
     const { violations } = judge(record, HISTORY_CHECKS);

@@ -8,7 +8,7 @@ import { TraceBuilder } from "./support/trace-builder.ts";
  * These runs are strange but allowed. A check that is too strict is as useless as one that misses
  * bugs.
  */
-describe("no check fails", () => {
+describe("the checks", () => {
   const expectFine = (change: (run: BreakableRun) => RunRecord | void): void => {
     const run = goodRun();
     expect(judge(change(run) ?? run).violations).toEqual([]);
@@ -25,7 +25,7 @@ describe("no check fails", () => {
   });
   const longAnswer = { values: ["a"], highWatermark: 4, logStartOffset: 0 };
 
-  it("when the log's beginning was truncated under a snapshot", () => {
+  it("pass when the log's beginning was truncated under a snapshot", () => {
     expectFine((run) => {
       const trimmed = new TraceBuilder().add(6500, "n2", 2, "log.trimmed", { logStartOffset: 3 });
       run.trace.push(...trimmed.events);
@@ -36,7 +36,7 @@ describe("no check fails", () => {
     });
   });
 
-  it("when compaction deleted a record with a newer one of its key", () => {
+  it("pass when compaction deleted a record with a newer one of its key", () => {
     expectFine((run) => {
       for (const log of run.logs.slice(0, 2)) {
         log.compactedTo = 4;
@@ -45,7 +45,7 @@ describe("no check fails", () => {
     });
   });
 
-  it("when a key and its old tombstone are gone", () => {
+  it("pass when a key and its old tombstone are gone", () => {
     expectFine((run) => {
       const [, , , d] = run.appends;
       if (d !== undefined) run.appends[3] = { ...d, deletes: [true] };
@@ -58,7 +58,7 @@ describe("no check fails", () => {
     });
   });
 
-  it("when a key was deleted by an append of unknown outcome, and both are compacted away", () => {
+  it("pass when a deletion of unknown outcome and its key are compacted away", () => {
     // Seed 1121: the next append expected no such key, and was right.
     expectFine((run) => {
       const [, , x, d] = run.appends;
@@ -71,7 +71,7 @@ describe("no check fails", () => {
     });
   });
 
-  it("when the log begins within an entry that one node has compacted", () => {
+  it("pass when the log begins within an entry that one node has compacted", () => {
     // Seed 209334: a node was blamed for lacking a record below the log start that it had deleted.
     expectFine((run) => {
       run.trace.push(
@@ -88,7 +88,7 @@ describe("no check fails", () => {
     });
   });
 
-  it("when a snapshot replaces a node's log", () => {
+  it("pass when a snapshot replaces a node's log", () => {
     expectFine((run) => {
       run.trace.push(
         ...new TraceBuilder()
@@ -98,7 +98,7 @@ describe("no check fails", () => {
     });
   });
 
-  it("when a wiped node counts its incarnations from the start again", () => {
+  it("pass when a wiped node counts its incarnations from the start again", () => {
     expectFine((run) => {
       run.faults.push({ kind: "wipe", atMs: 6500, wiped: ["n3"] });
       run.trace.push(
@@ -109,7 +109,7 @@ describe("no check fails", () => {
     });
   });
 
-  it("when a trim was requested, or retention by size or age explains it", () => {
+  it("pass when a trim was requested, or retention by size or age explains it", () => {
     const trim = {
       nodeId: "n1",
       timeMs: 5000,
@@ -129,7 +129,7 @@ describe("no check fails", () => {
     expectFine((run) => ({ ...run, retention: { orders, trims, sizes: [] } }));
   });
 
-  it("when an append of unknown outcome is written much later", () => {
+  it("pass when an append of unknown outcome is written much later", () => {
     expectFine((run) => {
       const late = { index: 7, term: 2, chain: 702, baseOffset: 5, values: ["x"] };
       for (const log of run.logs) log.entries.push(late);
@@ -138,14 +138,14 @@ describe("no check fails", () => {
     });
   });
 
-  it("when a client's local reads from two nodes go back", () => {
+  it("pass when a client's local reads from two nodes go back", () => {
     expectFine((run) => {
       run.reads.push(read({ nodeId: "n2", answer: longAnswer }));
       run.reads.push(read({ nodeId: "n3", invokedMs: 2600, settledMs: 2610 }));
     });
   });
 
-  it("when a node has restarted between two local reads", () => {
+  it("pass when a node has restarted between two local reads", () => {
     expectFine((run) => {
       run.reads.push(read({ answer: longAnswer }));
       run.reads.push(read({ invokedMs: 7000, settledMs: 7010 }));
@@ -157,7 +157,7 @@ describe("no check fails", () => {
     });
   });
 
-  it("when a process ends because its disk failed", () => {
+  it("pass when a process ends because its disk failed", () => {
     expectFine((run) => {
       run.faults.push({ kind: "EIO", atMs: 6500, mayHalt: ["n3"] });
       const facts = { kind: "io", reason: "disk failed" };

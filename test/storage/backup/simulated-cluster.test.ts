@@ -68,7 +68,7 @@ async function backUp(simulation: Simulation, disk: SimDisk) {
 describe("a simulated cluster", () => {
   const kinds = Object.entries(IMAGES).map(([kind, has]) => [has, kind as ImageKind] as const);
 
-  it.each(kinds)("with %s can be restored from a backup", async (_, kind) => {
+  it.each(kinds)("can be restored from a backup with %s", async (_, kind) => {
     const image = await prepareImage(kind);
     const old = new RestartedCluster(image, 2);
     for (const host of old.simulation.hosts) old.simulation.start(host);

@@ -50,7 +50,7 @@ describe("a read that fails", () => {
 });
 
 describe("a flipped byte", () => {
-  it("in a compacted file is found by the scrubber, and is never served", async () => {
+  it("is found by the scrubber in a compacted file, and is never served", async () => {
     const { disk, compacted, file, records } = await smallLog();
     await scrubRound(compacted);
     expect(compacted.corruption).toEqual([]);
@@ -81,7 +81,7 @@ describe("a flipped byte", () => {
     }
   });
 
-  it("in the manifest stops the start, and is found by the scrubber", async () => {
+  it("stops the start if it is in the manifest, and is found by the scrubber", async () => {
     const { disk, compacted, manifest } = await smallLog();
     for (let byte = 0; byte < disk.readFile(manifest).length; byte++) {
       disk.flip(manifest, byte);
@@ -99,7 +99,7 @@ describe("a flipped byte", () => {
     }
   });
 
-  it("in a sealed segment ends the compaction, which changes nothing", async () => {
+  it("ends the compaction, which changes nothing, if it is in a sealed segment", async () => {
     const { disk, source, compacted, hardState, records } = await smallLog();
     source.entry({ key: "b", value: "2" }).entry({ key: "c", value: "1" });
     const { file } = source.seal(disk);
@@ -119,7 +119,7 @@ describe("a flipped byte", () => {
     expect((await readAll(compacted)).map(({ offset }) => offset)).toEqual([2, 3, 4, 5]);
   });
 
-  it("in a compacted file ends the compaction, and is reported afterwards", async () => {
+  it("ends the compaction if it is in a compacted file, and is reported afterwards", async () => {
     const { disk, source, compacted, file } = await smallLog();
     source.entry({ key: "b", value: "2" });
     source.seal(disk);

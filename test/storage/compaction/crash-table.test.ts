@@ -108,18 +108,21 @@ function stateOf(disk: SimDisk, hardState: FakeHardState): string {
   return hash.digest("hex");
 }
 
-describe("after a crash at any file operation, the old or the new records are there during", () => {
-  it.each(["key", "merge"] as const)("a compaction by %s", async (strategy) => {
-    const from = await beginning({ strategy });
-    expect(await survivesEveryCrash(from, { strategy })).toBeGreaterThan(30);
-  });
+describe("a crash at any file operation", () => {
+  it.each(["key", "merge"] as const)(
+    "leaves old or new records in a %s compaction",
+    async (strategy) => {
+      const from = await beginning({ strategy });
+      expect(await survivesEveryCrash(from, { strategy })).toBeGreaterThan(30);
+    },
+  );
 
-  it("a compaction that replaces the key of encrypted files", async () => {
+  it("leaves old or new records in a compaction that replaces an encryption key", async () => {
     const rules = { strategy: "merge", keyId: NEW_KEY } as const;
     expect(await survivesEveryCrash(await beginning(rules), rules)).toBeGreaterThan(30);
   });
 
-  it("the first compaction", async () => {
+  it("leaves old or new records in the first compaction", async () => {
     const disk = new SimDisk();
     await newDirectory(disk);
     const source = new SourceLog();

@@ -87,7 +87,7 @@ describe("every layout", () => {
 });
 
 describe("the fields", () => {
-  it("of a frame have the values that were written", () => {
+  it("show the values that were written to a frame", () => {
     const payload = Buffer.from("hello");
     const bytes = new Uint8Array(FRAME_HEADER_BYTES + payload.length);
     const stamp = {
@@ -115,7 +115,7 @@ describe("the fields", () => {
     });
   });
 
-  it("of an index entry show relative and absolute values", () => {
+  it("show the relative and absolute values of an index entry", () => {
     const bytes = new Uint8Array(INDEX_ENTRY_BYTES);
     const indexEntry = {
       index: LogIndex(32),
@@ -142,7 +142,7 @@ describe("the fields", () => {
     });
   });
 
-  it("of headers and footers have the values that were written", () => {
+  it("show the values that were written to headers and footers", () => {
     expect(valuesOf(encodeIndexHeader(start), INDEX_HEADER_FIELDS)).toMatchObject({
       magic: '"BALSAIDX"',
       rowBytes: "48",
@@ -161,7 +161,7 @@ describe("the fields", () => {
     });
   });
 
-  it("of a structure that is cut off are only the complete ones", () => {
+  it("include only the complete ones if a structure is cut off", () => {
     const fields = readFields(encodeIndexHeader(start).subarray(0, 20), 0, INDEX_HEADER_FIELDS);
     expect(fields.map(({ name }) => name)).toEqual(["magic", "version", "rowBytes"]);
   });

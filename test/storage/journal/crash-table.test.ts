@@ -77,14 +77,14 @@ async function goRound(node: JournalNode): Promise<void> {
   for (let records = 0; records < TINY_SLOTS / 2; records++) await node.append(TWO_SLOTS, DEFAULT);
 }
 
-describe("a crash at any disk operation loses nothing of logs that share a journal", () => {
-  it("when named logs use it for the first time", async () => {
+describe("a crash at any disk operation of logs that share a journal", () => {
+  it("loses nothing when named logs use the journal for the first time", async () => {
     const disk = new SimDisk();
     const node = await newNode(disk);
     await survivesEveryCrash(disk, node, () => node.append(100, DEFAULT, A, B));
   });
 
-  it("when records of two slots go round, and one continues at the beginning", async () => {
+  it("loses nothing when records of two slots go round, and one wraps around", async () => {
     const { disk, node } = await busyNode();
     while (node.journal.ring.next < TINY_SLOTS - 3) await node.append(100, A);
     const before = disk.operations.length;
@@ -96,7 +96,7 @@ describe("a crash at any disk operation loses nothing of logs that share a journ
     expect(labels).toContain(`write data/journal 0+${SLOT_BYTES}`);
   });
 
-  it("when an empty record announces a group that is larger than the recent ones", async () => {
+  it("loses nothing when an empty record announces an unusually large group", async () => {
     const disk = new SimDisk();
     const node = await newNode(disk, [A, B], 64);
     await node.append(100, DEFAULT, A, B);
@@ -110,12 +110,12 @@ describe("a crash at any disk operation loses nothing of logs that share a journ
     ]);
   });
 
-  it("when a full journal has room again, and reuses the slots at once", async () => {
+  it("loses nothing when a full journal has room again, and reuses the slots at once", async () => {
     const { disk, node, resume } = await fullJournal();
     await survivesEveryCrash(disk, node, async () => resume());
   });
 
-  it("when a large group takes the entries of the journal along to its segment", async () => {
+  it("loses nothing when a large group takes journaled entries to its segment", async () => {
     const { disk, node } = await busyNode();
     await survivesEveryCrash(disk, node, async () => {
       node.log(A).append(TOO_LARGE);
@@ -123,7 +123,7 @@ describe("a crash at any disk operation loses nothing of logs that share a journ
     });
   });
 
-  it("when entries are cut and replaced, in the journal and in the segment", async () => {
+  it("loses nothing when entries are cut and replaced in journal and segment", async () => {
     const { disk, node } = await busyNode();
     await survivesEveryCrash(disk, node, async () => {
       node.log(A).cut(3);
@@ -136,7 +136,7 @@ describe("a crash at any disk operation loses nothing of logs that share a journ
     });
   });
 
-  it("when entries are cut while they move", async () => {
+  it("loses nothing when entries are cut while they move", async () => {
     const { disk, node } = await busyNode();
     await survivesEveryCrash(disk, node, async () => {
       const resume = node.stall(segmentsOf(A));
@@ -147,7 +147,7 @@ describe("a crash at any disk operation loses nothing of logs that share a journ
     });
   });
 
-  it("when a log is reset, and appends again", async () => {
+  it("loses nothing when a log is reset, and appends again", async () => {
     const { disk, node } = await busyNode();
     const start = await node.log(A).receiveSnapshot();
     await survivesEveryCrash(disk, node, async () => {
@@ -157,7 +157,7 @@ describe("a crash at any disk operation loses nothing of logs that share a journ
     });
   });
 
-  it("when a log is reset just before its move, while another fills the journal", async () => {
+  it("loses nothing when a log is reset before its move, as the journal fills", async () => {
     const disk = new SimDisk();
     const node = await newNode(disk, [A]);
     await node.append(100, A);
@@ -178,7 +178,7 @@ describe("a crash at any disk operation loses nothing of logs that share a journ
     });
   });
 
-  it("when a log rolls and seals its segment", async () => {
+  it("loses nothing when a log rolls and seals its segment", async () => {
     const { disk, node } = await busyNode();
     await survivesEveryCrash(disk, node, async () => {
       node.log(A).append("roll");
@@ -189,7 +189,7 @@ describe("a crash at any disk operation loses nothing of logs that share a journ
     expect(node.log(A).sealed).toHaveLength(1);
   });
 
-  it("when a log is deleted, and another takes its name and its first entry", async () => {
+  it("loses nothing when a new log takes a deleted one's name and first entry", async () => {
     const { disk, node } = await busyNode();
     await survivesEveryCrash(disk, node, async () => {
       await node.delete(A);
@@ -200,7 +200,7 @@ describe("a crash at any disk operation loses nothing of logs that share a journ
     });
   });
 
-  it("when the entries of a deleted segment are erased while all logs append", async () => {
+  it("loses nothing when a deleted segment's entries are erased during appends", async () => {
     const { disk, node } = await busyNode();
     await node.deleteSegments(A);
     await survivesEveryCrash(disk, node, async () => {
@@ -210,7 +210,7 @@ describe("a crash at any disk operation loses nothing of logs that share a journ
     });
   });
 
-  it("when an erasure begins just ahead of the newest record, at the end of the file", async () => {
+  it("loses nothing when an erasure begins past the newest record, at the file's end", async () => {
     const disk = new SimDisk();
     const node = await newNode(disk, [A], 2 * TINY_SLOTS);
     while (node.journal.ring.next < 4 * TINY_SLOTS - 5) await node.append(100, A);
@@ -222,20 +222,20 @@ describe("a crash at any disk operation loses nothing of logs that share a journ
     });
   });
 
-  it("when the node stops cleanly", async () => {
+  it("loses nothing when the node stops cleanly", async () => {
     const { disk, node } = await busyNode();
     await survivesEveryCrash(disk, node, () => node.close());
     expect(disk.files()).not.toContain("data/journal");
   });
 
-  it("when a start recovers one log after another, and replaces the journal", async () => {
+  it("loses nothing when a start recovers each log, and replaces the journal", async () => {
     const { disk, node } = await busyNode();
     disk.crash(ALL_LOST);
     const next = new JournalNode(disk.mount(), node.promises);
     await survivesEveryCrash(disk, next, () => next.start());
   });
 
-  it("when the default log replaces entries before the others have recovered", async () => {
+  it("loses nothing when the default log replaces entries before others recover", async () => {
     const { disk, node } = await busyNode();
     disk.crash(ALL_LOST);
     const next = new JournalNode(disk.mount(), node.promises);

@@ -61,8 +61,8 @@ const REMOVALS: Record<string, (node: JournalNode) => Promise<void>> = {
   },
 };
 
-describe("a value leaves every file of a quiet node", () => {
-  it.each(Object.entries(REMOVALS))("when %s", async (_, remove) => {
+describe("a value on a quiet node", () => {
+  it.each(Object.entries(REMOVALS))("leaves every file when %s", async (_, remove) => {
     const { disk, node } = await nodeWithSecret();
     await remove(node);
     await node.rest();
@@ -70,14 +70,14 @@ describe("a value leaves every file of a quiet node", () => {
     expect(filesWithSecret(disk)).toEqual([]);
   });
 
-  it("when the default log deletes its segment", async () => {
+  it("leaves every file when the default log deletes its segment", async () => {
     const { disk, node } = await nodeWithSecret(DEFAULT);
     await node.deleteSegments(DEFAULT);
     await node.rest();
     expect(filesWithSecret(disk)).toEqual([]);
   });
 
-  it("wherever it is in the ring, also just ahead of the newest record", async () => {
+  it("leaves every file from any slot, also one just ahead of the newest record", async () => {
     for (let records = 0; records <= TINY_SLOTS; records++) {
       const { disk, node } = await nodeWithSecret(A, TINY_SLOTS);
       for (let count = 0; count < records; count++) await node.append(100, B);
@@ -89,7 +89,7 @@ describe("a value leaves every file of a quiet node", () => {
     }
   });
 
-  it("when the node starts after a crash that came before the erasure", async () => {
+  it("leaves every file at the start after a crash that came before the erasure", async () => {
     const { disk, node } = await nodeWithSecret();
     await node.delete(A);
     disk.crash(ALL_LOST);

@@ -133,11 +133,11 @@ describe("a full journal", () => {
   });
 });
 
-describe("a journal stays after a stop", () => {
+describe("a journal", () => {
   it.each([
     ["a log has failed to move its entries", segmentsOf(A)],
     ["a write to it has failed", /journal$/],
-  ])("if %s", async (_, path) => {
+  ])("stays after a stop if %s", async (_, path) => {
     const disk = new SimDisk();
     const node = await newNode(disk);
     await node.append(100, A, B);

@@ -116,12 +116,12 @@ function tearsWithJournal(): OutcomeLimits {
 describe.each([
   ["without a journal", undefined],
   ["with a journal", PATIENT],
-])("a crash at any disk operation loses nothing %s", (_, chosen) => {
+])("a crash at any disk operation %s", (_, chosen) => {
   beforeAll(() => {
     scheduler = chosen;
   });
 
-  it("when the first entries are appended", async () => {
+  it("loses nothing when the first entries are appended", async () => {
     const cells = await survivesEveryCrash(
       await after(() => undefined),
       async (tracked) => {
@@ -137,7 +137,7 @@ describe.each([
     expect(cells).toBeGreaterThan(50);
   });
 
-  it("when a group of many sectors is appended", async () => {
+  it("loses nothing when a group of many sectors is appended", async () => {
     const beginning = await after((tracked) => tracked.append(1, [other("noop")], LARGE_SEGMENTS));
     await survivesEveryCrash(
       beginning,
@@ -151,7 +151,7 @@ describe.each([
     );
   });
 
-  it("when many index entries share one sync", async () => {
+  it("loses nothing when many index entries share one sync", async () => {
     const beginning = await after((tracked) => tracked.append(1, [other("noop")], LARGE_SEGMENTS));
     await survivesEveryCrash(
       beginning,
@@ -164,7 +164,7 @@ describe.each([
     );
   });
 
-  it("when segments roll by size and by request", async () => {
+  it("loses nothing when segments roll by size and by request", async () => {
     const beginning = await after((tracked) => tracked.append(1, [other("noop"), ...entries(3)]));
     await survivesEveryCrash(
       beginning,
@@ -178,7 +178,7 @@ describe.each([
     );
   });
 
-  it("when a segment without records rolls", async () => {
+  it("loses nothing when a segment without records rolls", async () => {
     const roll = other("control", '{"control":"roll"}');
     await survivesEveryCrash(
       await after((tracked) => tracked.append(1, [other("noop"), roll])),
@@ -191,7 +191,7 @@ describe.each([
     );
   });
 
-  it("when two segments are sealed", async () => {
+  it("loses nothing when two segments are sealed", async () => {
     await survivesEveryCrash(
       await after(threeSegments),
       async (tracked) => {
@@ -204,7 +204,7 @@ describe.each([
     );
   });
 
-  it("when encrypted entries are cut, and others take their offsets", async () => {
+  it("loses nothing when encrypted entries are cut, and others take their offsets", async () => {
     const cipher = aesCipher([testKey(1)]);
     const encrypted =
       (act: Act): Act =>
@@ -222,7 +222,7 @@ describe.each([
     expect(cells).toBeGreaterThan(10);
   });
 
-  it("when a suffix is cut within a segment", async () => {
+  it("loses nothing when a suffix is cut within a segment", async () => {
     await survivesEveryCrash(
       await after((tracked) => tracked.append(1, entries(8), LARGE_SEGMENTS)),
       async (tracked) => {
@@ -234,7 +234,7 @@ describe.each([
     );
   });
 
-  it("when a suffix is cut that is still being written", async () => {
+  it("loses nothing when a suffix is cut that is still being written", async () => {
     await survivesEveryCrash(
       await after((tracked) => tracked.append(1, entries(2))),
       async (tracked) => {
@@ -251,7 +251,7 @@ describe.each([
 
   // The journal is empty when these cuts begin, so one of them is enough with it.
   it.each(chosen === undefined ? [2, 5, 7, 9] : [7])(
-    "when a suffix is cut across segments, from entry %i",
+    "loses nothing when a suffix is cut across segments, from entry %i",
     async (from) => {
       await survivesEveryCrash(
         await after(threeSegments),
@@ -265,7 +265,7 @@ describe.each([
     },
   );
 
-  it("when all entries are cut", async () => {
+  it("loses nothing when all entries are cut", async () => {
     await survivesEveryCrash(
       await after(threeSegments),
       async (tracked) => {
@@ -278,7 +278,7 @@ describe.each([
   });
 });
 
-describe("a crash during the recovery from another crash loses nothing", () => {
+describe("a crash during the recovery from another crash", () => {
   beforeAll(() => {
     scheduler = undefined;
   });
@@ -305,7 +305,7 @@ describe("a crash during the recovery from another crash loses nothing", () => {
     ["seal", threeSegments, (tracked) => tracked.log.committed(9 as LogIndex)],
   ];
 
-  it.each(cases)("during %s", async (_name, before, act) => {
+  it.each(cases)("loses nothing during %s", async (_name, before, act) => {
     const limits = { maxTears: 3, maxSubsetOf: 3, grainBytes: 64 };
     await survivesCrashesOfRecovery(await after(before), act, limits);
   });
@@ -342,8 +342,8 @@ describe("the crash table", () => {
   });
 });
 
-describe("a crash at any disk operation loses nothing of a named log", () => {
-  it("while it uses the journal, rolls and cuts, with one open file", async () => {
+describe("a crash at any disk operation of a named log", () => {
+  it("loses nothing while the log journals, rolls and cuts, with one open file", async () => {
     scheduler = PATIENT;
     const cells = await survivesEveryCrash(
       await after((tracked) => tracked.append(1, [other("noop")])),

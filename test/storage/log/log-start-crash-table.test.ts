@@ -27,13 +27,13 @@ beforeAll(async () => {
   disk = await diskAfter(fourSegments, await newDisk());
 });
 
-describe("a crash at any disk operation loses nothing", () => {
-  it("when one segment is removed from the front", async () => {
+describe("a crash at any disk operation", () => {
+  it("loses nothing when one segment is removed from the front", async () => {
     const act = (tracked: TrackedPrefix) => tracked.truncatePrefix(4);
     expect(await survivesEveryCrash(disk, act, { limits: LIMITS })).toBeGreaterThan(15);
   });
 
-  it("when segments are removed while entries are appended and segments roll", async () => {
+  it("loses nothing when segments are removed during appends and rolls", async () => {
     await survivesEveryCrash(
       disk,
       async (tracked) => {
@@ -46,7 +46,7 @@ describe("a crash at any disk operation loses nothing", () => {
     );
   });
 
-  it("when all segments but the active one are removed, and then checkpoints", async () => {
+  it("loses nothing when all sealed segments are removed, and then checkpoints", async () => {
     await survivesEveryCrash(
       disk,
       async (tracked) => {
@@ -58,7 +58,7 @@ describe("a crash at any disk operation loses nothing", () => {
     );
   });
 
-  it("when a snapshot replaces sealed segments", async () => {
+  it("loses nothing when a snapshot replaces sealed segments", async () => {
     const act = async (tracked: TrackedPrefix) => {
       await tracked.replacePrefix(startAfterSegment(tracked.log, 8));
       await tracked.append(3, 6);
@@ -66,7 +66,7 @@ describe("a crash at any disk operation loses nothing", () => {
     expect(await survivesEveryCrash(disk, act, { limits: FEW })).toBeGreaterThan(30);
   });
 
-  it("when a snapshot replaces segments that were never sealed", async () => {
+  it("loses nothing when a snapshot replaces segments that were never sealed", async () => {
     const unsealed = await diskAfter(
       async (tracked) => {
         await tracked.append(1, 14);
@@ -86,7 +86,7 @@ describe("a crash at any disk operation loses nothing", () => {
     );
   });
 
-  it("when a snapshot replaces the whole log", async () => {
+  it("loses nothing when a snapshot replaces the whole log", async () => {
     const whole = await diskAfter(
       async (tracked) => {
         await tracked.append(1, 8);
@@ -101,7 +101,7 @@ describe("a crash at any disk operation loses nothing", () => {
     await survivesEveryCrash(whole, act, { limits: FEW });
   });
 
-  it("when a log with entries is reset", async () => {
+  it("loses nothing when a log with entries is reset", async () => {
     const cells = await survivesEveryCrash(
       disk,
       async (tracked) => {
@@ -114,7 +114,7 @@ describe("a crash at any disk operation loses nothing", () => {
     expect(cells).toBeGreaterThan(100);
   });
 
-  it("when an empty log is reset", async () => {
+  it("loses nothing when an empty log is reset", async () => {
     await survivesEveryCrash(
       await newDisk(),
       async (tracked) => {
@@ -127,13 +127,13 @@ describe("a crash at any disk operation loses nothing", () => {
   });
 });
 
-describe("a crash during the recovery from another crash loses nothing", () => {
-  it("during truncatePrefix", async () => {
+describe("a crash during the recovery from another crash", () => {
+  it("loses nothing during truncatePrefix", async () => {
     const act = (tracked: TrackedPrefix) => tracked.truncatePrefix(8);
     await survivesEveryCrash(disk, act, { limits: FEW, again: true });
   });
 
-  it("during reset", async () => {
+  it("loses nothing during reset", async () => {
     const before = await diskAfter((tracked) => tracked.checkpoint(FAR_AHEAD), disk);
     const act = (tracked: TrackedPrefix) => tracked.reset(FAR_AHEAD);
     await survivesEveryCrash(before, act, { limits: FEW, again: true });

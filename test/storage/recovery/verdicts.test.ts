@@ -166,7 +166,7 @@ function sampleOf<T>(cases: readonly T[]): readonly T[] {
   ).filter((one) => one !== undefined);
 }
 
-describe("`verify` agrees with a start of the node", () => {
+describe("`verify`", () => {
   const images = Object.keys(IMAGES) as ImageKind[];
   it.each(
     images.flatMap((image) =>
@@ -181,7 +181,7 @@ describe("`verify` agrees with a start of the node", () => {
     expect(await disagreements(diskOf(image), cases)).toEqual([]);
   });
 
-  it("after a kill, when one file is corrupt, or the journal and another file are", async () => {
+  it("agrees with a start after a kill, with a corrupt file, journal, or both", async () => {
     const disk = await killedDisk();
     const journal = "data/journal";
     const ofJournal: readonly InflictedFault[] = [
@@ -207,7 +207,7 @@ describe("`verify` agrees with a start of the node", () => {
     expect(await disagreements(disk, [...one, ...sampleOf(two)])).toEqual([]);
   });
 
-  it("when both files of the active segment are corrupt", async () => {
+  it("agrees with a start when both files of the active segment are corrupt", async () => {
     const image = await prepareImage();
     const last = image.entries.at(-1);
     if (last === undefined) throw new Error("the image has entries");

@@ -132,7 +132,7 @@ describe("a corrupt checkpoint", () => {
   });
 });
 
-describe("the checkpoints are intact after a crash at any file operation of", () => {
+describe("a crash at any file operation", () => {
   /** Checks that earlier checkpoints remain, and that every acknowledged save is intact. */
   async function survives(
     from: SimDisk,
@@ -170,7 +170,7 @@ describe("the checkpoints are intact after a crash at any file operation of", ()
   const has = (listed: readonly number[], ...indexes: readonly number[]) =>
     indexes.every((index) => listed.includes(index));
 
-  it("the first save", async () => {
+  it("leaves the checkpoints intact during the first save", async () => {
     const cells = await survives(
       new SimDisk(),
       (store) => store.save(checkpoint(4)),
@@ -179,7 +179,7 @@ describe("the checkpoints are intact after a crash at any file operation of", ()
     expect(cells).toBeGreaterThan(20);
   });
 
-  it("a save and the deletion of an older one", async () => {
+  it("leaves the checkpoints intact during a save and the deletion of an older one", async () => {
     const cells = await survives(
       disk,
       async (store) => {
@@ -191,7 +191,7 @@ describe("the checkpoints are intact after a crash at any file operation of", ()
     expect(cells).toBeGreaterThan(20);
   });
 
-  it("a save, but not if the directory is never synced", async () => {
+  it("can lose a saved checkpoint if the directory is never synced", async () => {
     const lost = disk.fork();
     await (await open(withoutDirectorySync(lost.mount()))).save(checkpoint(16));
     lost.crash(ALL_LOST);

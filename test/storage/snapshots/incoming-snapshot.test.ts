@@ -140,7 +140,7 @@ describe("corruption of a staged snapshot", () => {
 
 describe("a full disk", () => {
   it.each([600, 1000, 2000, 3600, 5000])(
-    "of %i bytes makes the receiver delete what is staged, and the node continues",
+    "makes the receiver delete what is staged, and continue (%i bytes)",
     async (capacityBytes) => {
       const disk = new SimDisk();
       disk.capacityBytes = capacityBytes;

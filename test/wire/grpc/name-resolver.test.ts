@@ -58,15 +58,15 @@ describe("A closed client", () => {
   });
 });
 
-describe.skipIf(hasOneLoopback)("A client follows the name of a node", () => {
-  it("from an address that refuses connections", async () => {
+describe.skipIf(hasOneLoopback)("A client that knows a node by its DNS name", () => {
+  it("leaves an old address that refuses connections", async () => {
     const { whoAnswers, move } = connectByName(await serve("n1", `${NEW_IP}:0`));
     expect(await whoAnswers()).toBeUndefined();
     move();
     expect(await eventually("a node answers", whoAnswers)).toBe("n1");
   });
 
-  it("from an address that stays silent, and takes the waiting call along", async () => {
+  it("leaves an old address that stays silent, and takes the waiting call along", async () => {
     const port = await serve("n1", `${NEW_IP}:0`);
     const silent = createServer().listen(port, OLD_IP);
     onTestFinished(() => void silent.close());
@@ -79,7 +79,7 @@ describe.skipIf(hasOneLoopback)("A client follows the name of a node", () => {
     expect(await waiting).toBe("n1");
   });
 
-  it("from an address that another node has taken", async () => {
+  it("leaves an old address that another node has taken", async () => {
     const port = await serve("n1", `${NEW_IP}:0`);
     await serve("n2", `${OLD_IP}:${port}`);
     const { whoAnswers, move } = connectByName(port);

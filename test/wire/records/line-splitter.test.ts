@@ -42,7 +42,7 @@ describe("lines", () => {
     expect(linesWith("none")).toEqual(["a\nb\0c"]);
   });
 
-  it("over the limit are skipped, and reported with their numbers", () => {
+  it("are skipped if they exceed the limit, and reported with their numbers", () => {
     const tooLong: number[] = [];
     const splitter = new LineSplitter(3, (lineNumber) => tooLong.push(lineNumber));
     const chunks = ["abcd\nab", "c", "d", "e\nx\nabc\n123456", "789"];
@@ -52,7 +52,7 @@ describe("lines", () => {
     expect(tooLong).toEqual([1, 2, 5]);
   });
 
-  it("over the limit are reported before all of them has arrived", () => {
+  it("are reported as too long before all of their bytes have arrived", () => {
     const splitter = new LineSplitter(4, (lineNumber) => {
       throw new Error(`line ${lineNumber} is too long`);
     });

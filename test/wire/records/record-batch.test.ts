@@ -68,7 +68,7 @@ describe("a record batch", () => {
     );
   });
 
-  it("of one record takes the record's size plus a tag and a length", () => {
+  it("takes the size of its only record plus a tag and a length", () => {
     fc.assert(
       fc.property(someRecords, ([record]) => {
         fc.pre(record !== undefined);

@@ -41,7 +41,7 @@ describe("the name in a certificate", () => {
     ['DNS:"x, URI:balsa:node:n1, y"', "none"],
     ['DNS:"x\\", URI:balsa:node:n1, y"', "none"],
     ["", "none"],
-  ])("in %s is %s", (names, expected) => {
+  ])("is read from %s as %s", (names, expected) => {
     const found = certificateName(names);
     expect(found === undefined ? "none" : `${found.kind} ${found.name}`).toBe(expected);
   });

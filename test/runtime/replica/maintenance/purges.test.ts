@@ -73,8 +73,8 @@ function overdue({ node }: SimHost): readonly string[] {
   return problems.flatMap(({ kind, what }) => (kind === "compactionOverdue" ? what : []));
 }
 
-describe("with max.compaction.lag.ms, a value leaves every file", () => {
-  it.each(COMPACTION_STRATEGIES)("of a quiet log with the strategy %s", async (strategy) => {
+describe("max.compaction.lag.ms", () => {
+  it.each(COMPACTION_STRATEGIES)("purges a quiet log with the strategy %s", async (strategy) => {
     const cluster = await SecretCluster.with({ compactionStrategy: strategy });
     await cluster.append("k1", "a value in the active segment");
     await cluster.append("k1", "its successor");
@@ -84,7 +84,7 @@ describe("with max.compaction.lag.ms, a value leaves every file", () => {
     expect(await cluster.records(await cluster.leader())).toHaveLength(41);
   });
 
-  it("of a named log that rests, and is compressed", async () => {
+  it("purges a named log that rests, and is compressed", async () => {
     const cluster = await SecretCluster.with({}, { logs: true, compression: true });
     const [oldest] = (await cluster.maintenance()).retentionStatus();
     expect(oldest?.segment.storedBytes).toBeGreaterThan(0);
@@ -92,7 +92,7 @@ describe("with max.compaction.lag.ms, a value leaves every file", () => {
     await cluster.expectGoneAfter(LAG_MS);
   });
 
-  it("when an ordinary compaction has taken the tombstone, and left the value", async () => {
+  it("purges a value whose tombstone an ordinary compaction has already dropped", async () => {
     const lazy = { compactionStrategy: "time-window", minCleanableDirtyRatio: 0 } as const;
     const cluster = await SecretCluster.with({ ...lazy, maxCompactionLagMs: undefined });
     const maintenance = await cluster.maintenance();
@@ -105,7 +105,7 @@ describe("with max.compaction.lag.ms, a value leaves every file", () => {
     await cluster.expectGoneAfter(LAG_MS);
   });
 
-  it("but not before min.compaction.lag.ms", async () => {
+  it("purges no value before min.compaction.lag.ms", async () => {
     const lags = { minCompactionLagMs: 20_000, maxCompactionLagMs: 30_000 };
     const cluster = await SecretCluster.with(lags);
     await cluster.append("k1", "a young value");
@@ -115,14 +115,14 @@ describe("with max.compaction.lag.ms, a value leaves every file", () => {
     await cluster.expectGoneAfter(11_000, "a young value");
   });
 
-  it("although the leader dies", async () => {
+  it("purges a value although the leader dies", async () => {
     const cluster = await SecretCluster.with({});
     await cluster.append("user-7", undefined);
     cluster.simulation.kill(cluster.host((await cluster.leader()).nodeId));
     await cluster.expectGoneAfter(LAG_MS);
   });
 
-  it("while the log time stands still, and one clock is ahead", async () => {
+  it("purges a value while the log time stands still, and one clock is ahead", async () => {
     const cluster = await SecretCluster.with({});
     const { simulation } = cluster;
     const ahead = await cluster.follower();
@@ -136,7 +136,7 @@ describe("with max.compaction.lag.ms, a value leaves every file", () => {
     await cluster.expectGoneAfter(LAG_MS - 100);
   });
 
-  it("late, if a minimum lag waits for a clock that was set back", async () => {
+  it("purges a value late if a minimum lag waits for a clock that was set back", async () => {
     const cluster = await SecretCluster.with({ minCompactionLagMs: 1000 });
     const { simulation } = cluster;
     simulation.shiftClocks(simulation.hosts, -40_000);
@@ -148,7 +148,7 @@ describe("with max.compaction.lag.ms, a value leaves every file", () => {
     await cluster.expectGoneAfter(LAG_MS + 20_000);
   });
 
-  it("of a node that returns", async () => {
+  it("purges a value from a node that was down and returns", async () => {
     const cluster = await SecretCluster.with({});
     const host = await cluster.follower();
     cluster.simulation.kill(host);
@@ -158,7 +158,7 @@ describe("with max.compaction.lag.ms, a value leaves every file", () => {
     await cluster.expectGoneAfter(LAG_MS);
   });
 
-  it("of a node that keeps the rest of an interrupted snapshot", async () => {
+  it("purges a value from the files of an interrupted snapshot transfer", async () => {
     const cluster = await SecretCluster.with({});
     const { nodeId: leaderId, defaultLog } = await cluster.leader();
     const { currentTerm: term, lastIndex } = defaultLog.replica().core.status();
@@ -173,7 +173,7 @@ describe("with max.compaction.lag.ms, a value leaves every file", () => {
     await cluster.expectGoneAfter(LAG_MS);
   });
 
-  it("and its key follows after delete.retention.ms", async () => {
+  it("purges the deleted key too, after delete.retention.ms", async () => {
     const cluster = await SecretCluster.with({ deleteRetentionMs: 30_000 });
     await cluster.append("user-7", undefined);
     await cluster.simulation.runFor(29_000);

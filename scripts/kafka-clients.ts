@@ -82,7 +82,7 @@ async function runPlan(plan: Plan, brokers: Brokers, system: string): Promise<Fi
 }
 
 function onBalsa(plan: Plan): Promise<Findings> {
-  // The local cluster has this setting, too.
+  // The nodes create topics on first use, as those of `balsa cluster up` do.
   const settings = { "auto.create.topics.enable": true };
   return withCluster({ directory: newDirectory(), kafka: true, settings }, async (cluster) => {
     const findings = await runPlan(plan, balsaBrokers(cluster), "Balsa");

@@ -82,7 +82,7 @@ export interface BenchOptions {
   readonly gigabytes: readonly number[];
   readonly seconds: number;
   readonly rounds: number;
-  /** The number of turns that each system gets in a contest. */
+  /** The number of short measurements (slices) per system when systems are compared in turns. */
   readonly slices: number;
   readonly directory: string;
   readonly out: string | undefined;

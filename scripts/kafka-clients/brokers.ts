@@ -11,7 +11,7 @@ export interface Brokers {
   readonly topicOfGroups: string;
   kill(at: number): Promise<unknown>;
   start(at: number): Promise<void> | void;
-  /** Makes the coordinator, which is at this position, pass its role on in good order. */
+  /** Makes the group coordinator, the broker at index `at`, hand its role to another broker. */
   handOver(at: number): Promise<unknown>;
   /** Starts the compaction of a topic, unless the brokers soon do that by themselves. */
   compact(topic: string): Promise<unknown>;
@@ -29,7 +29,7 @@ export function balsaBrokers(cluster: OwnCluster): Brokers {
     start: (at) => cluster.start(`n${at + 1}`),
     handOver: (at) => balsaAt(cluster, "leader", "transfer", "--to", at === 0 ? "n2" : "n1"),
     compact: (topic) => balsaAt(cluster, "snapshot", "trigger", "--log", topic),
-    // The clients must also get past a gap at the end, which Balsa's own logs can have.
+    // Compaction may drop the last record here, so that the clients meet a gap at the log's end.
     compacted: { "cleanup.policy": "compact", "compaction.keep.last.record": "false" },
     keepsLastRecord: false,
   };
@@ -134,7 +134,10 @@ function countAssigned({ memberAssignment }: MemberDescription): number {
   return Object.values(decoded?.assignment ?? {}).flat().length;
 }
 
-/** A cooperative group is also stable between its two rounds, when it lacks some `partitions`. */
+/**
+ * Waits until the group is stable with `count` members, and with `partitions` assigned if given. A
+ * cooperative group also looks stable in mid-rebalance, while some partitions have no owner.
+ */
 export async function waitForMembers(
   brokers: Brokers,
   group: string,

@@ -11,12 +11,12 @@ export interface Client {
   readonly codecs: readonly string[];
   /** A shipper only writes, and may write a record twice. */
   readonly isShipper?: boolean;
-  /** What the client's program does without. "creation" is that of a topic on first use. */
+  /** The features that the client lacks. "creation" means creating a topic on first use. */
   readonly lacks?: readonly ("idempotence" | "transactions" | "creation")[];
   produce(brokers: string, topic: string, mode: string): Command;
   consume(brokers: string, group: string, mode: string, topics: readonly string[]): Command;
   admin?(brokers: string, topic: string, group: string, timeMs: number): Command;
-  /** Only Kafka's own client has this. It runs a class of `programs`. */
+  /** Returns the command that runs a Java class from `programs`. Only Kafka's own client has it. */
   java?(mainClass: string, ...words: readonly string[]): Command;
 }
 

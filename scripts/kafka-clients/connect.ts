@@ -16,7 +16,7 @@ function writeWorkerConfig(trial: Trial, url: string): string {
     "key.converter=org.apache.kafka.connect.json.JsonConverter",
     "value.converter=org.apache.kafka.connect.json.JsonConverter",
     ...STORES.map((store) => `${store}.storage.topic=${trial.name}-${store}`),
-    // By default the worker would take orders on all interfaces.
+    // By default, the worker's REST interface would listen on all network interfaces.
     `listeners=${url}`,
     // This spares the worker a search through all classes.
     "plugin.discovery=service_load",

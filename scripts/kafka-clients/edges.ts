@@ -31,7 +31,10 @@ export async function compacted(trial: Trial): Promise<readonly Finding[]> {
   return [works("compacted")];
 }
 
-/** Compaction removes the last records of a log. The group must wait at the end, and go on. */
+/**
+ * Tests a group on a topic whose last records were compacted away. The group must wait at the end
+ * of the topic, and then read new records.
+ */
 export async function compactedEnd(trial: Trial): Promise<readonly Finding[]> {
   const { brokers } = trial;
   const topic = await trial.topic("", { ...brokers.compacted, "delete.retention.ms": "0" });
@@ -93,7 +96,7 @@ export async function refusals(trial: Trial): Promise<readonly Finding[]> {
   const topic = await trial.topic();
   const refuse = async (question: string, mode: string, line = "x") => {
     const { answer, seconds } = await send(trial, topic, mode, [line]);
-    // A client waits by itself for a partition that may be about to appear.
+    // A client waits until its timeout for a missing partition, which might still be created.
     const mayWait = mode === "partition";
     const isRight = answer !== "works" && (mayWait || !/time(d )?out/i.test(answer));
     return { question, answer, isRight, remark: `${seconds} s` };

@@ -2,12 +2,12 @@ import { commitOf, leaderOf, waitForMembers } from "./brokers.ts";
 import { type Program, waitFor } from "./program.ts";
 import { check, expected, type Finding, type Trial, works } from "./trial.ts";
 
-/** Members of one group over two topics come, hang, wake up and leave. */
+/** Tests a group that reads two topics while its members join, hang, wake up and leave. */
 export async function members(trial: Trial): Promise<readonly Finding[]> {
   const topics = [await trial.topic("-a"), await trial.topic("-b")];
   const all: Program[] = [];
   let rounds = 0;
-  /** Writes a record to each topic, and returns the member that reads the one of the first. */
+  /** Writes a record to each topic, and returns the member that reads the first topic's record. */
   const round = async (what: string, among: readonly Program[]): Promise<Program> => {
     await waitForMembers(trial.brokers, trial.name, among.length);
     const values = topics.map((topic) => `${topic}-${rounds}`);

@@ -17,7 +17,10 @@ const CLASSES: Readonly<Record<string, string>> = {
   "log-dirs": "org.apache.kafka.tools.LogDirsCommand",
 };
 
-/** The answer is the part of the output that `right` matches. Any white space counts as a blank. */
+/**
+ * One command of a tool. Its answer is the part of its output that `right` matches, with any white
+ * space read as one blank.
+ */
 type Step = readonly [question: string, command: string, right: RegExp];
 
 const READ = "console-consumer --topic menu --from-beginning";

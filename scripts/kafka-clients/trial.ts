@@ -25,7 +25,7 @@ export function expected(question: string, answer: string, right: string): Findi
   return { question, answer, isRight: answer === right };
 }
 
-/** The directory is also deleted if the run is interrupted. */
+/** Creates a temporary directory, which is deleted at the exit, also of an interrupted run. */
 export function newDirectory(): string {
   const directory = mkdtempSync(join(tmpdir(), "balsa-kafka-clients-"));
   process.once("exit", () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));

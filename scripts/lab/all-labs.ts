@@ -9,7 +9,10 @@ import { VOTE } from "./labs/vote.ts";
 /** In the order of the course. */
 export const ALL_LABS: readonly Lab[] = [VOTE, MATCHING, COMMIT, LOOKUP, RECOVERY, TRUNCATION];
 
-/** This lab replaces no file of Balsa, and has a judge of its own in the folder `raft`. */
+/**
+ * The lab in which a student writes a whole Raft. It replaces no file of Balsa, and has its own
+ * checker in the folder `raft`.
+ */
 export const WHOLE_RAFT: Assignment = {
   name: "raft",
   title: "Write a whole Raft: elections, replication, persistence and snapshots.",

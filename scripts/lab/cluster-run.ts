@@ -45,7 +45,7 @@ export interface Damage extends Focus {
 /** Hears of things at once, because a wrong result may keep the run from ending. */
 export interface RunListener {
   wrong(call: WrongCall): void;
-  /** Receives each call that is judged, with its right result. */
+  /** Receives each checked call of a student's function, with the correct result. */
   called?(named: readonly [string, Task], args: unknown[], expected: unknown): void;
   /** Absent: no scene is made. */
   readonly record?: ((record: SceneRecord) => void) | undefined;

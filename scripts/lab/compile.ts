@@ -13,13 +13,13 @@ const TYPE_CHECK = [
   ["--target", "es2023", "--lib", "es2023,webworker", "--types", ""],
 ].flat();
 
-/** This is the first stage of every lab. */
+/** Compiles the student's file, which is the first stage of grading every lab. */
 export async function compileCopy(
   copy: WorkingCopy,
 ): Promise<{ readonly stage: Stage; readonly compiled?: Compiled }> {
   const text = copy.read();
   const absent = `there is no file ${copy.path}; begin with: ${copy.command("start")}`;
-  // A whole Raft has state, and strict checks would refuse `let vote = null` without a type.
+  // The Raft lab is not compiled strictly, which would refuse `let vote = null` without a type.
   const isStrict = "tasks" in copy.lab;
   const compiled = text === undefined ? [absent] : await compile(copy.path, text, isStrict);
   if (!Array.isArray(compiled)) return { stage: stageOf("compile", 1, 1, []), compiled };
@@ -34,7 +34,7 @@ export async function translate(file: string, text: string): Promise<Compiled> {
     format: "cjs",
     target: "node20",
     sourcemap: true,
-    // An async function then uses the global `Promise`, which a lab can forbid.
+    // esbuild then rewrites async functions to use the global `Promise`, which a lab can forbid.
     supported: { "async-await": false },
   });
   return { file, code, map };

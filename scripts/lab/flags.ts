@@ -83,7 +83,7 @@ export function choiceOf(flags: Flags): Choice {
   return { parts: owners, firstSeed, seeds, only: { scenario, seed } };
 }
 
-/** Whether a solution that passes these runs has solved the lab. */
+/** Whether the chosen parts and seeds cover the whole lab, so that passing them solves it. */
 export function isWhole({ parts, seeds, only }: Choice): boolean {
   return parts.length === PARTS.length && seeds >= DEFAULT_SEEDS && only === undefined;
 }

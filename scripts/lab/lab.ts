@@ -4,7 +4,7 @@ import type { Simulation } from "#dist/sim/cluster/simulation.js";
 import type { ScriptedCluster } from "./scripted-cluster.ts";
 import type { Shop } from "./shop.ts";
 
-/** Something for which a student fills in one file. */
+/** A lab as the student sees it: one file to fill in. */
 export interface Assignment {
   readonly name: string;
   readonly title: string;

@@ -18,8 +18,9 @@ export interface Verdict {
 }
 
 /**
- * Finds out which mutants have a run to watch. It must run in a program from `bundle.ts`.
- * The seeds do not count, because their runs change with every change to the simulator.
+ * Finds the mutants that go wrong in a scenario, so that a student could watch the mistake. This
+ * function must run in a program from `bundle.ts`. Runs with random seeds are not searched, because
+ * they change with every change to the simulator.
  *
  * Up to its first wrong result, a mutant has the same run as the right solution. So each scenario
  * is played only once, and all mutants answer each of its calls.

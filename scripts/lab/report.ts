@@ -8,7 +8,7 @@ export interface Report {
   readonly lab: string;
   readonly file: string;
   readonly passed: boolean;
-  /** After `compile` come `examples` and `clusters`, or the parts of the whole Raft. */
+  /** The stage `compile`, and then `examples` and `clusters`, or each part of the Raft lab. */
   readonly stages: readonly Stage[];
   /** The command that shows the failure of a cluster. */
   readonly watch: string | undefined;
@@ -34,7 +34,7 @@ export interface Failure extends Partial<Mistake> {
   readonly damage?: Damage | undefined;
   /** What followed from the wrong call with a seed. */
   readonly broken?: BrokenRule | undefined;
-  /** The last events of a run of the whole Raft, with the lines that the student printed. */
+  /** The last events of a failed run of the Raft lab, with the lines that the student printed. */
   readonly story?: readonly string[];
 }
 
@@ -70,7 +70,7 @@ export function linesOf({ message, story }: Damage): string[] {
   return story === undefined ? [message] : [message, story];
 }
 
-/** @param isWhole false if only some parts or runs of the lab were graded */
+/** Formats a report. `isWhole` is false if only some parts or runs of the lab were graded. */
 export function textOf({ lab, passed, stages, watch, notes }: Report, isWhole = true): string {
   const width = Math.max(...stages.map(({ name }) => name.length)) + 2;
   const solved = isWhole ? `Lab ${lab} is solved.` : `These runs of lab ${lab} pass.`;
@@ -85,7 +85,9 @@ export function textOf({ lab, passed, stages, watch, notes }: Report, isWhole = 
   return lines.join("\n");
 }
 
-/** Only the first failure is told at length, because later parts often fail for the same reason. */
+/**
+ * Lists the events of only the first failure, because later parts often fail for the same reason.
+ */
 function storyLines(stages: readonly Stage[]): string[] {
   const failed = stages.find(({ status }) => status === "failed");
   const { story, call, broken } = failed?.failures[0] ?? {};

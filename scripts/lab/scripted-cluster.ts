@@ -26,7 +26,7 @@ interface Sent {
   readonly from: string;
   readonly to: string;
   readonly term: number;
-  /** Whether it requests a real vote, and not a pre-vote. */
+  /** Whether the message requests a real vote, and not a pre-vote. */
   readonly asksForVote: boolean;
   readonly entries: readonly { readonly term: number }[];
 }
@@ -47,7 +47,7 @@ export class ScriptedCluster {
   readonly #observer: SceneObserver;
   readonly #processes = new Map<string, JumpingClock>();
   readonly #voteRequests: { from: string; to: string; message: PeerMessage }[] = [];
-  /** A script sends this message again, so the network must not lose it. */
+  /** The vote request that `deliverVoteRequest` sends again, which the network must not lose. */
   #repeated: PeerMessage | undefined;
   readonly #delivered: { from: string; to: string; message: PeerMessage }[] = [];
 

@@ -127,7 +127,8 @@ export class Shop {
       const reader = `a reader who asks ${isLeader ? "the leader " : ""}${node} for that offset`;
       const kept = typeof found === "object" ? "is misread" : "cannot be read";
       const text = `${damageOf(order, isGone ? "is lost" : kept)}, but ${reader} ${result}.`;
-      // The log is already wrong at the earlier of the two entries. The later one may be right.
+      // The page opens at the earlier of the expected and the found entry, where the log first
+      // differs.
       const wrong = typeof found === "object" ? Math.min(index, found.index) : index;
       throw new DamageFound(text + lookup, { node, index: this.#heldIndex(node, wrong), panel });
     }
@@ -155,7 +156,9 @@ export class Shop {
     return index <= (this.#cluster.raft(node)?.lastIndex ?? 0) ? index : undefined;
   }
 
-  /** Repeats a lookup for the panel Find. @returns the entry at which it ends. */
+  /**
+   * Repeats a lookup, ungraded, for the page's panel Find. Returns the index of the entry found.
+   */
   async find(node: string, target: string): Promise<number | undefined> {
     const cluster = this.#cluster;
     switchboard.isJudged = false;

@@ -20,7 +20,9 @@ interface Died {
   readonly reason: string;
 }
 
-/** Grades the functions of a small lab inside the production code. */
+/**
+ * Grades the functions of a lab that replaces one production file, by running them inside Balsa.
+ */
 export async function* startGrader(
   lab: Lab,
   order: Omit<Order, "lab">,
@@ -34,8 +36,8 @@ export async function* startGrader(
 }
 
 /**
- * Runs a student's code in a process of its own, which ends with the iteration. After a wrong
- * result, the messages may stop at any point.
+ * Runs a student's code in a child process, and yields its messages. The process is ended when the
+ * iteration ends. After the code has returned a wrong result, the messages may stop at any point.
  */
 export async function* runGrader<Message extends { readonly type: string }>(
   program: string,

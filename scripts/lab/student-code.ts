@@ -98,7 +98,7 @@ export function failureOf(
   return { kind: "threw", problem };
 }
 
-/** The innermost line of the working copy in the stack. */
+/** Returns the innermost place in the student's file that the error's stack names. */
 export function placeOf({ file, map }: Compiled, { stack = "" }: Error): string {
   const sourceMap = new SourceMap(JSON.parse(map) as SourceMapPayload);
   for (const [, line, column] of stack.matchAll(new RegExp(`[ (]${file}:(\\d+):(\\d+)`, "g"))) {
@@ -115,7 +115,9 @@ export function consoleOf(print: (values: unknown[]) => unknown): object {
   return new Proxy({}, { get: () => method });
 }
 
-/** Adds a line to the lines of one call and returns it, unless the call has printed too many. */
+/**
+ * Adds a line to the output of one call and returns the line, unless the call has printed too many.
+ */
 export function addPrinted(printed: string[], values: unknown[]): string | undefined {
   if (printed.length > MAX_PRINTED_LINES) return undefined;
   const isLast = printed.length === MAX_PRINTED_LINES;

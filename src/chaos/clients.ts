@@ -29,15 +29,17 @@ export interface LoadContext {
   readonly closing: AbortSignal;
 }
 
-/** A client works until its pace says that it is stopped. */
+/** One client of the load. It works until `pace.stopped` is true. */
 type LoadClient = (pace: Pace) => Promise<void>;
 
 /** The kinds of clients that work on a log. */
 export interface Load {
   readonly clients: (context: LoadContext) => readonly LoadClient[];
-  /** If true, all clients pause together for most of the time, so that the log rests. */
+  /** If true, all clients pause together most of the time, so that the log stops its heartbeats. */
   readonly idles?: boolean;
-  /** After the faults, the clients work until this is true. @throws LogError */
+  /**
+   * After the faults, the clients keep working until this function returns true. @throws LogError
+   */
   readonly isDone?: (context: LoadContext) => Promise<boolean>;
 }
 
@@ -146,7 +148,7 @@ export class Pace {
     return this.stopping.aborted;
   }
 
-  /** Waits for up to `maxMs` beyond the idle time of the log, or until the clients stop. */
+  /** Waits out the log's idle phase, if any, and then up to `maxMs`. Ends when the clients stop. */
   async pause(maxMs: number): Promise<void> {
     const ms = this.#idleMsLeft() + this.draw(1, maxMs);
     await sleep(ms, undefined, { signal: this.stopping }).catch(() => undefined);

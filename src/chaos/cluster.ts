@@ -44,7 +44,9 @@ export interface ChaosCluster {
   restart(nodeId: NodeId): Promise<void>;
   pause(nodeId: NodeId): Promise<void>;
   resume(nodeId: NodeId): Promise<void>;
-  /** Gives the node this share of a core, also after a restart. A share of 1 ends the limit. */
+  /**
+   * Limits the node to this share of a CPU core, also after a restart. A share of 1 ends the limit.
+   */
   throttle?(nodeId: NodeId, share: number): void;
   /** Returns the nodes' trace events since the run began, with times on the driver's clock. */
   trace(): Promise<readonly TraceEvent[]>;

@@ -16,7 +16,7 @@ interface LeaderSearch extends Pick<Identity, "tls"> {
   readonly log: string;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
-  /** Says why a node cannot answer, if that is known without a call. */
+  /** Returns why a node cannot answer, such as "paused", if that is known without calling it. */
   readonly whySilent: (nodeId: NodeId) => string | undefined;
 }
 
@@ -66,7 +66,10 @@ export async function confirmedLeader(
   );
 }
 
-/** A deposed leader may still call itself the leader, but it cannot answer a linearizable read. */
+/**
+ * Whether the node leads. A deposed leader may still claim to, so it must answer a linearizable
+ * read.
+ */
 async function leads(
   connections: NodeConnections,
   address: string,

@@ -8,7 +8,10 @@ import { type DiskFault, type DiskSwitch, SWITCH_VARIABLE } from "./disk-switch.
  * names. Production code does not import it.
  */
 
-/** Every operation reads the switch file. It is also read this often while operations wait. */
+/**
+ * Every disk operation reads the file that names the current fault. While operations hang, the file
+ * is also polled at this interval.
+ */
 const READ_EVERY_MS = 10;
 
 type Done = (error: NodeJS.ErrnoException | null, ...results: unknown[]) => void;
@@ -41,7 +44,7 @@ function readSwitch(): DiskSwitch | undefined {
   try {
     return JSON.parse(readFileSync(path, "utf8")) as DiskSwitch;
   } catch {
-    // The driver has just deleted the file.
+    // The chaos run has just deleted the file to end the fault.
     return undefined;
   }
 }
@@ -100,7 +103,7 @@ function install(): void {
   );
   wrap("write", (original, args) => {
     const [fd, bytes, offset, length, position, done] = args;
-    // The storage always gives a position. The node's output has none, and must not fail.
+    // Only writes with a position go to data files. Writes to stdout have none, and must not fail.
     if (typeof position !== "number" || typeof length !== "number") return original(...args);
     const part = fault?.kind === "short-write" ? Math.ceil(length / 2) : length;
     return aroundWrite(original, [fd, bytes, offset, part, position, done]);

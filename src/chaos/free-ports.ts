@@ -10,7 +10,7 @@ const FIRST_PORT = 20_000;
 const SLICES = 120;
 const SLICE_PORTS = 100;
 
-/** The ports of this process's slices that are not reserved, the longest unused first. */
+/** The unreserved ports in the ranges that this process owns, the least recently used first. */
 const unused: number[] = [];
 const searches = new Sequencer();
 
@@ -44,7 +44,10 @@ export function releasePorts(ports: readonly number[]): void {
   unused.push(...ports);
 }
 
-/** Reserves a slice by listening on its first port until the process ends. Returns the others. */
+/**
+ * Claims a range of ports by listening on its first port until the process ends. Returns the
+ * range's other ports.
+ */
 async function takeSlice(): Promise<readonly number[]> {
   for (let tried = 0; tried < SLICES; tried++) {
     const start = FIRST_PORT + ((process.pid + tried) % SLICES) * SLICE_PORTS;

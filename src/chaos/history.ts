@@ -32,7 +32,7 @@ interface KeyOfRecord {
 /** An append with the facts that only a chaos run records. */
 export interface ChaosAppend extends AppendOperation {
   error?: LogError["code"];
-  /** For a result of a group or a queue, the job as the program got it. */
+  /** If the append is the result of a job, this is the job as the group or queue delivered it. */
   job?: {
     readonly offset: number;
     readonly value: string | null;
@@ -95,7 +95,10 @@ export class RunHistory {
     return this.#add({ client, values, sequence });
   }
 
-  /** Adds an append of one record with a condition. The checks find the key in the value. */
+  /**
+   * Records the start of a conditional append of one record. The value includes the key, because
+   * the checks see only values.
+   */
   beginConditional(client: string, key: string, expect: AppendExpectation): ChaosAppend {
     const values = [`${this.#valueOf(client, this.appends.length)}@${key}`];
     const { lastKeyOffset, nextOffset: expectedOffset } = expect;

@@ -5,7 +5,10 @@ import type { PeerProxy } from "../server/peer-proxies.ts";
 import type { Links } from "./cluster.ts";
 import { PeerNetwork } from "./peer-network.ts";
 
-/** The thread runs this file from `dist/`, also when the driver runs from `src/` or a bundle. */
+/**
+ * The thread always runs the built file in `dist/`, even if its parent runs from `src/` or a
+ * bundle.
+ */
 const THIS_FILE = new URL("../../dist/chaos/link-thread.js", import.meta.url);
 const ANSWER_TIMEOUT_MS = 30_000;
 
@@ -13,15 +16,16 @@ type Peers = readonly { readonly nodeId: NodeId; readonly peer: string }[];
 
 interface ThreadData {
   readonly proxiedPeers: Peers;
-  /** The thread counts here the commands that it has carried out. */
+  /** The number of commands that the thread has carried out, in shared memory. */
   readonly done: Int32Array;
 }
 
 type Command = readonly [method: keyof Links, ...args: unknown[]];
 
 /**
- * Runs a {@link PeerNetwork} in a thread of its own. The nodes thus reach each other while the
- * driver is blocked, as a test is in `execFileSync` or at a breakpoint.
+ * Runs the proxies between the nodes ({@link PeerNetwork}) in a worker thread. The nodes can then
+ * reach each other while the main thread is blocked, for example in `execFileSync` or at a
+ * breakpoint.
  */
 export class LinkThread implements Links {
   readonly proxies: readonly PeerProxy[];
@@ -66,7 +70,7 @@ export class LinkThread implements Links {
     if (this.#isClosed) return;
     const before = Atomics.load(this.#done, 0);
     this.#worker.postMessage(command, []);
-    // The notification of the previous command may arrive late, so the count decides.
+    // A late notification for the previous command can end the wait, so the counter is checked.
     while (Atomics.load(this.#done, 0) === before)
       if (Atomics.wait(this.#done, 0, before, ANSWER_TIMEOUT_MS) === "timed-out")
         throw new Error("the proxies between the nodes do not answer", { cause: this.#failure });
@@ -83,5 +87,5 @@ async function serve({ proxiedPeers, done }: ThreadData): Promise<void> {
   parentPort?.postMessage(network.proxies, []);
 }
 
-// A test runner may load this file in a thread of its own, which has other data.
+// Serve only in the thread that `LinkThread` starts. A test runner's thread has other `workerData`.
 if ((workerData as Partial<ThreadData> | null)?.proxiedPeers) void serve(workerData as ThreadData);

@@ -4,7 +4,9 @@ import { IDLE_LOG } from "./named-logs.ts";
 import { GROUP, JOBS_LOG, QUEUE } from "./pipeline.ts";
 import { jobHistories } from "./pipeline-checks.ts";
 
-/** A healthy log rests after the shortest election timeout, which is well below this time. */
+/**
+ * A log without calls for this long has stopped its heartbeats, which takes one election timeout.
+ */
 const IDLE_MS = 2000;
 
 /** What the clients did besides plain appends and reads. */
@@ -16,11 +18,13 @@ export interface LoadReport {
   };
   readonly group: { readonly records: number; readonly results: number };
   readonly queue: { readonly jobs: number; readonly attempts: number; readonly results: number };
-  /** How often clients came back to a log that they had left alone for long enough to rest. */
+  /** How often clients called a log that had been idle for long enough to stop its heartbeats. */
   readonly wakeUps: number;
 }
 
-/** Returns null if the run had no such clients. */
+/**
+ * Counts the conditions, jobs and wake-ups of a run. Returns null if the run had no logs for them.
+ */
 export function loadReportOf(record: RunRecord): LoadReport | null {
   const ofJobs = logNamed(record, JOBS_LOG)?.record;
   const idle = logNamed(record, IDLE_LOG)?.record;
@@ -45,7 +49,7 @@ export function loadReportOf(record: RunRecord): LoadReport | null {
 }
 
 function wakeUpsIn({ appends, reads }: RunRecord): number {
-  // A tail that waits for records does not keep a log awake.
+  // Only appends and linearizable reads count, because a waiting tail does not keep a log awake.
   const calls = [...appends, ...reads.filter(({ consistency }) => consistency === "linearizable")];
   calls.sort((a, b) => a.invokedMs - b.invokedMs);
   let wakeUps = 0;

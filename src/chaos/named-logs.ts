@@ -27,18 +27,20 @@ const CREATION_LIMIT_MS = 60_000;
 const RETRY_MS = 200;
 
 export const IDLE_LOG = "chaos-idle";
-/** This log gets the load of the default log while that belongs to a user's program. */
+/** This log gets the full load while a user's program has the default log to itself. */
 export const MAIN_LOG = "chaos-main";
 
-/** A named log that a run shall have. */
+/** A named log that a run creates, with its clients and settings. */
 export interface LogPlan {
   readonly name: string;
   readonly load: Load;
   readonly settings?: Partial<LogSettings>;
 }
 
-/** The logs that exist before the first fault in a cluster of the run's own. */
-export function standingLogs(hasProgram: boolean): readonly LogPlan[] {
+/**
+ * Returns the logs that a run creates before the first fault if it has started the cluster itself.
+ */
+export function initialLogs(hasProgram: boolean): readonly LogPlan[] {
   return [
     { name: IDLE_LOG, load: idleLoad },
     { name: JOBS_LOG, load: jobsLoad, settings: { keyIndex: true } },
@@ -74,7 +76,8 @@ export class NamedLogs implements Disposable {
   /** Creates logs that exist until the run ends. @throws LogError */
   async create(plans: readonly LogPlan[]): Promise<void> {
     const deadlineMs = driverMs() + CREATION_LIMIT_MS;
-    // A kept directory may hold the logs of an earlier run, whose jobs this run would miss.
+    // A reused data directory may hold logs of an earlier run, with jobs that this run does not
+    // know.
     await this.#insist(async ({ logs }) => {
       for (const { id, name } of await logs.list())
         if (id !== null && plans.some((plan) => plan.name === name))
@@ -119,7 +122,7 @@ export class NamedLogs implements Disposable {
     this.#isGivingUp = true;
     await idle;
     const live = this.#logs.filter(({ deletedMs }) => deletedMs === undefined);
-    // The results can be complete only when no more jobs arrive.
+    // The log of results recovers last, because it is complete only when no more jobs arrive.
     const results = live.find(({ name }) => name === RESULTS_LOG);
     await Promise.all(live.filter((log) => log !== results).map(({ load }) => load.recover()));
     await results?.load.recover();
@@ -245,7 +248,7 @@ export class NamedLogs implements Disposable {
     const { nodeId } = node;
     const { calls } = this.#defaultLog;
     const listed = await calls.namedLogs(node.client);
-    // A user's program may have created logs, too.
+    // A user's program may have created logs of its own, which the checks must ignore.
     const isForeign = (id: LogId): boolean =>
       listed.some((log) => log.id === id && !this.#changes.some(({ name }) => name === log.name));
     const own = (ids: readonly LogId[]): readonly LogId[] => ids.filter((id) => !isForeign(id));

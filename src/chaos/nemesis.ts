@@ -69,10 +69,11 @@ export class Nemesis {
     } finally {
       for (const used of uses) this.#busy.delete(used);
     }
-    // A start may outlast the calm on a slow machine. The next fault would then take the majority
-    // away, time after time. Other sequences may still hit a starting node, as it is not busy.
+    // Wait until the restarted nodes listen. On a slow machine, a start may take longer than the
+    // pause between faults, and each next fault would then cost the majority. Other sequences of
+    // faults may still hit a starting node.
     const starts = fault.nodes.map(async (nodeId) => cluster.listening?.(nodeId, signal));
-    // The verdict reports a node that fails to start.
+    // A node that fails to start is reported by the checks at the end of the run.
     await Promise.allSettled(starts);
   }
 

@@ -10,10 +10,10 @@ import { Throttle } from "./throttle.ts";
 const QUOTED_LINES = 12;
 
 export interface NodeCommand {
-  /** The arguments of Node. */
+  /** The command-line arguments of the `node` executable. */
   readonly args: readonly string[];
   readonly env: NodeJS.ProcessEnv;
-  /** Whether the process gets its own group, so that a Ctrl-C reaches only the driver. */
+  /** Whether the node gets its own process group, so that a Ctrl-C reaches only this process. */
   readonly detached: boolean;
 }
 
@@ -23,19 +23,24 @@ export interface NodeExit extends UnexpectedExit {
 }
 
 /**
- * One process of a node, from its start to its end. It writes directly to its output file, so it
- * never waits for the driver. It keeps the driver alive only while the driver awaits its end.
+ * One child process of a node, from its start to its exit. The child writes directly to its output
+ * file, so it never blocks on its parent. It keeps the parent alive only while the parent awaits
+ * its exit.
  */
 export class NodeProcess {
   isRunning = true;
-  /** How the process ended, if the driver did not end it. */
+  /** How the process ended, if it ended by itself and not through `end`. */
   ownExit: NodeExit | undefined;
   readonly #outputPath: string;
   readonly #child: ChildProcess;
   readonly #ended: Promise<number | null>;
-  /** All processes of a node share one output file. The lines of this one begin here. */
+  /**
+   * The position in the node's output file at which this process began. Earlier processes share it.
+   */
   readonly #firstByte: number;
-  /** A chaos run asks for these after each fault, and the output may be long by then. */
+  /**
+   * The addresses that the node has announced. They are cached, because its output may grow long.
+   */
   readonly #served = new Set<string>();
   #readTo: number;
   #isEnding = false;
@@ -63,7 +68,7 @@ export class NodeProcess {
     this.#ended = new Promise((resolve) => {
       const over = (code: number | null, reason: string): void => {
         this.isRunning = false;
-        // The system may give its number to another process.
+        // The throttle must send no more signals, because the system may reuse the process id.
         this.#throttle?.end();
         if (!this.#isEnding) this.ownExit = this.#describeExit(nodeId, code, reason);
         resolve(code);
@@ -79,12 +84,12 @@ export class NodeProcess {
     return this.#child.pid;
   }
 
-  /** Whether the process runs, and the driver has not begun to end it. */
+  /** Whether the process runs, and `end` has not been called. */
   get isUp(): boolean {
     return this.isRunning && !this.#isEnding;
   }
 
-  /** Says why the process cannot answer a call, if it cannot. */
+  /** Why the process cannot answer calls, such as "paused" or "down". Undefined if it can. */
   get whySilent(): string | undefined {
     if (this.isUp) return this.#isPaused ? "paused" : undefined;
     return this.ownExit ? `down (${this.ownExit.how})` : "down";
@@ -95,14 +100,16 @@ export class NodeProcess {
     this.#schedule();
   }
 
-  /** Gives the process this share of the time while it is not paused. */
+  /** Lets the process run for only this share of the time. A pause overrides the share. */
   setShare(share: number): void {
     if (share === this.#share) return;
     this.#share = share;
     this.#schedule();
   }
 
-  /** Resolves when the process has ended. A pause or a throttle ends, so that SIGTERM works. */
+  /**
+   * Sends the signal, and waits for the exit. A stopped process is continued, so it sees SIGTERM.
+   */
   async end(signal: "SIGKILL" | "SIGTERM"): Promise<void> {
     this.#isEnding = true;
     this.#child.kill(signal);
@@ -146,7 +153,8 @@ export class NodeProcess {
   #describeExit(nodeId: NodeId, code: number | null, reason: string): NodeExit {
     const lines = this.#lines();
     const logged = lines.map((line) => parseObject(line));
-    // A process may exit seconds after it has logged that it halts.
+    // The time of the halt is taken from the node's output, because the exit may come seconds
+    // later.
     const halted = logged.find((fields) => fields?.["event"] === "node.halted")?.["time"];
     const atMs = typeof halted === "number" ? halted - performance.timeOrigin : driverMs();
     const plain = lines.filter((_, at) => logged[at] === undefined);

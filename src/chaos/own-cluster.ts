@@ -33,7 +33,7 @@ export const BALSA: string = fileURLToPath(new URL("bin/balsa.js", BUILT));
 const SHIM = new URL("chaos/disk-shim.js", BUILT).href;
 const PROXIES_FILE = "proxies.json";
 
-/** This is enough for nodes with large logs to start on a busy machine. */
+/** This timeout is enough for nodes with large logs to start on a busy machine. */
 const START_TIMEOUT_MS = 240_000;
 const STOP_TIMEOUT_MS = 10_000;
 const POLL_MS = 25;
@@ -42,13 +42,16 @@ const EXIT_IO = 6;
 const START_ATTEMPTS = 3;
 
 export interface OwnClusterOptions extends ConfigOptions {
-  /** The directory is created if it is missing. The default is a temporary one. */
+  /** The directory for all files, which is created if it is missing. By default it is temporary. */
   readonly directory?: string | undefined;
   /** The number of nodes. The default is 3. */
   readonly size?: number | undefined;
-  /** Whether the links go through proxies, and the disk operations through `disk-shim.ts`. */
+  /**
+   * Whether faults can be injected: links then go through proxies, and disks through
+   * `disk-shim.ts`.
+   */
   readonly faults?: boolean | undefined;
-  /** The variables that the nodes and the proxies inherit. The default is the driver's. */
+  /** The environment of the nodes and the proxies. The default is that of this process. */
   readonly environment?: NodeJS.ProcessEnv | undefined;
   /** Returns flags for Node itself, such as `--cpu-prof`. */
   readonly nodeFlags?: ((nodeId: NodeId) => readonly string[]) | undefined;
@@ -69,7 +72,7 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
   readonly #ports: number[] = [];
   /** The newest process of each node. */
   readonly #processes = new Map<NodeId, NodeProcess>();
-  /** A share belongs to the node, so each of its processes gets it. */
+  /** The CPU share of each throttled node, which also applies after the node restarts. */
   readonly #shares = new Map<NodeId, number>();
   readonly #earlierExits: NodeExit[] = [];
   readonly #trace = new NodeTrace();
@@ -112,7 +115,8 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
         await cluster.close();
         const mayLackPort = cluster.unexpectedExits().some(({ code }) => code === EXIT_IO);
         if (!mayLackPort || !isNew || attempt === START_ATTEMPTS) throw thrown;
-        // The next attempt has other ports, so the nodes must forget each other.
+        // The next attempt uses other ports, so the data directories with the old addresses must
+        // go.
         for (const nodeId of cluster.nodeIds) cluster.wipe(nodeId);
       }
     }
@@ -164,7 +168,7 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
     return existsSync(outputPath) ? readFileSync(outputPath, "utf8") : "";
   }
 
-  /** @param program the program of another release, instead of this one */
+  /** Starts the node unless it is running. `program` may be the executable of another release. */
   start(nodeId: NodeId, program = BALSA): void {
     const earlier = this.#processes.get(nodeId);
     if (earlier?.isRunning || this.#closed.signal.aborted) return;
@@ -183,7 +187,7 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
     await this.waitForLeader();
   }
 
-  /** Starts a new node that joins, once `balsa members add` allows it. Returns its peer address. */
+  /** Starts a new node, which joins after `balsa members add`. Returns the node's peer address. */
   async startNew(nodeId: NodeId, program = BALSA): Promise<string> {
     const members = this.nodes;
     const node = await this.#addNode(nodeId);
@@ -200,8 +204,8 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
   }
 
   /**
-   * Resolves when the node listens, when the driver has ended it, or when `signal` aborts.
-   * @throws LogError UNAVAILABLE if it has ended by itself, TIMEOUT
+   * Resolves when the node listens, when it is killed or stopped, or when `signal` aborts.
+   * @throws LogError UNAVAILABLE if the node has ended by itself, or TIMEOUT
    */
   async listening(nodeId: NodeId, signal?: AbortSignal): Promise<void> {
     const { client, http, kafka } = this.node(nodeId);
@@ -315,7 +319,7 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
   #commandOf(nodeId: NodeId, program: string): NodeCommand {
     const { environment = process.env, faults = false, nodeFlags } = this.#options;
     const flags = [...(faults ? ["--import", SHIM] : []), ...(nodeFlags?.(nodeId) ?? [])];
-    // The user has set the `BALSA_` variables for other nodes.
+    // The user's `BALSA_` variables are meant for other nodes, so these nodes do not inherit them.
     const inherited = Object.entries(environment).filter(([name]) => !name.startsWith("BALSA_"));
     return {
       args: [...flags, program, "start", "--config", this.node(nodeId).configPath],
@@ -325,12 +329,14 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
         [PROXIES_VARIABLE]: faults ? join(this.directory, PROXIES_FILE) : undefined,
         BALSA_SUPERVISED: "1",
       },
-      // A chaos run judges the nodes after a Ctrl-C, so they must survive it.
+      // A chaos run still checks the nodes after a Ctrl-C, so that signal must not reach them.
       detached: faults,
     };
   }
 
-  /** Only the injection of faults needs the trace, so other clusters do not pay for it. */
+  /**
+   * Reads the nodes' new trace events. A cluster without faults needs no trace, and skips the work.
+   */
   #readTrace(): NodeTrace {
     if (!this.#options.faults) return this.#trace;
     for (const [nodeId, started] of this.#processes) {

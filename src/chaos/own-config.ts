@@ -5,13 +5,16 @@ import type { ChaosNode } from "./cluster.ts";
 
 export const PORTS_OF_NODE = 4;
 
-/** What the configuration files of a cluster have besides names, addresses and directories. */
+/** The settings in the nodes' configuration files, apart from names, addresses and directories. */
 export interface ConfigOptions {
   /** The `log.segment.bytes`, such as `64KiB`. */
   readonly segmentBytes?: string | undefined;
-  /** Further keys, by their full names. */
+  /** Further configuration keys, by their full names, with their values. */
   readonly settings?: Readonly<Record<string, string | number | boolean>> | undefined;
-  /** A directory of `balsa certs`. The nodes then use TLS, and the driver is the client `admin`. */
+  /**
+   * A directory made by `balsa certs`. The nodes then use TLS, and are called as the client
+   * `admin`.
+   */
   readonly certificates?: string | undefined;
   /** Whether the nodes open their HTTP ports. */
   readonly http?: boolean | undefined;
@@ -19,7 +22,9 @@ export interface ConfigOptions {
   readonly kafka?: boolean | undefined;
 }
 
-/** The addresses and files of a node. It listens at `http` and `kafka` only with these options. */
+/**
+ * The addresses and files of a node. `http` and `kafka` are open only if `ConfigOptions` say so.
+ */
 export interface OwnNode extends ChaosNode {
   readonly peer: string;
   readonly http: string;

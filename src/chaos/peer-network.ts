@@ -121,8 +121,8 @@ export class PeerNetwork {
 }
 
 /**
- * Keeps what arrives on a new connection until `opened` resolves. A socket that is not read does
- * not notice its end, so a long cut would keep one open for every attempt that a node gave up.
+ * Buffers the bytes of a new connection until `opened` resolves. The socket must be read meanwhile,
+ * or it would not notice that the node has closed it, and a long partition would leak sockets.
  */
 async function holdUntil(socket: Socket, opened: Promise<unknown>): Promise<void> {
   const held: Buffer[] = [];

@@ -1,5 +1,6 @@
-// The simulator judges groups and queues by the entries that it sees being committed. Real nodes do
-// not show those moments, so this file judges the same promises by what the programs saw.
+// This file checks the guarantees of groups and queues in a chaos run, from what their clients saw.
+// The simulator checks the same guarantees from the commits of entries, which real nodes do not
+// show.
 import { type Check, Findings, type Violation } from "../sim/checkers/check.ts";
 import { finalLog } from "../sim/checkers/final-log.ts";
 import type { Verdict } from "../sim/checkers/index.ts";
@@ -20,11 +21,14 @@ interface JobHistory {
   /** True if the job was in the log when the run began to wait for the last results. */
   readonly isDue: boolean;
   readonly runs: ChaosAppend[];
-  /** The runs whose results are in the log, with the offsets of the results. */
+  /** The attempts whose results are in the log of results, each with the offset of its result. */
   readonly results: { readonly run: ChaosAppend; readonly offset: number }[];
 }
 
-/** Returns the jobs of the group or of the queue. Undefined if the run has not read both logs. */
+/**
+ * Returns the jobs of `client`, which is the group or the queue. Returns undefined unless the run
+ * has read both the log of jobs and the log of results.
+ */
 export function jobHistories(record: RunRecord, client: string): readonly JobHistory[] | undefined {
   const ofJobs = logNamed(record, JOBS_LOG)?.record;
   const ofResults = logNamed(record, RESULTS_LOG)?.record;
@@ -52,7 +56,9 @@ export function jobHistories(record: RunRecord, client: string): readonly JobHis
   return [...jobs.values()];
 }
 
-/** Yields each job that breaks a promise, with the rest of a sentence about it. */
+/**
+ * Yields each job that violates a guarantee, with a text that completes "job 5 of the queue ...".
+ */
 type Rule = (jobs: readonly JobHistory[]) => Iterable<readonly [JobHistory, string]>;
 
 const unfinished: Rule = function* (jobs) {
@@ -128,7 +134,7 @@ export function judgePipeline(record: RunRecord, verdict: Verdict): Verdict {
     }
     violations.push(...found.all);
   }
-  // The list of skipped checks is that of the default log, which has no reads by key.
+  // These checks count as skipped for the default log, but they were made on the pipeline's logs.
   const made = new Set([newestOfKey.id, ...CHECKS.map(([{ id }]) => id)]);
   return { violations, skipped: verdict.skipped.filter(({ check }) => !made.has(check)) };
 }

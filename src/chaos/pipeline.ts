@@ -9,13 +9,15 @@ import type { ChaosAppend, RunHistory } from "./history.ts";
 
 export const JOBS_LOG = "chaos-jobs";
 export const RESULTS_LOG = "chaos-results";
-/** The names of the group and the queue, which are also the clients of their results. */
+/**
+ * The names of the group and the queue. The history also records their results under these names.
+ */
 export const GROUP = "group";
 export const QUEUE = "queue";
 
-/** Some faults last longer than this, so that programs fail and start again. */
+/** A client retries for this long. Some faults last longer, so that programs fail and restart. */
 const PATIENCE_MS = 3000;
-/** Most faults last longer than this, so that members and workers are replaced. */
+/** The lease is shorter than most faults, so that group members and workers get replaced. */
 const LEASE_MS = 1000;
 /** Each program ends after at most this time, and starts again. */
 const LIFE_MS_MAX = 8000;
@@ -55,7 +57,7 @@ interface Run {
   readonly log: Log;
   readonly history: RunHistory;
   readonly pace: Pace;
-  /** Tells the program to end. */
+  /** Aborts when the program must end. */
   readonly signal: AbortSignal;
 }
 
@@ -104,7 +106,7 @@ async function writeJobs(name: string, run: Run): Promise<void> {
       pace.draw(0, 2) === 0
         ? { nextOffset: (await log.offsets()).highWatermark }
         : { lastKeyOffset: await lastOffsetOf(key) };
-    // The other writer often gets in between.
+    // This pause often lets the other writer append first, which makes the condition fail.
     await pace.pause(WRITER_PAUSE_MS_MAX);
     const operation = history.beginConditional(name, key, expect);
     try {
@@ -135,14 +137,17 @@ async function consume(results: Map<number, ChaosAppend>, run: Run): Promise<voi
     const inputs = operations.map((operation) => ({ value: valueOf(operation) }));
     const acks = await group.append(inputs, { commit: batch });
     for (const [at, operation] of operations.entries()) {
-      // The offset of an old duplicate is not known, and is reported as negative.
+      // A repeated append gets a negative offset if the node no longer knows the original one.
       const offset = acks[at]?.offset ?? -1;
       if (offset >= 0) history.acknowledge(operation, offset);
     }
   }
 }
 
-/** Works on the queue. Each attempt has a result of its own, whose outcome no worker learns. */
+/**
+ * Runs a worker of the queue. Each attempt returns a distinct result, which the history records
+ * with an unknown outcome, because a worker is not told whether its result was committed.
+ */
 async function work({ history, log, pace, signal }: Run): Promise<void> {
   const handle = async ({ attempt, offset, value }: Job<string>) => {
     const operation = history.begin(QUEUE, history.appends.length, 1);
@@ -157,7 +162,7 @@ async function work({ history, log, pace, signal }: Run): Promise<void> {
     maxAttempts: MAX_JOB_ATTEMPTS,
     retryDelayMs: 50,
     leaseMs: LEASE_MS,
-    // The history has every attempt, so a warning would only disturb.
+    // Failures are planned and already in the history, so the default warning is switched off.
     onFailure: () => {},
     signal,
   });

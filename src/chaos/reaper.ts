@@ -1,8 +1,9 @@
 import { type ChildProcess, spawn } from "node:child_process";
 
 /**
- * Each line of input lists the running processes, and the input ends when the driver is gone. A
- * dying node may still create a file, so a failed deletion is repeated.
+ * The shell script of the {@link Reaper}. Each line of its input lists the running nodes, and the
+ * input ends when the parent process dies. A dying node may still create a file, so a failed
+ * deletion of the directory is repeated.
  */
 const SCRIPT = `
 trap '' HUP INT TERM
@@ -13,10 +14,10 @@ while read -r line; do pids=$line; done
 `;
 
 /**
- * A shell that kills the nodes when the driver has ended, even by SIGKILL. The nodes cannot do that
- * themselves: a paused node does not run, and one with a hung disk cannot finish its shutdown.
- * `GuardProcess` differs: it gives the process groups of a user's commands time to end, and costs a
- * Node process.
+ * A shell that kills the nodes when their parent process has ended, even by SIGKILL. The nodes
+ * cannot end themselves: a paused node does not run, and a node with a hung disk cannot finish its
+ * shutdown. `GuardProcess` does the same for a user's commands, but gives them time to end, and
+ * costs a Node process.
  */
 export class Reaper {
   readonly #shell: ChildProcess;
@@ -29,7 +30,7 @@ export class Reaper {
       detached: true,
       stdio: ["pipe", "ignore", "ignore"],
     });
-    // On a system without a shell, a node that runs still ends when its own stdin closes.
+    // Without a shell there is no reaper, but a running node still exits when its stdin closes.
     this.#shell.on("error", () => {});
     this.#shell.stdin?.on("error", () => {});
     this.#shell.unref();
@@ -41,13 +42,13 @@ export class Reaper {
     this.#pids.add(pid);
     this.#sendList();
     child.once("exit", () => {
-      // The system may give this number to another process.
+      // The system may reuse the process id, so the shell must no longer kill it.
       this.#pids.delete(pid);
       this.#sendList();
     });
   }
 
-  /** Ends the shell before it has done anything. */
+  /** Ends the shell without letting it kill a node or delete the directory. */
   dismiss(): void {
     this.#shell.kill("SIGKILL");
   }

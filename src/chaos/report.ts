@@ -32,13 +32,13 @@ export interface ChaosReport {
   readonly longestWithoutAckMs: number;
   /** The time from the end of the last fault until an append was acknowledged. Null if none was. */
   readonly recoveredMs: number | null;
-  /** Null in a run without nodes of its own. */
+  /** The counts of conditions, jobs and wake-ups. Null if the run did not start its own cluster. */
   readonly load: LoadReport | null;
-  /** Null in a run without a command. */
+  /** How the user's command ended. Null in a run without a command. */
   readonly command: CommandReport | null;
   /**
-   * The results of the named logs. The appends and reads above are those of the default log, or
-   * with a command those of `chaos-main`.
+   * The results of the named logs. The appends and reads above are those of the default log. If a
+   * user's command had the default log, they are those of the log `chaos-main`.
    */
   readonly logs: readonly LogReport[];
   /** The violations found in all logs. */
@@ -57,7 +57,7 @@ export interface ChaosReport {
 export interface CommandReport {
   readonly words: readonly string[];
   readonly passed: boolean;
-  /** The end in words, such as `exited with 3`. */
+  /** How the program ended, in words such as `exited with 3`. */
   readonly how: string;
   /** Null if a signal has ended the program, or if it could not start. */
   readonly exitCode: number | null;

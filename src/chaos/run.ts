@@ -10,7 +10,7 @@ import { type ChaosCluster, driverMs } from "./cluster.ts";
 import { RunHistory } from "./history.ts";
 import { LATE_HALT_MS, restartLateHalts } from "./late-halts.ts";
 import { LoadedLog, type LoadOptions } from "./loaded-log.ts";
-import { MAIN_LOG, NamedLogs, standingLogs } from "./named-logs.ts";
+import { MAIN_LOG, NamedLogs, initialLogs } from "./named-logs.ts";
 import { Nemesis } from "./nemesis.ts";
 import { judgePipeline } from "./pipeline-checks.ts";
 import type { Scenario } from "./scenario.ts";
@@ -20,7 +20,7 @@ const FIRST_LEADER_MS = 60_000;
 const CHECK_EVERY_MS = 50;
 const REPORT_EVERY_MS = 10_000;
 
-/** A user's program that runs under the faults. The default log is its own until it has ended. */
+/** A user's program that runs under the faults. No other client uses the default log meanwhile. */
 export interface ChaosProgram {
   readonly isRunning: boolean;
   start(): void;
@@ -29,14 +29,14 @@ export interface ChaosProgram {
 }
 
 interface RunOptions extends LoadOptions {
-  /** Logs, groups and queues are created only in a cluster that the run has started itself. */
+  /** True if the run has started the cluster. Only then does it create logs, groups and queues. */
   readonly ownsCluster?: boolean;
   readonly program?: ChaosProgram | undefined;
 }
 
 export interface ChaosOptions extends RunOptions {
   readonly scenario: Scenario;
-  /** The faults end after this time or with the program, whichever comes first. */
+  /** The faults end after this time or when the program ends, whichever comes first. */
   readonly durationMs: number | undefined;
 }
 
@@ -77,7 +77,7 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
   }
 }
 
-/** Waits for a fault, because a short program would otherwise pass without meeting any. */
+/** Starts the program once a fault has begun, or a short program could pass without meeting any. */
 async function startAtFirstFault(
   program: ChaosProgram,
   faults: readonly Fault[],
@@ -102,7 +102,7 @@ export async function judgeUnderLoad(
   const endOffset =
     first === undefined ? 0 : (await defaultLog.calls.status(first.client)).highWatermark;
   using others = ownsCluster ? new NamedLogs(options, defaultLog) : undefined;
-  await others?.create(standingLogs(program !== undefined));
+  await others?.create(initialLogs(program !== undefined));
   const history = others?.historyOf(MAIN_LOG) ?? defaultLog.history;
   const reports = setInterval(() => log(`${history.acknowledged} acknowledged`), REPORT_EVERY_MS);
   const startedMs = driverMs();

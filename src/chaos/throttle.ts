@@ -1,14 +1,19 @@
 import { Worker, workerData } from "node:worker_threads";
 
-/** The thread runs this file from `dist/`, also when the driver runs from `src/` or a bundle. */
+/**
+ * The thread always runs the built file in `dist/`, even if its parent runs from `src/` or a
+ * bundle.
+ */
 const THIS_FILE = new URL("../../dist/chaos/throttle.js", import.meta.url);
 
-/** Linux divides the time of a container into periods of this length. */
+/** The length of one cycle of stopping and continuing. Linux uses it for containers' CPU quotas. */
 const PERIOD_MS = 100;
-/** A system cannot time shorter turns, so a tiny share gets a longer period. */
+/**
+ * The shortest time for which a process can be let run. A tiny share gets a longer cycle instead.
+ */
 const MIN_TURN_MS = 1;
 
-/** The states of a throttle. Its thread sends a signal only in `SIGNALLING`. */
+/** The states of a throttle, in shared memory. The thread sends a signal only in `SIGNALLING`. */
 const WAITING = 0;
 const SIGNALLING = 1;
 const ENDED = 2;
@@ -20,20 +25,20 @@ interface ThreadData {
 }
 
 /**
- * Lets a process run for only `share` of each period, by SIGSTOP and SIGCONT. That needs no
- * privileges, and works on macOS too. The cycle has a thread of its own, so that it goes on while
- * the driver is blocked. If the driver dies, its `Reaper` kills the process.
+ * Lets a process run for only `share` of the time, by SIGSTOP and SIGCONT. These signals need no
+ * privileges, and work on macOS too. A worker thread sends them, so the cycle continues while the
+ * main thread is blocked. If this process dies, its `Reaper` kills the throttled one.
  */
 export class Throttle {
   readonly #state = new Int32Array(new SharedArrayBuffer(4));
 
   constructor(throttledPid: number, share: number) {
     const data: ThreadData = { throttledPid, share, state: this.#state };
-    // An error of the thread ends the driver, because the test would otherwise lack its fault.
+    // The thread has no error handler: a crash is better than a test that passes without its fault.
     new Worker(THIS_FILE, { workerData: data, execArgv: [], env: {} }).unref();
   }
 
-  /** No signal follows this call. The process may be stopped, so the caller must continue it. */
+  /** Ends the signals. The process may be left stopped, so the caller must send it SIGCONT. */
   end(): void {
     while (Atomics.compareExchange(this.#state, 0, WAITING, ENDED) === SIGNALLING)
       Atomics.wait(this.#state, 0, SIGNALLING, 1);
@@ -48,7 +53,7 @@ function cycle({ throttledPid, share, state }: ThreadData): void {
     try {
       process.kill(throttledPid, signal);
     } catch {
-      // The process has ended, and the driver has not noticed that yet.
+      // The throttled process has ended, and the main thread has not noticed that yet.
       return false;
     } finally {
       Atomics.store(state, 0, WAITING);
@@ -59,5 +64,5 @@ function cycle({ throttledPid, share, state }: ThreadData): void {
   while (signalAndWait("SIGSTOP", turnMs / share - turnMs) && signalAndWait("SIGCONT", turnMs));
 }
 
-// A test runner may load this file in a thread of its own, which has other data.
+// Cycle only in the thread that `Throttle` starts. A test runner's thread has other `workerData`.
 if ((workerData as Partial<ThreadData> | null)?.throttledPid) cycle(workerData as ThreadData);

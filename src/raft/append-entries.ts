@@ -184,7 +184,10 @@ export function readersChanged(state: RaftState, waiting: boolean): void {
   if (role.leader.repliedMatch > commitIndex) acknowledge(state, role.leader);
 }
 
-/** Tells the leader at once, because it may be about to hand its leadership to this node. */
+/**
+ * Stores this node's new handicap, and reports it to the leader at once, because the leader may be
+ * about to transfer its leadership to this node.
+ */
 export function handicapChanged(state: RaftState, handicap: number): void {
   const { role } = state;
   state.handicap = handicap;

@@ -1,7 +1,8 @@
 /**
- * A node's *handicap* says what keeps it from doing all that a leader is asked for. Each cause is
- * one bit, and a worse cause has a higher bit. So of two nodes the one with the lower number is the
- * fitter, and a cause that they share makes no difference. The bits are part of the protocol.
+ * A node's *handicap* is the set of problems that would make it a poor leader. Each problem is one
+ * bit, and a worse problem has a higher bit. So the node with the lower number is the *fitter* one,
+ * and a problem that two nodes share does not decide between them. The bits are part of the
+ * protocol.
  */
 export const HANDICAPS = {
   slowDisk: { bit: 1, text: "has a slow disk" },
@@ -17,24 +18,30 @@ export const HANDICAPS = {
 
 export type HandicapCause = keyof typeof HANDICAPS;
 
-/** The handicap of a node that can do everything. */
+/** The handicap of a node that has no problem. */
 export const FIT = 0;
 
 export function hasCause(handicap: number, cause: HandicapCause): boolean {
   return (handicap & HANDICAPS[cause].bit) !== 0;
 }
 
-/** Adds the low disk, which the core keeps separately because it also limits replication. */
+/**
+ * Adds the bit for a low disk. The core tracks disk space separately, as it also limits
+ * replication.
+ */
 export function withLowDisk(handicap: number, isLow: boolean): number {
   return isLow ? handicap | HANDICAPS.lowDisk.bit : handicap;
 }
 
-/** Whether a follower with this handicap may get the leadership from a leader with `ofLeader`. */
+/**
+ * Whether a leader with the handicap `ofLeader` may transfer leadership to a follower with
+ * `handicap`.
+ */
 export function mayTakeOver(handicap: number, ofLeader: number): boolean {
   return handicap <= ofLeader && handicap < HANDICAPS.lowDisk.bit;
 }
 
-/** Returns the worst cause, in words that follow the name of a node. */
+/** Describes the worst problem of a handicap, in words that follow the name of a node. */
 export function handicapText(handicap: number): string {
   const worst = Object.values(HANDICAPS).findLast(({ bit }) => (handicap & bit) !== 0);
   return worst?.text ?? "is not fit to lead";

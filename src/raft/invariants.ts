@@ -613,7 +613,10 @@ function usesSnapshot(step: Step): boolean {
   return installed + effectsOf(step, "discardSnapshot").length === 1;
 }
 
-/** A leader that steps down later in the same step has no followers after it. */
+/**
+ * Whether the follower `to` needs a snapshot. The state before the step counts too, because a
+ * leader that steps down in the same step no longer tracks its followers.
+ */
 function needs({ after, before }: Step, to: NodeId): boolean {
   const follower = [...after.peers, ...before.peers].find(({ peer }) => peer === to);
   return follower?.state === "snapshot";

@@ -64,13 +64,18 @@ export interface AppendEntriesResult {
   readonly matchIndex: LogIndex;
   readonly conflict: AppendConflict | undefined;
   readonly readRound: number;
-  /** The follower's disk is low and has no allowance left. Until then, `handicap` reports it. */
+  /**
+   * True if the follower's disk is so full that it takes no more entries. A disk that is low, but
+   * still takes some entries, is reported only in `handicap`.
+   */
   readonly diskLow: boolean;
   /** The follower's lowest corrupt entry. Undefined while the follower installs a snapshot. */
   readonly firstFaulty?: LogIndex | undefined;
   /** Set if readers are waiting at the follower, so that the leader reports commits at once. */
   readonly readersWait?: true | undefined;
-  /** The follower's handicap without `diskLow`, if it has one. */
+  /**
+   * The problems that would make the follower a poor leader (`handicap.ts`), apart from `diskLow`.
+   */
   readonly handicap?: number | undefined;
 }
 

@@ -97,7 +97,9 @@ interface Watched {
 export class DiskWatch {
   /** True while the free space is below the limit. */
   low = false;
-  /** Whether the disk is low and has used up its allowance. */
+  /**
+   * True if the disk is low, and has also used up the space that is reserved for queues and groups.
+   */
   full = false;
   #synced = ZERO_INDEX;
   #durable: HardState | undefined;
@@ -121,7 +123,9 @@ export class DiskWatch {
     this.#hardStateSinceMs = undefined;
   }
 
-  /** Leaves `ms` out of the time without progress. */
+  /**
+   * Does not count the last `ms`, in which the process ran late, as time in which the disk hung.
+   */
   excuse(ms: number): void {
     if (this.#logSinceMs !== undefined) this.#logSinceMs += ms;
     if (this.#hardStateSinceMs !== undefined) this.#hardStateSinceMs += ms;

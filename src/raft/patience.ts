@@ -1,17 +1,18 @@
 /**
- * A node that runs late could not have heard its peers, and its disk could not have answered it. So
- * the runner reports such time, and the core does not count it (docs/internals/raft.md). That is
- * safe, because it only delays elections: no read and no commit relies on a timeout.
+ * While a node's process is paused or short of CPU time, it cannot hear its peers or its disk. The
+ * runtime reports that lost time, and the core *excuses* it: the time counts towards no timeout
+ * (docs/internals/raft.md). This is safe, because it only delays elections. No read and no commit
+ * relies on a timeout.
  */
 import type { LeaderState, RaftState } from "./state.ts";
 
-/** Takes `ms` of the time since the last step out of every wait for a peer or the disk. */
+/** Extends every timeout for a peer or the disk by `ms`, the time that the process has lost. */
 export function excuse(state: RaftState, ms: number): void {
   const { disk, role } = state;
   disk.excuse(ms);
   if (role.role === "leader") return excuseFollowers(role, ms);
   const leader = role.role === "follower" ? role.leader : undefined;
-  // A closed stream is evidence and not silence, so that election is not postponed.
+  // A closed stream shows that the leader is gone, so the election is not postponed.
   if (leader?.streamOpen === false) return;
   role.electionDeadlineMs += ms;
   if (leader === undefined) return;
@@ -19,7 +20,10 @@ export function excuse(state: RaftState, ms: number): void {
   leader.reads.postpone(ms);
 }
 
-/** The heartbeats stay due at the same time, because the followers may not have been late. */
+/**
+ * Extends a leader's timeouts. Heartbeats are not postponed, because the followers still expect
+ * them.
+ */
 function excuseFollowers(leader: LeaderState, ms: number): void {
   for (const follower of leader.followers.values()) follower.silentSinceMs += ms;
   leader.faultySinceMs += ms;

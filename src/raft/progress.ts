@@ -44,7 +44,10 @@ interface Inflight {
  */
 export class Progress {
   lastContactMs = Number.NEGATIVE_INFINITY;
-  /** The last contact, moved forward by the time that the leader has excused since. */
+  /**
+   * The start of the follower's silence: its last contact, plus the time that the leader's own
+   * process has lost since then (`patience.ts`).
+   */
   silentSinceMs = Number.NEGATIVE_INFINITY;
   /** The time of the last answer. Moving data also counts as contact, but not as an answer. */
   answeredMs = Number.NEGATIVE_INFINITY;
@@ -56,7 +59,7 @@ export class Progress {
   noticeMs = Number.NEGATIVE_INFINITY;
   /** Whether the follower's last answer said that readers are waiting for the next commit. */
   readersWait = false;
-  /** The follower's handicap when it last answered. */
+  /** The follower's problems as a possible leader (`handicap.ts`), according to its last answer. */
   handicap = FIT;
   #state: PeerProgressStatus["state"] = "probe";
   #matchIndex = ZERO_INDEX;
@@ -112,7 +115,7 @@ export class Progress {
     return hasCause(this.handicap, "lowDisk");
   }
 
-  /** Whether that disk had also used up its allowance. */
+  /** Whether the follower's last answer said that its disk is too full to take entries. */
   get diskFull(): boolean {
     return this.#diskFull;
   }
@@ -127,7 +130,10 @@ export class Progress {
     return this.#firstFaulty;
   }
 
-  /** Records a contact at `atMs`, after which `excusedMs` did not count as silence. */
+  /**
+   * Records a contact at `atMs`. The leader's process has lost `excusedMs` since, which is no
+   * silence.
+   */
   heard(atMs: number, excusedMs = 0): void {
     this.lastContactMs = Math.max(this.lastContactMs, atMs);
     this.silentSinceMs = Math.max(this.silentSinceMs, atMs + excusedMs);

@@ -449,8 +449,8 @@ function holdsBack(state: RaftState): boolean {
 }
 
 /**
- * Gives the other voters one election timeout to elect a fitter node. Then this node campaigns
- * after all, because they may be no fitter, or it may have the only log that can win.
+ * Lets a node with a handicap wait one more election timeout, so that a fitter node can win. After
+ * that it campaigns anyway, because no voter may be fitter, or only its own log may be up to date.
  */
 function holdBack({ config, nowMs, role }: RaftState): void {
   assert(role.role === "follower", "only a follower holds back");

@@ -143,8 +143,8 @@ export function backtrackIndex(state: RaftState, conflict: AppendConflict): LogI
 }
 
 /**
- * Whether the proposals must be rejected: the disk of this node has no room for them, or there is
- * no majority without the followers whose disks have none.
+ * Whether the leader must reject the proposals for lack of disk space: its own disk has no room for
+ * them, or the nodes that have room are not a majority.
  */
 export function isStorageFull(
   state: RaftState,

@@ -40,7 +40,7 @@ export interface FollowerState {
   readonly role: "follower";
   readonly leader: FollowedLeader | undefined;
   electionDeadlineMs: number;
-  /** True once this node has let a deadline pass, so that a fitter node can win. */
+  /** True once this node has skipped one election timeout, so that a healthier node can win. */
   hasHeldBack?: true;
 }
 
@@ -126,7 +126,9 @@ export interface RaftState {
   mayVote: boolean;
   /** Readers wait at this node for the next commit. */
   readersWait: boolean;
-  /** The handicap that the runner has reported. {@link handicapOf} adds a low disk. */
+  /**
+   * This node's problems as a leader (`handicap.ts`). {@link handicapOf} adds a low disk to them.
+   */
   handicap: number;
   /** Whether this node may begin a rest when it leads. */
   mayRest: boolean;

@@ -33,9 +33,9 @@ export interface RaftStatus {
   readonly repairing: boolean;
   /** The follower that this leader hands its leadership to. */
   readonly transferTo: NodeId | undefined;
-  /** What keeps this node from serving as a leader (`handicap.ts`). */
+  /** The problems that make this node a poor leader, as bits (`handicap.ts`). */
   readonly handicap: number;
-  /** A follower that is fitter than this leader, and can take over. */
+  /** A follower that has a lower handicap than this leader, and can take over the leadership. */
   readonly fitter: NodeId | undefined;
   /** The ReadIndex round for which this leader awaits a majority. */
   readonly awaitedRound?: number | undefined;

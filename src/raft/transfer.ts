@@ -16,8 +16,8 @@ import {
 } from "./state.ts";
 
 /**
- * Hands the leadership to `wanted`, or to the best follower (thesis 3.10). Until then this leader
- * appends nothing. It gives up after an election timeout, and continues to lead.
+ * Transfers the leadership to `wanted`, or to the best follower (thesis 3.10). The leader appends
+ * nothing during the transfer. After an election timeout it gives up, and continues to lead.
  */
 export function requestTransfer(state: RaftState, wanted: NodeId | undefined): void {
   const { config, nowMs, role } = state;
@@ -29,17 +29,24 @@ export function requestTransfer(state: RaftState, wanted: NodeId | undefined): v
   state.outbox.push({ type: "trace", event: "transfer.started", facts: { to } });
 }
 
-/** Returns the follower that should lead instead of this node because it is fitter, if any. */
+/**
+ * Returns a follower that should take over because its handicap is lower than the leader's, if any.
+ */
 export function fitterFollower(state: RaftState, leader: LeaderState): NodeId | undefined {
   const own = handicapOf(state);
   const best = own === FIT ? undefined : bestSuccessor(state, leader);
   return best !== undefined && best.follower.handicap < own ? best.peer : undefined;
 }
 
-/** Answers are rare behind a saturated link, so one counts for this many election timeouts. */
+/**
+ * Answers are rare on a saturated link, so a follower counts as alive for this many election
+ * timeouts.
+ */
 const SATURATED_TIMEOUTS = 5;
 
-/** Whether this node leads, and its followers could elect a fitter node without its vote. */
+/**
+ * Whether this node leads, and its followers could elect a node with a lower handicap without it.
+ */
 export function isReplaceable(state: RaftState, unheard: readonly NodeId[]): boolean {
   const { config, nowMs, role } = state;
   if (role.role !== "leader") return false;
@@ -59,7 +66,9 @@ interface Successor {
   readonly follower: Progress;
 }
 
-/** Returns the fittest follower that can take over, and of those the one with the longest log. */
+/**
+ * Returns the follower with the lowest handicap that can take over. The longest log breaks a tie.
+ */
 function bestSuccessor(state: RaftState, leader: LeaderState): Successor | undefined {
   let best: Successor | undefined;
   for (const [peer, follower] of leader.followers) {

@@ -7,27 +7,29 @@ import type { Simulation } from "./cluster/simulation.ts";
 import type { Nemesis } from "./faults/nemesis.ts";
 import type { ProgressRecord } from "./observations/progress-record.ts";
 
-/** The fault stays for longer than a call waits by default, so that a client may give up. */
+/** The permanent fault outlasts the default timeout of a call, so that a stuck client fails. */
 const PERIOD_MS = 32_000;
-/** The fault begins within this time after the random ones, often before all have caught up. */
+/**
+ * The permanent fault begins this soon after the random faults, often while nodes still catch up.
+ */
 const BEGIN_WITHIN_MS = 3000;
 const START_MS = 10_000;
 /** A call that began before the clients were stopped ends within this time. */
 const END_MS = 35_000;
 
 /**
- * Lets one fault stay after the random ones, and records the progress of new clients meanwhile.
- * The clients of the random faults are stopped, because they crash, hang and give up on purpose.
+ * Injects one permanent fault after the random faults, and records the progress of new clients. The
+ * earlier clients are stopped, because they crash, hang and give up on purpose.
  */
 export async function outlastFault(nemesis: Nemesis, workload: Workload): Promise<ProgressRecord> {
   const { simulation } = nemesis;
   workload.stop();
-  // A cluster can be founded only while all its nodes run.
+  // Wait for the cluster bootstrap, which needs all nodes and so cannot finish under the fault.
   const hasFormed = () => simulation.members.every(({ node }) => node?.defaultLog.healthy === true);
   await simulation.runUntil(hasFormed, START_MS);
   const work = new SteadyWork(workload);
   const queue = nemesis.needsBacklog ? await TroubledQueue.prepare(work, workload) : undefined;
-  if (queue === undefined) work.coverLogs();
+  if (queue === undefined) work.startOnNewLogs();
   await simulation.runFor(randomInteger(simulation.fork(), 0, BEGIN_WITHIN_MS));
 
   const fromMs = simulation.time.nowMs;
@@ -36,7 +38,7 @@ export async function outlastFault(nemesis: Nemesis, workload: Workload): Promis
   if (flooded !== undefined) work.flood(flooded);
   queue?.begin(trouble, nemesis.faults);
   await simulation.runUntil(() => {
-    if (queue === undefined) work.coverLogs();
+    if (queue === undefined) work.startOnNewLogs();
     return false;
   }, PERIOD_MS);
   const untilMs = simulation.time.nowMs;

@@ -21,7 +21,10 @@ export interface SimulationOptions {
   readonly maxInflightMessages: number;
   readonly maxAppendEntriesBytes: number;
   readonly maxUncommittedBytes: number;
-  /** The space below a disk's low mark besides that for uncommitted entries; by default 64 KiB. */
+  /**
+   * The free space that a node reserves in addition to that for uncommitted entries. Default: 64
+   * KiB.
+   */
   readonly spareBytes?: number;
   /**
    * The default is 100. As in a real configuration, it may be at most half of the shortest election
@@ -58,13 +61,16 @@ export interface SimulationOptions {
   readonly partitions?: boolean | undefined;
   /** If true, a client has many appends with conditions in flight through one producer. */
   readonly conditions?: boolean | undefined;
-  /** If omitted, the nodes have the limits of production, which no run reaches. */
+  /**
+   * Small limits for the nodes. If omitted, they have the limits of production, which no run
+   * reaches.
+   */
   readonly limits?: DrawnLimits | undefined;
   /** A test may replace what a node gets from the simulation. */
   readonly ports?: (nodeId: NodeId, ports: NodePorts) => NodePorts;
 }
 
-/** The limits of a node, with those budgets that are settings. */
+/** A node's fixed limits, plus the two memory limits that its configuration sets. */
 interface DrawnLimits extends NodeLimits {
   readonly inflightBytes: number;
   readonly remoteCacheBytes: number;
@@ -117,7 +123,9 @@ export function drawSimulationOptions(random: Random, nodes: number): Simulation
   };
 }
 
-/** Draws limits that a few small records reach. A new limit does not compile until it is here. */
+/**
+ * Draws limits so small that a few records reach them. The return type forces new limits in here.
+ */
 export function drawLimits(random: Random): DrawnLimits {
   const oneOf = chooser(random);
   const streamPendingBytes = oneOf(256, 512, 2048);
@@ -128,7 +136,7 @@ export function drawLimits(random: Random): DrawnLimits {
     outcomeBytes: oneOf(256, 1024, 8192),
     roundBytes: oneOf(512, 2048, 16_384),
     jobRecordBytes: oneOf(2048, 8192, 65_536),
-    // A drawn budget would change nothing, because each queue may open 1024 jobs beyond it.
+    // A small limit would have no effect, because each queue may open 1024 jobs beyond it.
     openJobs: 1_000_000,
     unappliedBytes: oneOf(256, 4096, 65_536),
     elections: oneOf(1, 3),

@@ -13,20 +13,22 @@ import type { OverloadRecord } from "./observations/overload-record.ts";
 
 const LOG_COUNTS = [20, 30, 40, 60] as const;
 const CALLS_PER_SECOND = [2, 3, 6] as const;
-/** The load takes this many percent of the processor of the busiest node. */
+/** The percentage of its CPU limit that the steady load takes on the busiest node. */
 const UTILIZATION = { min: 40, max: 55 } as const;
 
-/** Segments that end after a second would be most of the load, and most of the cost of a run. */
+/**
+ * Segments do not roll by time here, because a roll every second would be most of the nodes' work.
+ */
 const SETTINGS = { ...KEEPING_SETTINGS, segmentMs: null } as const;
 
-/** No step of the preparation, no trigger and no call takes longer. */
+/** The time limit for each step of the preparation, for the disturbance, and for the last calls. */
 const LIMIT_MS = 120_000;
 const MEASURE_MS = 5000;
 const STEADY_MS = 6000;
 
 /**
- * Puts a steady load on many logs, and limits the processors so that the load takes half of them.
- * Then one trigger comes and goes, while the load stays.
+ * Puts a steady load on many logs, and limits each node's CPU to about twice what the load needs.
+ * Then it injects one brief disturbance, and records whether the load is served again.
  */
 export async function outlastTrigger(
   nemesis: Nemesis,
@@ -86,7 +88,7 @@ async function createLogs(
   return all.filter(({ log }) => names.includes(log.name));
 }
 
-/** Measures the load on whole cores, and returns the share of a core of which it takes half. */
+/** Measures the CPU use of the busiest node, and returns about twice that, as a share of a core. */
 async function shareForLoad(simulation: Simulation, random: Random): Promise<number> {
   const { members } = simulation;
   for (const host of members) simulation.throttle(host, 1);

@@ -5,7 +5,7 @@ import { createSimulation } from "./cluster/create-simulation.ts";
 import { CORRUPTION_FAULTS, SNAPSHOT_CORRUPTION } from "./faults/corruption-faults.ts";
 import { parseMix } from "./faults/mixes.ts";
 import { comesLast, type FaultKind, Nemesis } from "./faults/nemesis.ts";
-import { attendClosedLogs } from "./faults/closed-logs.ts";
+import { repairClosedLogs } from "./faults/closed-logs.ts";
 import { CLOCK_FAULTS } from "./faults/process-faults.ts";
 import { outlastFault } from "./lasting.ts";
 import type { Recovery, Refusal, RunRecord } from "./observations/history.ts";
@@ -54,8 +54,11 @@ const ANSWERED_MS = 10_000;
  */
 const ELECTIONS_PER_FAULT = 8;
 
-/** Before a permanent fault, the random ones only stir the cluster up, so they get less time. */
-const PRELUDE_SHARE = 1 / 3;
+/**
+ * In a run that ends with a permanent fault or an overload, random faults get this share of the
+ * time.
+ */
+const RANDOM_FAULTS_SHARE = 1 / 3;
 
 /** A process that ended itself and stayed down. */
 interface Halt {
@@ -111,7 +114,7 @@ export async function runSimulation(
   const hasFormed = () => simulation.members.every(({ node }) => node?.defaultLog.healthy === true);
   if (seed % 8 !== 0) await simulation.runUntil(hasFormed, FORMING_MS);
   const nemesis = new Nemesis(simulation, { seed, kinds, skip: new Set(options.skip) });
-  attendClosedLogs(nemesis);
+  repairClosedLogs(nemesis);
   rareStates.watchFaults(nemesis.faults);
   const endured = await endureFaults(nemesis, workload, options);
   const { recovered, refusals, mustRecover } = await recoverOrRefuse(nemesis, workload);
@@ -170,14 +173,17 @@ export async function runSimulation(
   return resultOf(options, record, nemesis, rareStates);
 }
 
-/** Runs until all faults have ended. Returns what a permanent fault or a trigger did to clients. */
+/**
+ * Runs until all faults have ended. Returns how clients fared under a final fault, if there was
+ * one.
+ */
 async function endureFaults(
   nemesis: Nemesis,
   workload: Workload,
   { faults, faultsMs }: RunOptions,
 ): Promise<Pick<RunRecord, "overload" | "progress">> {
   const last = parseMix(faults).kinds.find(comesLast);
-  await nemesis.simulation.runFor(last === undefined ? faultsMs : faultsMs * PRELUDE_SHARE);
+  await nemesis.simulation.runFor(last === undefined ? faultsMs : faultsMs * RANDOM_FAULTS_SHARE);
   nemesis.stop();
   if (last === undefined) return {};
   if (last.trigger === true) return { overload: await outlastTrigger(nemesis, workload) };

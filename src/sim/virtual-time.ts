@@ -59,7 +59,7 @@ export class VirtualTime {
     this.planAt(this.#nowMs + (delayMs > 0 ? delayMs : 0), run, process);
   }
 
-  /** @param atMs a time that is not in the past */
+  /** Schedules `run` for the time `atMs`, which must not be in the past. */
   planAt(atMs: number, run: () => void, process?: Process): void {
     this.#heap.push({ atMs, order: this.#order++, run, process });
     this.#siftUp(this.#heap.length - 1);

@@ -3,7 +3,7 @@ import { Nemesis } from "../../src/chaos/nemesis.ts";
 import { OwnCluster } from "../../src/chaos/own-cluster.ts";
 import { parseScenario } from "../../src/chaos/scenario.ts";
 
-/** Kills nodes with almost no calm in between, until `stop` aborts. */
+/** Kills nodes with almost no pause between the kills, until `stop` aborts. */
 function inject(cluster: OwnCluster, stop: AbortController): Promise<void> {
   const faults = [{ do: "kill", node: "any", for: "1ms-2ms" }];
   const text = JSON.stringify({ summary: "No calm", calm: "1ms-2ms", faults });

@@ -35,7 +35,7 @@ function withAnyValues(command: Command): Command {
 
 /** @throws Error unless the line parses, and names a log if its command acts on one */
 async function checkLine(line: string): Promise<void> {
-  // A computed part that touches a word or a flag adds optional flags.
+  // Drop the computed parts that touch a word or a flag, because they only add optional flags.
   const optional = new RegExp(`(?<=\\w)${COMPUTED}|${COMPUTED}(?=-)`, "g");
   const typed = line.replace(/ && .*/, "").replaceAll(optional, "");
   const found = await lookUp(typed.split(" "));

@@ -17,7 +17,7 @@ function asPage(address: string, path: string, request: RequestInit = {}): Promi
   return fetch(`${origin}${path}`, { ...request, headers });
 }
 
-/** Reads the scene of the log `orders` until it contains `text`. */
+/** Reads the page's event stream for the log `orders` until it contains `text`. */
 async function sceneUntil(address: string, text: string): Promise<string> {
   const { body } = await asPage(address, "/scene?log=orders");
   let scene = "";
@@ -38,7 +38,7 @@ describe("balsa cluster isolate", () => {
     expect(said).toContain(`the leader of log orders: ${old}\n${old} is isolated`);
     expect(await sceneUntil(page, `"${old}>`)).toContain('"kind":"links"');
 
-    // The others elect a leader only if the cut is real.
+    // The other nodes elect a new leader only if the old one is really cut off.
     const next = await run(cluster, "cluster resume leader --log orders");
     expect(next).toMatch(new RegExp(`the leader of log orders: (?!${old})n`));
     await run(cluster, "append apple --log orders");

@@ -20,7 +20,9 @@ class Model {
     this.#bySignal = bySignal;
   }
 
-  /** Makes `calls(queued)` calls in each step, and returns what became of calls meanwhile. */
+  /**
+   * Runs the model with `calls(queued)` new calls per step, and counts the calls by their outcome.
+   */
   run(forMs: number, calls: (queued: number) => number, isPaused = false): Model["counts"] {
     const { counts } = this;
     Object.assign(counts, { served: 0, refused: 0, timedOut: 0 });

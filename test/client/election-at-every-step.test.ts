@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { cutOff, killed, type NodeFault, paused, startFaultRig } from "./fault-rig.ts";
 import { PUBLIC_CALLS, tryCall } from "./public-calls.ts";
 
-/** The leader has done the work for the client's latest message, and its answer is lost. */
+/** In this fault, the leader handles the client's latest message, but its answer is lost. */
 const LOSES_ANSWER = "killed before its answer arrives";
 
 const FAULTS: readonly (readonly [what: string, firstEndpoint: string, fault: NodeFault])[] = [

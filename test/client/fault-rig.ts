@@ -73,7 +73,7 @@ export interface FaultRig {
   readonly simulation: Simulation;
   /** The log `orders`, through a client of the test itself. */
   readonly orders: Log;
-  /** Waits until all nodes are well, and makes this one the leader of both logs. */
+  /** Waits until all nodes are healthy, and makes the given node the leader of both logs. */
   readonly lead: (nodeId: string) => Promise<SimHost>;
   /** Returns a new process whose client tries the endpoints in this order. */
   readonly caller: (...endpoints: string[]) => Caller;

@@ -30,7 +30,7 @@ describe("A node that cannot serve reads, and names a leader that the client doe
 });
 
 describe.each(["member", "leader"] as const)("A loop that looks for a %s", (target) => {
-  /** Returns the nodes that the loop tries, while other loops keep turning the client to a:1. */
+  /** Returns the nodes that one retry loop tries, while other loops keep selecting the node a:1. */
   function tried(count: number, error: LogError): string[] {
     const endpoints = new Endpoints(["a:1", "b:1", "c:1"], 0);
     const context = { endpoints, clock: { nowMs: () => 0 }, policy: retryPolicy({}) };

@@ -8,7 +8,10 @@ interface CallSetting {
   readonly client: Client;
   readonly host: ClientProcess;
   readonly log: Log;
-  /** A key and a name that no other run uses. The log ends with its record "given", at `offset`. */
+  /**
+   * A unique key, which also serves as a name. The log's last record has this key and the value
+   * "given", and is at `offset`.
+   */
   readonly key: string;
   readonly offset: number;
 }

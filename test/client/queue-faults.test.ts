@@ -137,7 +137,8 @@ describe("A leader that has not recovered the source yet", () => {
     });
     await cluster.sleep(17_000);
     expect(await cluster.leader({ log: "bills" })).not.toBe(leader);
-    // It is the preferred leader, but leads again only once it can read the source.
+    // The old leader is the preferred one, but must not lead again until it can read the source
+    // log.
     for (let seconds = 0; seconds < 30; seconds += 2) {
       await cluster.sleep(2000);
       expect(await cluster.leader({ log: "bills" })).not.toBe(leader);

@@ -8,7 +8,7 @@ const letter = (offset: number, value: string, queue = "billing", log = "orders"
   headers: { "balsa-log": log, "balsa-queue": queue, "balsa-offset": String(offset) },
 });
 
-/** Starts a worker that fails every job, and waits for the letter of the first job. */
+/** Starts a worker that fails every job, and waits for the dead letter of the first job. */
 async function start(first: AppendInput = { value: "first" }) {
   const rig = await startRig({ nodes: 1 });
   await rig.order([first]);

@@ -40,7 +40,8 @@ describe("a reader of a quiet key", () => {
     const second = Promise.all(loops.map((loop) => loop.next()));
     const { offset } = await cluster.append({ key: "other", value: "v" });
     await client.admin.trim(offset + 1);
-    // The turns of 100 tails would take half a second.
+    // This wait is shorter than the half second in which 100 idle tails get their periodic
+    // positions.
     await cluster.sleep(100);
     for (const node of cluster.nodes) cluster.kill(node);
     await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));

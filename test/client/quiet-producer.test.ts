@@ -23,7 +23,9 @@ async function quietProducer(name?: string) {
   await cluster.result(other.producer().appendBatch(Array.from({ length: 50 }, () => "other")));
   await simulation.runFor(7000);
   calls.length = 0;
-  /** Appends a record whose acknowledgement is lost, and returns the searches for it. */
+  /**
+   * Appends a record whose acknowledgement is lost. Returns the calls that search for the record.
+   */
   const searches = async (): Promise<string[]> => {
     losesAnswer = true;
     expect(await cluster.result(producer.append("second"))).toMatchObject({ offset: 51 });

@@ -5,7 +5,7 @@ import { startFaultRig } from "./fault-rig.ts";
 
 const MINUTE_MS = 60_000;
 
-/** A simulated cluster whose first record tells the time. */
+/** Starts a simulated cluster, and appends a first record whose timestamp the tests start from. */
 async function start(settings: Partial<LogSettings> = {}) {
   const cluster = await createTestCluster(3, { seed: 1, settings });
   const client = await cluster.connect();

@@ -42,7 +42,7 @@ class Loops {
     return { ...this.#shared, binding, endpoints: this.#endpoints.forLog() };
   }
 
-  /** Fails for `failsForMs`, and resolves with the milliseconds that the loop then ends late. */
+  /** Runs a retry loop that fails for `failsForMs`. Resolves with how much later the loop ended. */
   async run(log: string, failsForMs: number, limits = {}, nextError = () => NO_LEADER) {
     const retries = new Retries(this.context(log), "leader", limits);
     const untilMs = clock.nowMs() + failsForMs;
@@ -53,7 +53,7 @@ class Loops {
       }
       retries.accepted();
     } catch {
-      // The loop has run out of patience, or the client has closed.
+      // The loop has reached its time limit, or the client has closed.
     }
     return clock.nowMs() - untilMs;
   }
@@ -78,7 +78,7 @@ describe("The budget of retries", () => {
     loops.attempts = 0;
     await vi.advanceTimersByTimeAsync(9900);
     expect(loops.attempts).toBeLessThan(10 * perSecond);
-    // The first success lets the others follow.
+    // Once one loop succeeds, the other loops retry without their long pauses.
     expect(Math.max(...(await after(2000, late)))).toBeLessThan(700);
   });
 

@@ -21,14 +21,14 @@ const PROGRESS = 50;
  * A segment fills within `PROGRESS`, so the older program meets a checkpoint of the new version.
  */
 const SEGMENT_BYTES = "12KiB";
-/** The clients never stop, but they leave the processor to the programs that start. */
+/** The load never stops, but is light enough to leave CPU time for the nodes that start. */
 const LOAD = { inFlight: 2, pauseMs: 400 };
 const SHORT_PAUSE_MS = 30;
 
 /** Runs `work` under so much load that appends are pending while a node stops or is upgraded. */
 async function underLoad<T>(all: readonly AppendingClients[], work: () => Promise<T>): Promise<T> {
   for (const clients of all) clients.pauseMs = SHORT_PAUSE_MS;
-  // This lets the last long pause end.
+  // Wait until every client has finished its last long pause.
   await acknowledgements(all, 2 * LOAD.inFlight);
   const result = await work();
   for (const clients of all) clients.pauseMs = LOAD.pauseMs;
@@ -81,7 +81,7 @@ async function firstJobIn(log: present.Log): Promise<number | undefined> {
   return offsets[0];
 }
 
-/** Old nodes have neither a key index nor queues, and a backup does not need a list of those. */
+/** Checks that old nodes refuse a key index and queues, and that a backup works without them. */
 async function expectNoQueues(cluster: OwnCluster, hasNamedLogs: boolean): Promise<void> {
   await using client = await present.connect({ endpoints: cluster.endpoints });
   await expect(client.admin.changeSettings(INDEXED)).rejects.toThrow("too old for key.index");

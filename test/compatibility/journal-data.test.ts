@@ -128,7 +128,7 @@ describe.each(RELEASES)("a directory of release $commit", ({ commit, clusterVers
 
     if (clusterVersion >= SHARED_JOURNAL_VERSION) await node.erasesRecords();
     await node.killWithJournals();
-    // Such a release knows the format of the journal, and ignores its announcements.
+    // A release with the shared journal can read this one, and ignores the records about erasures.
     if (clusterVersion >= SHARED_JOURNAL_VERSION) return await node.opensWhole(program);
     const before = filesIn(node.directory);
     cluster.start("n1", program);

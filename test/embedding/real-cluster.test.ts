@@ -34,14 +34,16 @@ function isStopped(cluster: RealCluster, node: string): boolean {
   return lines.split("\n").some((line) => line.endsWith(config) && /^\s*T/.test(line));
 }
 
-/** Returns when the process has stopped and continued, without a turn of the event loop. */
+/** Blocks this thread until the node's process has been stopped, continued and stopped again. */
 function waitForCycle(cluster: RealCluster, node: string): void {
   const endMs = performance.now() + 120_000;
   for (const wanted of [true, false, true])
     while (isStopped(cluster, node) !== wanted) expect(performance.now()).toBeLessThan(endMs);
 }
 
-/** Returns whether the process was stopped or not, or both, in the time of several cycles. */
+/**
+ * Samples the process over several throttle cycles, and returns the states seen: stopped or not.
+ */
 async function statesOf(cluster: RealCluster, node: string): Promise<readonly boolean[]> {
   const states = new Set<boolean>();
   for (let look = 0; look < 8; look++) {

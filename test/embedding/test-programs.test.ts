@@ -136,7 +136,7 @@ describe("Real time and I/O in a test cluster", () => {
       const cluster = await createTestCluster(1, { seed: 1 });
       cluster.start("reader", async (client) => { for await (const _ of client.tail()); });
       await cluster.append({ value: "a" });
-      // This timer stands for later tests. It is due after that of the warning.
+      // This timer keeps the process alive, as later tests would, until the warning would be due.
       setTimeout(() => {}, 3500);`);
     expect(stderr).toBe("");
   });

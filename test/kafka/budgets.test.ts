@@ -266,7 +266,7 @@ describe("a request", () => {
       const caller = cluster.connect(leader);
       for (let i = 0; i < 3; i++) {
         caller.tell(PRODUCE, produceRequest(batchOf([`acks ${acks}`]), "default", acks));
-        // Other calls in between are dropped too, and take nothing with them.
+        // Other requests between the appends are dropped too, without losing an append.
         caller.tell(API_VERSIONS, {});
       }
       caller.hangUp();

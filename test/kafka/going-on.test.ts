@@ -99,7 +99,7 @@ describe("a client that looks for a leader", () => {
     await cluster.append("key", "value");
     await expect(ask(metadata(["t"]))).rejects.toThrow(CLOSED);
     await expect(ask(versionsForKafkajs)).rejects.toThrow(CLOSED);
-    // An operator's tool asks each broker about its own disk.
+    // Other clients are still served, because an operator's tool asks each broker about its disk.
     expect((await ask((caller) => caller.call(API_VERSIONS, {}))).error).toBe("NONE");
   });
 

@@ -18,7 +18,7 @@ export class GroupMember {
   caller: KafkaCaller;
   claim: { group: string; memberId: string; generation: number; instanceId: string | null };
   protocolType = CONSUMER;
-  /** What a consumer sends after its topics, or another program instead of them. */
+  /** The bytes after the topics in a consumer's metadata, or all metadata of another protocol. */
   userData = Buffer.alloc(0);
   joined: ResponseOf<typeof JOIN_GROUP> | undefined;
   assignment = "";

@@ -328,13 +328,13 @@ describe("Kafka groups", () => {
   it("have places of their own, which expired groups and deleted logs give up", async () => {
     const { cluster, log, member, run, kafkaGroups } = await started();
     const id = await cluster.createTopic("orders");
-    // Only the leader's total says that the table is nearly full, which is much faster.
+    // Fake the leader's count of positions, which is much faster than filling the table.
     const positions = MAX_KAFKA_POSITIONS * NEW_GROUPS_SHARE - 302;
     const { proposals, state } = (await cluster.leader()).defaultLog.replica();
     for (const { kafkaUsage } of [proposals.stampedCursors, state.cursors])
       kafkaUsage.sources.set("others", { positions, nameBytes: 0 });
     const logs = Array.from({ length: 300 }, (_, at) => `${at + 9}-${"0".repeat(16)}`);
-    // These logs do not exist, so they could not confirm their settings.
+    // These logs do not exist, so the step in which they confirm their settings is skipped.
     using holding = vi.spyOn(StoredConsumers.prototype, "whileHeld");
     holding.mockImplementationOnce((_, change) => change([]));
     await run(kafkaGroups.commit("wide", new Map(logs.map((source) => [source, 1]))));
@@ -343,7 +343,7 @@ describe("Kafka groups", () => {
     expect(errors).toEqual(["NONE", "INVALID_COMMIT_OFFSET_SIZE"]);
     const [used] = (await cluster.leader()).metrics(["balsa_kafka_positions"]);
     expect(used?.samples).toMatchObject([{ value: 1 }]);
-    // A new group does not begin to read, but one that has a position still has room.
+    // A new group is refused before it reads, but a group that has a position can still commit.
     expect(await run(member("late").offsets(["default"]))).toEqual({
       default: "INVALID_COMMIT_OFFSET_SIZE",
     });

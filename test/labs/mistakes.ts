@@ -44,7 +44,9 @@ function binarySearch(onEqual: string, result: string): string {
     return ${result};`;
 }
 
-/** The typical mistakes of each lab. The first one must do no damage in an earlier scenario. */
+/**
+ * The typical mistakes of each lab. A lab's first mistake must pass all scenarios before its own.
+ */
 export const MISTAKES: Readonly<Record<string, readonly Mistake[]>> = {
   vote: [
     mistake("the longer log wins", "long-old-log", LOST, {

@@ -27,7 +27,7 @@ const CONFUSED = [
   "snapshotIndex appliedIndex",
 ].map((group) => group.split(" "));
 
-/** No loop of a right solution has so many rounds. */
+/** No loop of a correct solution has this many iterations. */
 const MAX_ROUNDS = 10_000;
 
 /** Returns every small change to the two right solutions of a lab: Balsa's own and the tests'. */

@@ -1,6 +1,9 @@
-/** The wrong mutants of each lab that have no run to watch, because no node makes such a call. */
+/**
+ * The wrong mutants of each lab that no scenario exposes, because no node makes the call they get
+ * wrong.
+ */
 export const UNREACHABLE: Readonly<Record<string, readonly string[]>> = {
-  // These are wrong only for an offset outside the log. A node refuses that before it searches.
+  // These mutants are wrong only for an offset outside the log, which a node refuses beforehand.
   lookup: [
     "segmentHolding: segment !== undefined && offset < segment.nextOffset => true",
     "segmentHolding: segment !== undefined => true",
@@ -13,6 +16,7 @@ export const UNREACHABLE: Readonly<Record<string, readonly string[]>> = {
     "segmentHolding: -1 => -(2)",
     "segmentHolding: s.baseOffset <= offset => true",
   ],
-  // This is wrong only beyond `nextFirstIndex`. Recovery has ended the segment at that entry.
+  // This mutant is wrong only beyond `nextFirstIndex`, where recovery has already ended the
+  // segment.
   recovery: ["whySynced: index < nextFirstIndex => index !== nextFirstIndex"],
 };

@@ -15,7 +15,10 @@ function run(transport: object, program: string): Promise<{ code: unknown; stder
   );
 }
 
-/** The flush lets the thread start first, because pino's own wait for it at the exit is limited. */
+/**
+ * Returns a program that logs lines and exits. It flushes once first, so that the transport's
+ * thread has started: at the exit, pino waits only briefly for that thread.
+ */
 const logsAndExits = (lines: number): string =>
   `logger.info("first"); logger.flush(() => {
     for (let i = 1; i < ${lines}; i++) logger.info(i);

@@ -1,7 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { append, requestVote, Solo } from "./support/solo.ts";
 
-/** The node stands still for ten seconds, with `excusedMs` excused. Then its timer fires. */
+/**
+ * Pauses the node for ten seconds, reports `excusedMs` of them as lost time, and fires its timer.
+ */
 function pause(solo: Solo, excusedMs = 10_000): void {
   solo.nowMs += 10_000;
   solo.node.step({ type: "excused", ms: excusedMs });

@@ -150,7 +150,7 @@ describe("a disk that is nearly full", () => {
     lowDisk.onChange(() => void seen.push(lowDisk.hasAllowance));
     lowDisk.measured(true, 66 * MIB);
     lowDisk.mayReceive(DEFAULT_LOG.id, MIB);
-    // The entries may not be written yet.
+    // The accepted entries may not be on disk yet, so this measurement does not free their space.
     lowDisk.measured(true, 66 * MIB);
     expect(seen).toEqual([true, false]);
     lowDisk.measured(true, 70 * MIB);

@@ -25,7 +25,7 @@ describe("a node with much space and few inodes", () => {
     expect((await cluster.leader()).nodeId).not.toBe(node.nodeId);
     const id = await cluster.create("orders");
     await cluster.appendTo(id, "a");
-    // This is above the mark, but too close to it.
+    // 1030 free inodes are above the limit, but too close to it for the disk to count as recovered.
     free.set(node.nodeId, 1030);
     await simulation.runFor(3000);
     expect([node.find(id), told().length]).toEqual([undefined, 1]);

@@ -217,7 +217,9 @@ describe("AppendStream", () => {
   });
 });
 
-/** A call that the test drives. Unless it `reads`, every write reports a full buffer. */
+/**
+ * A fake gRPC call that the test drives. Unless `reads` is true, every write reports a full buffer.
+ */
 class ScriptedCall {
   readonly logId = DEFAULT_LOG.id;
   readonly written: unknown[] = [];
@@ -308,7 +310,9 @@ describe("A flood of appends", () => {
     expect(call.isPaused).toBe(false);
   });
 
-  /** Lets three streams each use up their own share, so that the node is full without the first. */
+  /**
+   * Opens three streams that each reach their own limit. Any two of them reach the node's limit.
+   */
   async function overloaded() {
     const node = new FakeNode("n1");
     node.limits = { ...NODE_LIMITS, streamPendingBytes: 100, pendingBytes: 200 };

@@ -101,7 +101,7 @@ const LOGS: [string, ...Options][] = [
   ["an encrypted", {}, [new Uint8Array(32).fill(7)]],
 ];
 
-/** Less than the pause between two turns of the position messages. */
+/** "At once" means within this time, which is less than the interval of the periodic positions. */
 const AT_ONCE_MS = 20;
 
 describe("tails that select keys", () => {
@@ -112,7 +112,7 @@ describe("tails that select keys", () => {
     const { time } = tails.cluster.simulation;
     const startMs = time.nowMs;
     for (let count = 0; count < 50; count++) await tails.append("busy");
-    // The index of the keys reads each append, too.
+    // Each append is read once for all tails, and once for the key index.
     expect(read.mock.calls.length).toBeLessThanOrEqual(2 * 50);
     expect(messageCount(quiet)).toBeLessThanOrEqual((time.nowMs - startMs) / 5);
     await tails.reach(quiet, 50);

@@ -152,7 +152,7 @@ describe("Tail", () => {
     const linearizable = observe(log.tail({}));
     const local = observe(log.tail({ consistency: "CONSISTENCY_LOCAL" }));
     await until(() => node.waiting === 2);
-    // The node also has a timer that looks for a lag.
+    // The node already has other timers, such as the one that checks whether it lags.
     const others = [...timers];
     node.healthy = false;
     node.changed();

@@ -21,7 +21,9 @@ const MEMBERS_SEEDS = Math.ceil(SEEDS / 3);
 const NAMES_SEEDS = Math.ceil(SEEDS / 8);
 const KAFKA_SEEDS = Math.ceil(SEEDS / 20);
 const FIRST_SEED = Number(process.env["FIRST_SEED"] ?? 1);
-/** The limit only ends a hang. In CI these tests get little of the processor. */
+/**
+ * This limit only catches a hang. It is generous, because these tests get little CPU time in CI.
+ */
 const TIME_LIMIT_MS = SEEDS * 30_000;
 
 /**
@@ -30,7 +32,7 @@ const TIME_LIMIT_MS = SEEDS * 30_000;
  */
 const TOO_RARE = ["unprovable", "fenced", "deposedLeader"].map((name) => `client.producer.${name}`);
 
-/** Only the program of conditions.test.ts reaches these states. */
+/** Only the client that conditions.test.ts runs reaches these rare states. */
 const OF_MANY_CONDITIONS = ["client.program.conditionHeld", "client.program.conditionPassed"];
 
 /** Seeds that once found a bug. */

@@ -4,7 +4,7 @@ import { parseAst } from "vitest/node";
 import { parse } from "yaml";
 import { readTree } from "./tidy/source-file.ts";
 
-/** Stands for a part of a text that is computed. */
+/** The placeholder for a part of a text that is computed at run time. */
 export const COMPUTED = "§";
 
 export interface Advice {

@@ -21,7 +21,7 @@ export class BilledOrders {
   readonly #nodes: OwnCluster;
   #orders: readonly number[];
 
-  /** @param rounds how many rounds the logs of these nodes have had */
+  /** @param rounds the number of rounds that have already run on these nodes' logs */
   constructor(nodes: OwnCluster, rounds = 0) {
     this.#nodes = nodes;
     this.#orders = upTo(rounds * ORDERS_IN_ROUND);

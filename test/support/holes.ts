@@ -1,9 +1,11 @@
 import type { SimulationEvent } from "../../src/sim/cluster/simulation.ts";
 
-/** What a missing value leaves in a text. */
+/** Matches what a missing value leaves in a text, such as `undefined` or `NaN`. */
 export const HOLE = /\bundefined\b|\bNaN\b|\[object |Invalid Date|[ =]\?(?!\w)/;
 
-/** Finds holes inside the facts of events, such as their reasons, which no type can rule out. */
+/**
+ * Finds missing values inside the texts of trace events, which the type checker cannot rule out.
+ */
 export function holesIn(events: readonly SimulationEvent[]): readonly string[] {
   const hasHole = (fact: unknown): boolean =>
     typeof fact === "string" ? HOLE.test(fact) : Number.isNaN(fact);

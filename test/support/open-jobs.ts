@@ -12,8 +12,8 @@ const WINDOW = 2 * KEYS.length;
 const SEGMENT_BYTES = 4096;
 
 /**
- * A queue with order by key, whose window is full of open jobs. One worker of an earlier release
- * stays with it, whatever happens to the nodes.
+ * A queue ordered by key that has as many open jobs as its `window` allows. One worker of an
+ * earlier release keeps working on it, whatever happens to the nodes.
  */
 export class OpenJobs {
   readonly #endpoints: readonly string[];
@@ -42,7 +42,9 @@ export class OpenJobs {
     this.#log = log;
   }
 
-  /** In a larger window the free key runs, and new jobs of the others wait for the old ones. */
+  /**
+   * Allows more open jobs. A job of a new key then runs, and jobs of the blocked keys still wait.
+   */
   async enlargeWindow(): Promise<void> {
     await using client = await connect({ endpoints: this.#endpoints, retry: PATIENT });
     const { admin } = client.log(LOG);
@@ -54,7 +56,9 @@ export class OpenJobs {
     await this.#waitForOpenJobs(3 * KEYS.length);
   }
 
-  /** Lets the first jobs go on, and checks that all have run in order, and none too often. */
+  /**
+   * Unblocks the first job of each key, and checks that all jobs ran in order, and none too often.
+   */
   async finish(): Promise<void> {
     await using client = await connect({ endpoints: this.#endpoints, retry: PATIENT });
     const { admin } = client.log(LOG);

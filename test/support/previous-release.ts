@@ -19,9 +19,14 @@ export type Library = typeof library;
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 /** The builds are below `node_modules`, so that the old programs find their packages. */
 const BUILDS = join(ROOT, "node_modules/.cache/balsa-releases");
-/** These steps make the program that users ran, which starts faster than the compiler's output. */
+/**
+ * These scripts build a release's bundled program, which starts faster than the compiler's output.
+ */
 const BUILD_STEPS = ["scripts/build-schemas.mjs", "scripts/build-program.mjs"];
-/** Below `node_modules`, the compiler emits no excluded file, even if the program imports it. */
+/**
+ * The configuration for building a release. It lies below `node_modules`, where the compiler emits
+ * no excluded file, even if the program imports it.
+ */
 const TSCONFIG = {
   extends: "./tsconfig.json",
   compilerOptions: { noCheck: true, sourceMap: false, jsx: "preserve" },

@@ -28,7 +28,9 @@ export class Reminders {
     this.#dueTimes = [...dueTimes];
   }
 
-  /** Returns what the nodes must have if they are restored from a backup of this moment. */
+  /**
+   * Returns a copy of the current expectations, for nodes that are restored from a backup made now.
+   */
   forRestored(nodes: OwnCluster): Reminders {
     return new Reminders(nodes, this.#dueTimes);
   }

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
  * much slower machine. The time limit of a test is longer, so that the error names the condition.
  */
 const HANGS_AFTER_MS = 4 * 60_000;
-/** A long wait asks less often, because each question takes the processor from the nodes. */
+/** A long wait polls less often, because each poll takes CPU time from the nodes. */
 const POLL_MS = { least: 25, most: 250 };
 /** The number of turns in which a condition is checked before other processes get the processor. */
 const EAGER_TURNS = 2000;

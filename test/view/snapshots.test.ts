@@ -13,7 +13,7 @@ function killed(node: string): SceneRecord {
   return { kind: "node", timeMs: 200, node, change: { process: "down" } };
 }
 
-/** Returns who sends a snapshot before, during and after the one that n1 sends to n3. */
+/** Returns the senders of snapshots before, during and after a transfer from n1 to n3. */
 function senders(next: SceneRecord, shortestMs = 0): string[] {
   const history = new SceneHistory();
   history.add(event("n1", "sending", { to: "n3", lastIndex: 210, totalBytes: 900 }, 100));

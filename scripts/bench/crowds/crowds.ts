@@ -7,10 +7,10 @@ import { MessageSplitter } from "#dist/kafka/message-splitter.js";
 import { decodeResponse, encodeRequest } from "#dist/kafka/protocol/api.js";
 import { FETCH } from "#dist/kafka/protocol/data.js";
 
-/** A named log that has one record, and gets no more. */
+/** The name of a log that has one record, and gets no more. */
 export const QUIET_LOG = "quiet";
 
-/** What one member of a crowd works with. */
+/** What one member of a {@link Crowd} needs to connect and to do its work. */
 export interface Member {
   readonly client: Client;
   readonly node: OwnNode;
@@ -19,14 +19,14 @@ export interface Member {
   readonly offset: number;
   /** Aborts when the measurement is over. */
   readonly signal: AbortSignal;
-  /** Must be called when the member has got its first record, or has written it. */
+  /** The member must call this function when it has received or written its first record. */
   readonly ready: () => void;
 }
 
-/** Things of one kind that a user can have many of. */
+/** Many idle users of one kind, such as tails or consumers, whose cost to a node is measured. */
 export interface Crowd {
   readonly what: string;
-  /** A thousand, or as many as a node allows. */
+  /** The number of members: a thousand, or as many as a node allows. */
   readonly size: number;
   /** Runs one member. The promise may stay pending until the measurement is over. */
   run(member: Member): Promise<unknown>;
@@ -82,7 +82,7 @@ async function followEvents({ name, node, offset, ready, signal }: Member): Prom
   const url = `http://${node.http}/logs/default/records?key=${name}&from=${offset}`;
   const request = get(url, { headers: { accept: "text/event-stream" }, signal });
   const [response] = (await once(request, "response")) as [IncomingMessage];
-  // The abort at the end also ends the response, which reports it.
+  // The abort at the end of the measurement raises an error on the request, which is expected.
   request.on("error", () => undefined);
   if (response.statusCode !== 200) throw new Error(`${url} answers ${response.statusCode}`);
   await follow(response, ready);

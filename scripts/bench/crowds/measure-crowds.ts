@@ -10,7 +10,7 @@ import type { Figure } from "../figure.ts";
 import { type Crowd, CROWDS, QUIET_LOG } from "./crowds.ts";
 
 const VALUE = Buffer.alloc(100, "a");
-/** The members that begin at the same time. */
+/** The number of members of a crowd that start at the same time. */
 const STARTING = 20;
 /** The node optimizes its code during these appends. A slow node gets fewer. */
 const WARM_UP = { appends: 4000, ms: 15_000 };
@@ -21,13 +21,15 @@ interface CrowdOptions {
   readonly rounds: number;
 }
 
-/** A cluster of one node with a crowd, and a producer of another client. */
+/** A single-node cluster that serves a crowd, and the producer whose appends are measured. */
 interface Crowded {
   readonly pids: readonly number[];
   readonly producer: Producer;
 }
 
-/** Measures what an append costs a node beside a crowd that it does not concern. */
+/**
+ * Measures what an append costs a node that also serves many clients which do not get the record.
+ */
 export async function measureCrowds(
   options: CrowdOptions,
   crowds: readonly Crowd[] = CROWDS,
@@ -43,7 +45,10 @@ export async function measureCrowds(
   return figures;
 }
 
-/** The nodes take turns. What a node uses without appends is not counted for the appends. */
+/**
+ * Appends in turn to a node with one member of the crowd and to a node with all members. The CPU
+ * time that a node uses while it is idle is subtracted.
+ */
 async function compare(
   { size, what }: Crowd,
   one: Crowded,
@@ -91,7 +96,7 @@ function perAppendUs({ appends, cpuUs, wallUs }: Usage, idleShare: number): numb
   return (cpuUs - idleShare * wallUs) / appends;
 }
 
-/** @param work resolves with the number of its appends */
+/** Measures the node's CPU time during `work`, which resolves with the number of its appends. */
 async function usageOf({ pids }: Crowded, work: () => Promise<number>): Promise<Usage> {
   const [beforeUs, beforeMs] = [cpuTimesUs(pids), performance.now()];
   const appends = await work();
@@ -99,9 +104,11 @@ async function usageOf({ pids }: Crowded, work: () => Promise<number>): Promise<
   return { appends, cpuUs: cpuTimesUs(pids) - beforeUs, wallUs };
 }
 
-/** Sleeping tails hear of the last append within ten seconds, and groups then commit. */
+/**
+ * After the last append, idle tails get the new position within ten seconds, and groups commit it.
+ */
 const SETTLE_MS = 12_000;
-/** This is a multiple of the periods of heartbeats and fetches. */
+/** The idle CPU use is measured for this long, a multiple of the heartbeat and fetch intervals. */
 const IDLE_MS = 10_000;
 
 async function idleShareOf(node: Crowded): Promise<number> {

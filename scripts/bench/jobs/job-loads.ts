@@ -49,7 +49,10 @@ export async function emptyJobsPerSecond(
   return (1000 * (offsets.to - offsets.from)) / (performance.now() - (startMs ?? 0));
 }
 
-/** Starts the workers. The result appends a job, and measures the time until its handler runs. */
+/**
+ * Starts the workers. The returned function appends a job, and measures the time until its handler
+ * runs.
+ */
 export async function startJobDelivery(log: JobLog): Promise<Timed> {
   let run = deferred<{ readonly offset: number; readonly atMs: number }>();
   let next = 0;

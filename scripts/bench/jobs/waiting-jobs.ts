@@ -8,7 +8,9 @@ import { memoryOf } from "../scale/process-figures.ts";
 import { fill } from "./job-log.ts";
 
 const EARLIER_JOBS = 200_000;
-/** The jobs whose cost is measured. They run one by one, so that each has rounds of its own. */
+/**
+ * The number of jobs whose cost is measured. They run one by one, so that no two share an entry.
+ */
 const SINGLE_JOBS = 1000;
 /** A killed node has this long to start and to catch up. */
 const RESTART_MS = 8000;
@@ -51,7 +53,7 @@ export async function measureWaitingJobs(
   ];
 }
 
-/** The queue is ordered, and each earlier job has its own key, which is the dearest case. */
+/** Measures the costs in the most expensive case: an ordered queue with one key per earlier job. */
 async function measureCosts(cluster: OwnCluster, rounds: number, fails: boolean): Promise<Costs> {
   await using client = await connect({ endpoints: cluster.endpoints });
   const producer = client.producer();

@@ -5,7 +5,9 @@ import { whenReady } from "../peers/when-ready.ts";
 
 export const RECORD_BYTES = 100;
 const CREATED_AT_ONCE = 10;
-/** A slow restart or failover of many logs shall be measured, and not end the run. */
+/**
+ * Calls wait this long, so that a slow restart or failover is measured and does not end the run.
+ */
 const PATIENCE_MS = 180_000;
 
 /** The logs that get appends: `logs` of them, from the number `first` on. */
@@ -76,7 +78,7 @@ export async function appenders(client: LogsClient, { first, logs }: Spread): Pr
   return all;
 }
 
-/** Like {@link appenders}, but none of them hides a failure. */
+/** Like {@link appenders}, but the returned appenders report a failure instead of retrying. */
 export async function strictAppenders(client: LogsClient, spread: Spread): Promise<Appenders> {
   const all = await appenders(client, spread);
   return all.map((append, at) => client.strictAppender?.(spread.first + at) ?? append);

@@ -88,7 +88,7 @@ async function createAtOnce(logs: number): Promise<number> {
     await whenReady(() => client.create(log));
     return (await client.appender(log))();
   };
-  // The first log shows that the cluster is ready.
+  // The first log is not timed: its append only shows that the cluster is ready.
   await createAndAppend(0);
   const startMs = performance.now();
   await Promise.all(Array.from({ length: logs - 1 }, (_, at) => createAndAppend(at + 1)));

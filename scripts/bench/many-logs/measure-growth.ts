@@ -50,13 +50,16 @@ async function measureCluster(logs: number, { directory, nodeFlags }: Options): 
     console.error(`${logs} logs: ${JSON.stringify(measured)}`);
     return measured;
   } finally {
-    // A node that is killed writes no CPU profile.
+    // The nodes are stopped gracefully first, because a killed node writes no CPU profile.
     await cluster.stop();
     await cluster.remove();
   }
 }
 
-/** Compares a full cluster with a smaller one. Nothing may grow faster than the number of logs. */
+/**
+ * Compares a cluster that has the most logs with one that has fewer. No cost may grow faster than
+ * the number of logs.
+ */
 export async function measureLogsGrowth(options: Options): Promise<readonly Figure[]> {
   if (!options.names.has("logs-growth")) return [];
   const rounds: (readonly [Measured, Measured])[] = [];

@@ -23,10 +23,10 @@ interface Options extends Pick<BenchOptions, "names" | "directory" | "rounds" | 
 
 /** The results of one cluster. */
 interface Measured {
-  /** The same load over all logs, and then to one. */
+  /** The results of the same load when it is spread over all logs, and when it goes to one log. */
   all?: LoadResult | undefined;
   one?: LoadResult | undefined;
-  /** The highest memory of any node under those loads. */
+  /** The highest memory use of any node under the two loads. */
   peakMib?: number;
   /** The CPU use of the three idle nodes together, in percent of a core. */
   idleShare?: number;

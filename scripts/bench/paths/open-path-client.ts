@@ -18,7 +18,8 @@ export async function openPathClient({ client, addresses }: PeerTarget): Promise
     await opened.append();
     const { jobLog, keyedLog } = opened;
     if (client !== "nats" || jobLog === undefined || keyedLog === undefined) return opened;
-    // The creation of a further stream can still time out. NATS accepts the same request again.
+    // The creation of another stream can time out on a new NATS cluster, so the request is
+    // repeated.
     return {
       ...opened,
       jobLog: (keyIndex: boolean) => whenReady(() => jobLog(keyIndex)),

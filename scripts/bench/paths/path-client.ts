@@ -18,7 +18,9 @@ type Processor = (records: number) => Promise<() => Promise<void>>;
 export interface PathClient {
   /** Writes the value under one key, at the leader. */
   readonly append: () => Promise<unknown>;
-  /** Another client follows the log from its end. The result waits for its next record. */
+  /**
+   * Lets another client follow the log from its end. The returned function awaits the next record.
+   */
   readonly follow: (role: Role) => Promise<() => Promise<unknown>>;
   /** Another client reads the key, linearizably. */
   readonly getter?: (role: Role) => Promise<() => Promise<unknown>>;

@@ -29,7 +29,7 @@ export interface Running {
   readonly append: (load: Load) => Promise<Run>;
   /** Restarts a killed node, and waits until it has caught up. Only Balsa supports this. */
   readonly restart?: (nodeId: string) => Promise<void>;
-  /** Kills all nodes and starts them again. Resolves with the time of that start. */
+  /** Kills all nodes and starts them again. Resolves with the time at which they were started. */
   readonly restartAll: () => Promise<number>;
   readonly remove: () => Promise<void>;
 }

@@ -1,7 +1,9 @@
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-/** `docker run --cpus` uses this period. The kernel takes no quota below a millisecond. */
+/**
+ * The period of a CPU quota, as `docker run --cpus` sets it. The kernel's smallest quota is 1 ms.
+ */
 const PERIOD_US = 100_000;
 const MIN_QUOTA_US = 1000;
 
@@ -14,7 +16,9 @@ export interface CgroupPlace {
   readonly filesOf: (quotaUs: number) => Readonly<Record<string, string>>;
 }
 
-/** @param membership the text of `/proc/self/cgroup` */
+/**
+ * Finds the cgroup under which CPU limits can be set. `membership` is `/proc/self/cgroup`'s text.
+ */
 export function cgroupPlace(membership: string, root = "/sys/fs/cgroup"): CgroupPlace {
   const inVersion1 = /^\d+:(?:[^:]*,)?cpu(?:,[^:]*)?:(.*)$/m.exec(membership)?.[1];
   if (inVersion1 !== undefined) {
@@ -75,7 +79,7 @@ function remove(cgroup: string, home: string): void {
     try {
       writeFileSync(join(home, "cgroup.procs"), pid);
     } catch {
-      // The process has ended meanwhile. Any other cause fails the removal.
+      // The process has ended meanwhile. If the move failed otherwise, `rmdirSync` reports it.
     }
   rmdirSync(cgroup);
 }

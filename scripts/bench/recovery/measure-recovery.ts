@@ -20,13 +20,16 @@ const ROWS: readonly Row[] = [
   { what: "the limit of each node, share of a core", unit: "%", value: ({ limit }) => limit },
 ];
 
-/** A round takes minutes. From `others`, only NATS with syncs is measured. */
+/**
+ * Measures how soon a cluster with limited CPU serves its load again after a pause. One round takes
+ * minutes. From `others`, only NATS with syncs is measured.
+ */
 export async function measureRecovery(
   others: readonly Subject[],
   { names, directory, rounds, cpus }: BenchOptions,
 ): Promise<readonly Figure[]> {
   if (!names.has("recovery")) return [];
-  // A machine that allows no limit is reported before minutes have passed.
+  // Set and lift a limit now, so that a machine that allows none fails before the long setup.
   limitCpu([process.pid], 1)();
   const nats = others.filter(({ name, syncs }) => syncs && name.startsWith("NATS"));
   const [balsa, ...peers] = await measureInTurn(

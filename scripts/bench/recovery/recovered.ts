@@ -4,7 +4,9 @@ export const PER_SECOND = 6;
 export const SERVED_MS = 2000;
 /** A cluster that has not recovered after this time counts as one that never does. */
 export const NEVER_MS = 70_000;
-/** A recovery lasts for this many passes over all logs, so that a short relief does not count. */
+/**
+ * A pass is one append to each log. A cluster has recovered after this many good passes in a row.
+ */
 export const PASSES = 2;
 const ENOUGH = 0.9;
 
@@ -18,8 +20,8 @@ export function isServed({ sentMs, ackedMs = Infinity }: Append): boolean {
 }
 
 /**
- * Finds the first served append from which on each of `PASSES` passes has nine tenths served.
- * Returns when it was acknowledged.
+ * Returns the time of the recovery: the acknowledgement of the first append that begins `PASSES`
+ * passes in each of which nine tenths of the appends are served.
  */
 export function recoveredAtMs(appends: readonly Append[]): number | undefined {
   const isGoodPass = (first: number): boolean => {

@@ -17,14 +17,16 @@ import {
 } from "./recovered.ts";
 
 export interface Recovery {
-  /** What a node needs for the load, and its limit, in percent of a core. */
+  /**
+   * The CPU that a node needs for the load, and the CPU limit that it gets, in percent of a core.
+   */
   readonly need: number;
   readonly limit: number;
-  /** How many appends of the last pass before the pause were served, under that limit. */
+  /** The number of appends that were served in the last pass over all logs before the pause. */
   readonly servedBefore: number;
-  /** The time since the end of the pause, or null for never. */
+  /** The time from the end of the pause to the recovery, or null if the cluster never recovered. */
   readonly recoveredMs: number | null;
-  /** How many appends of the last pass were served. */
+  /** The number of appends that were served in the final pass over all logs. */
   readonly servedAtEnd: number;
 }
 
@@ -41,7 +43,7 @@ const client = await openLogsClient(JSON.parse(target) as PeerTarget);
 await createLogs(client, LOGS);
 const all = await appenders(client, { first: 0, logs: LOGS });
 
-// The load keeps its pace whatever the answers are, as that of many independent users does.
+// Appends are sent at a fixed rate without waiting for answers, as by many independent users.
 const appends: Append[] = [];
 setInterval(() => {
   const append: Append = { sentMs: performance.now() };
@@ -57,7 +59,7 @@ function servedOfLastPass(): number {
   return decided.slice(-LOGS).filter(isServed).length;
 }
 
-// A new node needs more, until its code is optimized.
+// A new node needs more CPU until its code is optimized, so the measurement waits four passes.
 const times = { settleMs: 4 * PASS_MS, measuredMs: 2 * PASS_MS };
 const need = (await shareOfCore(pids, times)) / pids.length;
 const limit = cpus === undefined ? HEADROOM * need : 100 * cpus;

@@ -7,7 +7,7 @@ import { memoryOf } from "../scale/process-figures.ts";
 import type { Timing } from "./timing.ts";
 import type { SliceSteps, Workload } from "./workloads.ts";
 
-/** The figures of one slice. */
+/** The figures of one slice, which is a short measurement of one system. */
 export interface Slice extends Timing {
   /** The CPU time of the three nodes for each operation. */
   readonly cpuUs: number;
@@ -15,7 +15,7 @@ export interface Slice extends Timing {
   readonly peakMib: number;
 }
 
-/** A cluster and its client. Both keep running while another contestant has its turn. */
+/** One of the compared systems: a cluster and its client. Both keep running between their turns. */
 export interface Contestant {
   readonly run: (seconds: number) => Promise<Slice>;
   readonly remove: () => Promise<void>;

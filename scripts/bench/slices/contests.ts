@@ -12,14 +12,14 @@ import {
 
 export type Peer = "etcd" | "NATS";
 
-/** A comparison of Balsa with other systems, or with itself, in slices. */
+/** A comparison in which Balsa and other systems, or two workloads, are measured in short turns. */
 export interface Contest {
   readonly name: BenchmarkName;
   readonly what: string;
   readonly workload: Workload;
   /** The systems that get the same workload, if they are installed. */
   readonly peers: readonly Peer[];
-  /** Another workload, which a second cluster of Balsa gets. */
+  /** A second workload to compare with, which runs on a second Balsa cluster. */
   readonly baseline?: { readonly name: string; readonly workload: Workload };
   readonly readings: readonly Reading[];
   /** The goals for the ratios to the first peer, or to the baseline. */

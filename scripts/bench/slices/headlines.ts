@@ -12,7 +12,7 @@ export const HEADLINES: readonly BenchmarkName[] = [
   "empty-jobs",
 ];
 
-/** Returns a Markdown table with the first reading of each contest, and its CPU time. */
+/** Returns a Markdown table with the main figure of each comparison, and its CPU time. */
 export function headlineTable(figures: readonly Figure[]): string {
   const rows = CONTESTS.flatMap(({ what, peers, readings: [first = "p50Ms"] }) =>
     peers.flatMap((peer) => {

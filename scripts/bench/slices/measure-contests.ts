@@ -8,10 +8,10 @@ import { takeTurns } from "./turns.ts";
 
 type Options = Pick<BenchOptions, "names" | "slices"> & ContestantOptions;
 
-/** What Balsa is compared with, and its slices. */
+/** A system or workload that Balsa is compared with, and its measurements. */
 export interface Rival {
   readonly name: string;
-  /** It is undefined for the baseline. */
+  /** The other system. Undefined if the rival is Balsa itself with the baseline workload. */
   readonly peer?: Peer;
   readonly slices: readonly Slice[];
 }
@@ -55,7 +55,10 @@ async function measureContest(
   return contestFigures(contest, measured[0] ?? [], withSlices);
 }
 
-/** Returns a figure for each reading and each rival, or Balsa's figures alone without a rival. */
+/**
+ * Returns a figure for each measured quantity and each rival. Without a rival, the figures have
+ * only Balsa's values.
+ */
 export function contestFigures(
   { name, what, peers, readings, goals }: Contest,
   balsa: readonly Slice[],

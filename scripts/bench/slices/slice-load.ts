@@ -1,6 +1,7 @@
 /**
- * A client that stays connected between its slices. It sends its parent a message when it is ready,
- * and answers each step of a slice. usage: slice-load TARGET_JSON WORKLOAD_JSON
+ * This program is the client of one benchmarked system. It stays connected between measurements. It
+ * tells its parent when it is ready, and answers each of the parent's {@link SliceSteps}.
+ * usage: slice-load TARGET_JSON WORKLOAD_JSON
  */
 import type { PeerTarget } from "../peers/systems.ts";
 import { prepare, type SliceSteps, type Workload } from "./workloads.ts";

@@ -5,7 +5,7 @@ import { percentile } from "../percentile.ts";
 export interface Timing {
   /** The number of appends, reads or jobs. */
   readonly operations: number;
-  /** The rate until the last answer. */
+  /** The operations per second, counted until the last answer has arrived. */
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
@@ -37,7 +37,9 @@ export async function oneAtATime(count: number, operation: Timed, pauseMs = 0): 
   };
 }
 
-/** The records of a backlog have no latency of their own. */
+/**
+ * Returns a timing without latencies, because the records of a backlog are not timed one by one.
+ */
 export function backlogTiming(operations: number, perSecond: number): Timing {
   return { operations, perSecond, p50Ms: NaN, p99Ms: NaN };
 }

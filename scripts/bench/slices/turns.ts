@@ -1,9 +1,9 @@
 import type { Contestant, Slice } from "./contestant.ts";
 
 export const SLICE_SECONDS = 2;
-/** The JIT compilers need this time. */
+/** The load runs this long before the first measurement, so that the JIT compilers warm up. */
 const WARM_UP_SECONDS = 5;
-/** This load comes before each slice, so that no slice measures a cluster that wakes up. */
+/** Unmeasured load runs this long before each slice, so that no slice measures an idle cluster. */
 const LEAD_IN_SECONDS = 0.5;
 
 type Start = () => Promise<Contestant>;

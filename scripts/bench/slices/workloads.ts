@@ -18,7 +18,7 @@ import {
 export const COLD_APPENDS = 300;
 export const CONDITIONS_IN_FLIGHT = 256;
 export const STEADY_PER_SECOND = 1000;
-/** These slices have a number of operations for each of their seconds, however long they take. */
+/** These workloads do a fixed number of operations per nominal second, however long that takes. */
 const PER_SECOND = { jobs: 25_000, deliveries: 50, histories: 25, inputs: 400, inBatches: 50_000 };
 /** Deliveries are measured at a low rate, which alone would not warm up the JIT compilers. */
 const DELIVERY = { pauseMs: 15, warmUps: 2000 };
@@ -28,7 +28,7 @@ const OPENED_AT_ONCE = 100;
 
 /** What a client does in its slices. */
 export type Workload =
-  /** The first appends to a cluster, one at a time. Their number is fixed, not their time. */
+  /** The first appends to a new cluster, one at a time. A fixed number of them is measured. */
   | { readonly kind: "cold" }
   | { readonly kind: "appends"; readonly inFlight: number }
   /** Workers with an empty handler work off a backlog. */
@@ -39,15 +39,17 @@ export type Workload =
   | { readonly kind: "beside-tails"; readonly tails: number }
   /** Each append goes to the next log, at a fixed pace unless `inFlight` is given. */
   | { readonly kind: "in-turn"; readonly logs: number; readonly inFlight?: number }
-  /** Each append counts until it is acknowledged and a reader has it. */
+  /** Each append is timed until it is acknowledged and a reader has received it. */
   | { readonly kind: "delivery"; readonly role: Role }
   | { readonly kind: "job-delivery" }
   | { readonly kind: "gets"; readonly role: Role }
-  /** A system that cannot write the results of a batch at once goes record by record. */
+  /**
+   * A program writes a result for each input, per batch if the system can, otherwise per record.
+   */
   | { readonly kind: "pipeline"; readonly inBatches: boolean }
   | { readonly kind: "histories" };
 
-/** The parent asks its client for these two steps in each slice, and measures only the second. */
+/** The two steps of each slice, which the parent process requests. Only `run` is measured. */
 export interface SliceSteps {
   readonly setUp?: (seconds: number) => Promise<void>;
   readonly run: (seconds: number) => Promise<Timing>;

@@ -12,9 +12,9 @@ import { Safety } from "./safety.ts";
 import type { Host, Message, RaftNode, Saved } from "./starter.ts";
 import { StateMachines } from "./state-machines.ts";
 
-/** A node that crashes in the middle of a call is back before the election around it has ended. */
+/** A node that crashes during a call restarts this soon, while the current election still runs. */
 const QUICK_RESTART_MS = 1;
-/** A node that counts ticks needs many timeouts before it acts. */
+/** `hurry` fires a timer at most this often. A node that counts ticks needs many before it acts. */
 const MAX_EARLY_TIMEOUTS = 1000;
 
 /** A simulated machine, which outlives the crashes of its node. */
@@ -39,7 +39,7 @@ export interface Call {
   readonly node: string;
   readonly name: string;
   readonly args: string;
-  /** The real time at which it began. */
+  /** The real time at which the call began. */
   readonly beganMs: number;
 }
 
@@ -52,13 +52,15 @@ export class Cluster {
   readonly network: Network;
   readonly safety: Safety;
   readonly recorder: Recorder | undefined;
-  /** In the first part, the judge ignores the logs. */
+  /** False in the lab's first part, elections, in which the nodes' logs are not checked. */
   readonly hasLog: boolean;
   /** The call that is running, or that has ended the run. */
   call: Call | undefined;
   readonly #program: Program;
   readonly #snapshotEvery: number;
-  /** What the state machines or the votes showed during the call. It is thrown after the call. */
+  /**
+   * A violation that was found while the student's code ran. It is thrown when that call returns.
+   */
   #found: Violation | undefined;
 
   constructor(program: Program, { part, seed, size, snapshotEvery }: Plan, isRecorded: boolean) {
@@ -85,7 +87,7 @@ export class Cluster {
     return this.machines[this.ids.indexOf(id)] as Machine;
   }
 
-  /** The leader of the newest term that has had one, if it still leads. */
+  /** The leader of the newest term that has had a leader, if that node still leads. */
   get leader(): Machine | undefined {
     return this.machines.find((one) => leads(one) && one.state.term === this.safety.ledTerm);
   }
@@ -135,7 +137,9 @@ export class Cluster {
     this.recorder?.partitioned(side.toSorted(), rest);
   }
 
-  /** Ends the timer of a node until the node sends something, as if its clock ran fast. */
+  /**
+   * Fires a node's timer again and again until the node sends a message, as if its clock ran fast.
+   */
   hurry(machine: Machine): void {
     if (machine.timer !== undefined) this.recorder?.tell(machine.id, "times out early");
     const { sentMessages } = this.network;
@@ -203,7 +207,7 @@ export class Cluster {
     this.#run(machine, "snapshot", `${index}, "${state}"`, snapshot);
   }
 
-  /** After a crash in the middle of a call, the rest of that call has no effect. */
+  /** Returns the `Host` for a node. After a crash in the middle of a call, it ignores the node. */
   #hostOf(machine: Machine): Host {
     const { id } = machine;
     return {
@@ -234,7 +238,10 @@ export class Cluster {
     };
   }
 
-  /** Lets the call end, so that the page shows the state in which the node broke the property. */
+  /**
+   * Runs a check, and keeps its violation until the student's call has returned. The page can then
+   * show the state in which the node broke the property.
+   */
   #note(check: () => void): void {
     if (this.#found !== undefined) return;
     try {
@@ -272,7 +279,7 @@ export class Cluster {
       this.#run(machine, "timeout", "", () => machine.node?.timeout());
     };
     machine.timer = timer;
-    // Without a least delay, a node could stop the simulated time.
+    // A timer takes at least 1 ms, or a node could keep the simulated time from advancing.
     this.time.plan(Math.max(1, delayMs), timer);
   }
 }
@@ -287,7 +294,7 @@ function checkJson(name: string, value: object): void {
     throw new Misuse(`host.${name} makes a copy as JSON, so use an array for each Map or Set`);
 }
 
-/** A pre-vote (thesis, section 9.6) binds nobody. */
+/** Whether the message grants a real vote. A pre-vote (thesis, section 9.6) does not count. */
 function isVote(message: Message & { preVote?: unknown }): boolean {
   return message.type === "RequestVoteResult" && message.voteGranted && message.preVote !== true;
 }

@@ -1,4 +1,4 @@
-// These are `check` and `watch` for the lab in which a student writes a whole Raft.
+// This file has the commands `check` and `watch` of the lab in which a student writes a whole Raft.
 import { say } from "#dist/cli/output/terminal.js";
 import type { SceneRecord } from "#dist/common/scene.js";
 import { compileCopy } from "../compile.ts";
@@ -14,7 +14,7 @@ export interface Choice extends Selection {
   readonly parts: readonly Part[];
 }
 
-/** Grades each part by itself. */
+/** Grades each chosen part of the lab separately. */
 export async function checkRaft(copy: WorkingCopy, choice: Choice): Promise<Report> {
   const verdicts: Verdict[] = [];
   for await (const verdict of verdictsOf(copy, choice)) verdicts.push(verdict);

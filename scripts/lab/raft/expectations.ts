@@ -1,15 +1,19 @@
-// These are the demands for progress and economy. Each one first removes the faults in its way.
+// These checks demand that a student's Raft makes progress, and does not waste messages or disk
+// space. Each check first heals the faults that would keep a correct Raft from passing it.
 import { listed } from "#dist/common/event-text.js";
 import { type Cluster, leads, type Machine } from "./cluster.ts";
 import { lastIndexOf } from "./node-state.ts";
 import { Violation } from "./properties.ts";
 
 const PROGRESS_MS = 15_000;
-/** The slowest right leader steps back, and then forward, by one entry for each heartbeat. */
+/**
+ * The extra time per log entry. The slowest correct leader repairs a follower's log by only one
+ * entry per heartbeat, first backwards and then forwards.
+ */
 const PROGRESS_MS_PER_ENTRY = 400;
 
 const QUIET_SECONDS = 3;
-/** This allows a heartbeat and its result every 10 ms. */
+/** The limit for an idle cluster allows a heartbeat and its answer every 10 ms. */
 const MAX_IDLE_MESSAGES_PER_SECOND = 210;
 
 const COPIED_COMMANDS = 40;
@@ -81,7 +85,7 @@ function namesOf(machines: readonly Machine[]): string {
   return listed(machines.map(({ id }) => id));
 }
 
-/** A timer that was set before the election may still end the first term. */
+/** Waits for a stable leader. A timer from before the election may still depose the first one. */
 function settle(cluster: Cluster): void {
   expectProgress(cluster);
   cluster.runUntil(1000);

@@ -11,7 +11,7 @@ export interface Order {
   readonly selection: Selection;
 }
 
-/** `ran` only shows that the program does not hang. */
+/** A message to the parent process. The type `ran` only shows that the grader does not hang. */
 export type GraderMessage = { readonly type: "ran" } | ({ readonly type: "verdict" } & Verdict);
 
 export function grade({ compiled, part, selection }: Order): void {

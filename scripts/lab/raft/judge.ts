@@ -11,16 +11,16 @@ import { randomScript } from "./random-script.ts";
 import { SCENARIOS } from "./scenarios.ts";
 import { shrink } from "./shrink.ts";
 
-/** Which runs a part gets. */
+/** The runs with which a part of the lab is graded. */
 export interface Selection {
   readonly firstSeed: number;
   /** The number of runs with random faults. */
   readonly seeds: number;
-  /** If this is set, it is the only run. */
+  /** If set, only this run is played. */
   readonly only?: Run | undefined;
 }
 
-/** A scenario, or without one the random faults of the seed. */
+/** One run: a named scenario, or, if `scenario` is absent, random faults drawn from the seed. */
 export interface Run {
   readonly scenario?: string;
   readonly seed: number;
@@ -28,7 +28,7 @@ export interface Run {
 
 export interface Verdict {
   readonly stage: Stage;
-  /** The scene of the run that failed, or else of the first run. */
+  /** The recording for the page: of the run that failed, or else of the first run. */
   readonly records: readonly SceneRecord[];
 }
 
@@ -93,7 +93,7 @@ function failureOf(run: Run, { violation, call, endMs, records }: Played): Failu
   };
 }
 
-/** These show why a node is stuck. */
+/** Describes the last messages to and from a node, which show why it is stuck. */
 function lastMessages(records: readonly SceneRecord[], node: string | undefined): string[] {
   return records
     .filter((record) => record.kind === "message")
@@ -109,7 +109,9 @@ function shortened(text: string): string {
   return text.length > MAX_ARGUMENT_COLUMNS ? `${text.slice(0, MAX_ARGUMENT_COLUMNS)}…` : text;
 }
 
-/** Returns the story that the page tells, or the part of it that shows the cause. */
+/**
+ * Returns the events of a run as lines of text. Of a long run, it keeps those that show the cause.
+ */
 function storyLines(records: readonly SceneRecord[], property: Property): string[] {
   const history = new SceneHistory();
   for (const record of records) if (record.kind === "event") history.add(record);

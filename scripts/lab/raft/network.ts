@@ -22,7 +22,7 @@ const MAX_MESSAGES_PER_SECOND = 20_000;
 /** The links between the nodes of a lab. */
 export class Network {
   isUnreliable = false;
-  /** If this is set, the requests for votes of all other nodes are lost. */
+  /** If set, only this node's vote requests are delivered, so that it wins the election. */
   favourite: string | undefined;
   sentMessages = 0;
   sentEntries = 0;

@@ -27,7 +27,7 @@ export function isSameEntry(entry: Entry, other: Entry | undefined): boolean {
   return entry.term === other?.term && entry.command === other.command;
 }
 
-/** Whether the node has the entry in its log, or has a snapshot in its place. */
+/** Whether the node has the entry in its log, or has a snapshot that covers its index. */
 export function holds(state: NodeState, index: number, entry: Entry): boolean {
   return index <= state.snapshotIndex || isSameEntry(entry, entryAt(state, index));
 }

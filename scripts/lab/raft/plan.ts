@@ -3,24 +3,25 @@ export const PARTS = ["elections", "replication", "persistence", "snapshots"] as
 
 export type Part = (typeof PARTS)[number];
 
-/** Whether the runs of `part` need the code of `earlier`. */
+/** Whether `part` builds on `earlier`, or is the same part. */
 export function includes(part: Part, earlier: Part): boolean {
   return PARTS.indexOf(part) >= PARTS.indexOf(earlier);
 }
 
 /**
- * One thing that the judge does. A right solution passes every sequence of steps, because a step
- * that demands something first removes the faults in its way. So shrinking may drop any step.
+ * One step of a test run. A correct solution passes every sequence of steps, because a step that
+ * demands progress first heals the faults in its way. So any step may be dropped to shorten a
+ * failing run.
  */
 export type Step =
   | { readonly type: "wait"; readonly ms: number }
-  /** Ends the node's timer early. */
+  /** Fires the node's timer early. */
   | { readonly type: "timeout"; readonly node: string }
-  /** Helps the node to win an election, and ends at that moment or gives up. */
+  /** Helps the node to win an election. The step ends when the node leads, or after a few tries. */
   | { readonly type: "elect"; readonly node: string }
-  /** Waits until the node commits more, or gives up. */
+  /** Waits for a limited time until the node's commit index rises. */
   | { readonly type: "awaitCommit"; readonly node: string }
-  /** Gives commands to the node, or without one to every node that says that it leads. */
+  /** Gives commands to `node`, or, if it is absent, to every node that claims to lead. */
   | { readonly type: "propose"; readonly count: number; readonly node?: string }
   | { readonly type: "partition"; readonly side: readonly string[] }
   | { readonly type: "isolateLeader" }
@@ -28,11 +29,13 @@ export type Step =
   | { readonly type: "hold"; readonly node: string }
   | { readonly type: "release" }
   | { readonly type: "crash"; readonly node: string }
-  /** Starts the node. If it runs, it crashes first. */
+  /** Starts the node. A running node crashes first. */
   | { readonly type: "restart"; readonly node: string }
-  /** The node will crash in the middle of a call, just after it has sent such a message. */
+  /**
+   * Makes the node crash in the middle of a call, just after it has sent a message of this type.
+   */
   | { readonly type: "crashAfter"; readonly node: string; readonly message: string }
-  /** Demands a leader and an applied command of this majority, or of all nodes. */
+  /** Demands that the nodes `among`, by default all, elect a leader and apply a new command. */
   | { readonly type: "expectProgress"; readonly among?: readonly string[] }
   | { readonly type: "expectQuiet" }
   | { readonly type: "expectFewCopies" }
@@ -45,7 +48,7 @@ export interface Script {
   readonly steps: readonly Step[];
 }
 
-/** All that decides a run, apart from the student's code. */
+/** Everything that determines a run, apart from the student's code. */
 export interface Plan extends Script {
   readonly part: Part;
   readonly seed: number;
@@ -55,7 +58,7 @@ export function nodeNames(size: number): string[] {
   return Array.from({ length: size }, (_, at) => `n${at + 1}`);
 }
 
-// These short forms let a script read as a story.
+// These shorthands build the steps of the scripts in `scenarios.ts` and `random-script.ts`.
 
 export const wait = (ms: number): Step => ({ type: "wait", ms });
 export const timeout = (node: string): Step => ({ type: "timeout", node });

@@ -17,7 +17,10 @@ export interface Played {
   readonly records: readonly SceneRecord[];
 }
 
-/** The later attempts wait longer, for voters that stay loyal to a leader for a while. */
+/**
+ * The waits of the attempts to elect a node. One is long, because a solution's voters may refuse
+ * votes for a while after they have heard a leader.
+ */
 const ELECTION_ATTEMPTS_MS = [45, 45, 45, 250, 45];
 const COMMIT_WAIT_MS = 2000;
 
@@ -26,7 +29,8 @@ const RUN = new Script("run()");
 
 /** Runs a plan until it ends or a property breaks. The same plan always gives the same run. */
 export function play(program: Program, plan: Plan, isRecorded = false): Played {
-  // A time limit costs a thread, so the whole run has one, and a run that was only slow repeats.
+  // Each time limit costs a thread, so one limit covers the whole run and not each call. A run that
+  // was slow, but not stuck in one call, is repeated with twice the limit.
   for (let timeout = CALL_TIMEOUT_MS; ; timeout *= 2) {
     const cluster = new Cluster(program, plan, isRecorded);
     const ended = (violation?: Violation): Played => {

@@ -8,7 +8,9 @@ const NO_WAITING = "a node does all its work within a call, without async, await
 const USE_HOST = "a node reaches the world only through its host";
 const USE_RANDOM = "a run must repeat from its seed, so use host.random";
 
-/** With these globals a run would not repeat. Each comes with the advice that the student gets. */
+/**
+ * The globals that would make a run nondeterministic, each with the advice that the student gets.
+ */
 const FORBIDDEN: Readonly<Record<string, string>> = {
   setTimeout: USE_TIMER,
   setInterval: USE_TIMER,
@@ -45,8 +47,8 @@ const REPLACED: Readonly<Record<string, unknown>> = {
 const SHARED_GLOBALS: object = Object.setPrototypeOf({ ...REPLACED }, globalThis);
 
 /**
- * A student's file. It runs again for each start of a node, so nodes share no variable, and a crash
- * forgets all. That contains mistakes; it is no defence against code that means harm.
+ * A student's compiled file. It is evaluated again for each start of a node, so that nodes share no
+ * variable and a crash loses all memory. This guards against mistakes, not against malicious code.
  */
 export class Program {
   readonly compiled: Compiled;
@@ -55,7 +57,7 @@ export class Program {
   constructor(compiled: Compiled) {
     this.compiled = compiled;
     const names = ["module", "console", "globalThis", "self", ...Object.keys(REPLACED)];
-    // The inner function lets the student declare these names too.
+    // The inner function lets the student's code declare its own variables with the replaced names.
     const body = `(() => { "use strict";\n${compiled.code}\n})();`;
     const options = { filename: compiled.file, lineOffset: -1 };
     this.#load = compileFunction(body, names, options) as (...globals: unknown[]) => void;

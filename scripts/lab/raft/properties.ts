@@ -1,4 +1,6 @@
-/** All that the judge demands. The sections and figures are those of the extended Raft paper. */
+/**
+ * The properties that a solution must have. Sections and figures refer to the extended Raft paper.
+ */
 export const PROPERTIES = {
   "Election Safety": "At most one node leads each term (Figure 3).",
   "One Vote": "A node votes for at most one candidate in each term (section 5.2).",
@@ -24,7 +26,7 @@ export type Property = keyof typeof PROPERTIES;
 /** A broken property. It ends the run. */
 export class Violation extends Error {
   readonly property: Property;
-  /** The page opens this node, and this entry of its log. */
+  /** The node and the log index at which the page opens to show the violation. */
   readonly node: string | undefined;
   readonly index: number | undefined;
 

@@ -31,7 +31,7 @@ const MESSAGES = [
   "InstallSnapshotResult",
 ];
 
-/** Draws faults from a seed. After them a bare majority must make progress, and then all nodes. */
+/** Draws faults from a seed. Afterwards a bare majority must make progress, and then all nodes. */
 export function randomScript(part: Part, seed: number): Script {
   const random = seededRandom(seed);
   const size = pick(random, SIZES);
@@ -51,7 +51,7 @@ export function randomScript(part: Part, seed: number): Script {
   };
 }
 
-/** Returns the things that may happen next. Most happen to the first of the nodes. */
+/** Returns the sequences of steps from which the next is drawn. Most of them affect `nodes[0]`. */
 function movesOf(part: Part, random: Random, nodes: readonly string[]): readonly Step[][] {
   const [node = "", other = ""] = nodes;
   const some = nodes.slice(0, randomInteger(random, 1, nodes.length - 1));

@@ -14,14 +14,16 @@ export class Recorder {
   readonly #time: VirtualTime;
   readonly #pictures = new NodePictures((record) => this.records.push(record));
   #cut = "";
-  /** The lines of the present call. */
+  /** The lines that the student's code has printed during the current call. */
   #printed: string[] = [];
 
   constructor(time: VirtualTime) {
     this.#time = time;
   }
 
-  /** Adds a line to the story. The text follows the name of the node, if there is one. */
+  /**
+   * Adds a line to the page's list of events. `text` is shown after the name of the node, if any.
+   */
   tell(node: string | undefined, text: string): void {
     this.#event(node, "lab.step", { text });
   }

@@ -13,14 +13,14 @@ import {
 import { Violation } from "./properties.ts";
 import type { Entry, Snapshot } from "./starter.ts";
 
-/** An entry as the first node had it. */
+/** An entry as it was first seen in any log, and the node that had it. */
 interface Written {
   readonly node: string;
   readonly entry: Entry;
   readonly previousTerm: number | undefined;
 }
 
-/** An entry, the first node that took it for committed, and that node's term at the time. */
+/** An entry, the first node that considered it committed, and that node's term at the time. */
 interface Committed {
   readonly node: string;
   readonly entry: Entry;
@@ -32,10 +32,10 @@ export class Safety {
   /** The highest term that has had a leader. */
   ledTerm = 0;
   readonly #nodes: readonly string[];
-  /** The nodes that run. */
+  /** The latest state of each running node. */
   readonly #states = new Map<string, NodeState>();
   readonly #leaders = new Map<number, string>();
-  /** The candidates, by voter and term. */
+  /** The candidate for which each voter has voted, by voter and term. */
   readonly #votes = new Map<string, string>();
   /** The newest term in which each node has answered a leader with a success. */
   readonly #followed = new Map<string, number>();
@@ -119,7 +119,9 @@ export class Safety {
     }
   }
 
-  /** By induction, it is enough to compare each entry and the term of the entry before it. */
+  /**
+   * Checks Log Matching. By induction, it is enough to compare each entry and the term before it.
+   */
   #checkMatching(node: string, before: NodeState, now: NodeState): void {
     let isNew = false;
     for (const [at, entry] of now.log.entries()) {
@@ -161,7 +163,10 @@ export class Safety {
     }
   }
 
-  /** The judge does not read disks, so a node that is down may have the entry until it restarts. */
+  /**
+   * Checks that a majority may have the entry. A node that is down counts as having it, because its
+   * disk is not inspected.
+   */
   #requireMajority(node: string, does: string, index: number, entry: Entry): void {
     const lacking = this.#nodes.filter((other) => {
       const state = this.#states.get(other);

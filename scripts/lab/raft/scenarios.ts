@@ -1,4 +1,5 @@
-// These scripts reach states that random faults seldom reach. They steer by `status()`.
+// These scripts reach states that random faults seldom reach. Their steps watch each node's
+// `status()` to know when to go on.
 import {
   awaitCommit,
   crashAfter,
@@ -18,14 +19,16 @@ import {
   wait,
 } from "./plan.ts";
 
-/** A message and its result need at most this long. */
+/** Waits long enough for a message and its answer. */
 const ROUND_TRIP = wait(25);
-/** A leader that sends entries only with its heartbeats needs about this long. */
+/** Waits long enough for a leader that sends entries only with its heartbeats. */
 const HEARTBEAT = wait(130);
 
 const RESTART_ALL = ["n1", "n2", "n3"].map(restart);
 
-/** Each argument after the size is one phase of the story. */
+/**
+ * Builds the script for a cluster of `size` nodes. The phases only group the steps for the reader.
+ */
 function script(size: number, ...phases: readonly (readonly Step[])[]): Script {
   return { size, steps: phases.flat() };
 }
@@ -47,7 +50,10 @@ const ELECTIONS: Readonly<Record<string, Script>> = {
   ),
 };
 
-/** With many entries, a leader that limits its batches sends the old ones without its no-op. */
+/**
+ * Returns the case of Figure 8 in the paper. If `entries` is large, a leader that limits its
+ * batches replicates old entries without its no-op.
+ */
 function figure8(entries: number): Script {
   return script(
     3,
@@ -58,7 +64,7 @@ function figure8(entries: number): Script {
   );
 }
 
-/** After these steps n1 has the longest log, and the others have a newer one. */
+/** After these steps n1 has the longest log, but the other logs end in a later term. */
 const LONG_OLD_LOG: readonly Step[] = [
   [elect("n1"), PROGRESS, partition("n1"), propose("n1", 4)],
   [elect("n2"), progressOf("n2", "n3")],
@@ -122,7 +128,8 @@ const PERSISTENCE: Readonly<Record<string, Script>> = {
     [elect("n1"), progressOf("n1", "n2")],
     [crashAfter("n2", "AppendEntriesResult"), propose("n1"), awaitCommit("n1"), PROGRESS],
   ),
-  // The log of n1 changes, but keeps its length. It crashes before a later entry makes it save.
+  // An entry of n1 is replaced, so its log keeps its length. n1 then crashes before another entry
+  // arrives, which exposes a solution that saves only when the length changes.
   "replaced-entry": script(
     3,
     [elect("n1"), partition("n1"), propose("n1")],

@@ -2,13 +2,19 @@ import type { Plan, Step } from "./plan.ts";
 import { type Played, play } from "./play.ts";
 import type { Program } from "./program.ts";
 
-/** The search is limited in messages, so that it has the same result on every machine. */
+/**
+ * Shrinking is limited by simulated messages and not by time, so every machine gets the same
+ * result.
+ */
 const MAX_MESSAGES = 1_000_000;
 const MAX_ATTEMPTS = 3000;
-/** A dropped step changes all later delays, so each smaller plan gets several chances. */
+/**
+ * Dropping a step changes all later random delays, so each smaller plan is tried with several
+ * seeds.
+ */
 const SEEDS_PER_PLAN = 4;
 
-/** Returns a plan with fewer or smaller steps that breaks the same property, and no later. */
+/** Returns a plan with fewer or smaller steps that breaks the same property at least as early. */
 export function shrink(program: Program, failing: Plan, played: Played): Plan {
   const property = played.violation?.property;
   // An endless loop costs seconds of real time in each run.

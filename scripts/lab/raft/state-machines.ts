@@ -2,7 +2,7 @@ import { shown } from "../lab.ts";
 import { commandText, entryAt, type NodeState } from "./node-state.ts";
 import { Violation } from "./properties.ts";
 
-/** An entry as the first node applied it, and the state after it. */
+/** An entry as the first node applied it, and the state of the state machine after it. */
 interface Applied {
   readonly node: string;
   readonly command: string | null;
@@ -67,7 +67,10 @@ export class StateMachines {
     this.#lastApplied.set(node, index);
   }
 
-  /** Holds a node's status against what it has applied, so that the checks of the logs count. */
+  /**
+   * Checks that a node's `status()` agrees with the last entry that it has applied. The checks of
+   * the logs rely on that status.
+   */
   compare(node: string, state: NodeState): void {
     const index = this.lastApplied(node);
     if (index <= state.snapshotIndex) return;

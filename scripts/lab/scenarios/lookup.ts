@@ -32,7 +32,7 @@ const BY_TIME: Scenario = {
     const { timestamp } = await cluster.call("n1", (to, signal) =>
       to.unary("Locate", { offset }, signal),
     );
-    // Only this first lookup is judged. The second one fills the panel.
+    // Only this lookup is graded. `shop.find` repeats it to fill the page's panel Find.
     const request = { offset: 0, atTimestamp: timestamp, explain: true };
     await cluster
       .call("n1", (to, signal) => to.unary("Locate", request, signal))

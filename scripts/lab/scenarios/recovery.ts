@@ -21,7 +21,7 @@ function fileOf(cluster: ScriptedCluster, node: string, ending: ".log" | ".index
   );
 }
 
-/** Returns where the slot of an entry of the first segment begins. */
+/** Returns the byte position of an entry's slot in the index file of the first segment. */
 function slotOf(index: number): number {
   return INDEX_HEADER_BYTES + (index - 1) * INDEX_ENTRY_BYTES;
 }
@@ -46,7 +46,10 @@ function endSlots(cluster: ScriptedCluster, node: string, index: number): void {
   cluster.host(node).disk.cut(fileOf(cluster, node, ".index"), slotOf(index));
 }
 
-/** Starts a node whose frame of `order` is corrupt. It may halt, but it must not cut the frame. */
+/**
+ * Starts a node on which the entry of `order` is corrupt. The node may halt, but it must not
+ * truncate that entry.
+ */
 async function expectKept(cluster: ScriptedCluster, node: string, order: Order): Promise<void> {
   const size = (): number => cluster.host(node).disk.readFile(fileOf(cluster, node, ".log")).length;
   const before = size();
@@ -59,7 +62,7 @@ async function expectKept(cluster: ScriptedCluster, node: string, order: Order):
   );
 }
 
-/** Starts n1, which has all that it needs to serve the orders again. */
+/** Starts n1, and checks that it recovers and serves the orders again. */
 async function expectReadable(cluster: ScriptedCluster, shop: Shop, order: Order): Promise<void> {
   await cluster.start("n1");
   await cluster.elect("n1");
@@ -157,7 +160,8 @@ const LOST_SLOTS: Scenario = {
     "n2 lost its last slots, and a bit flipped in a frame. An earlier slot knew of the commit.",
   sizes: LARGE_MESSAGES,
   async play(cluster, shop) {
-    // n2 gets committed orders in one message, so the first slot knows the commit of the last.
+    // n2 gets three committed orders in one message, so the index slot of the first order already
+    // records that the last is committed.
     cluster.kill("n2");
     await shop.store("n1", LARGE);
     const middle = await shop.store("n1", LARGE);

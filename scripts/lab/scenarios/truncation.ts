@@ -25,8 +25,9 @@ async function fill(shop: Shop, orders: number): Promise<void> {
 }
 
 /**
- * Returns the segments that `countCovered` allows n1 to delete now. Balsa's own snapshots end with
- * a sealed segment that is applied, which hides most mistakes. So the scripts choose the end.
+ * Returns the segments that the student's `countCovered` allows n1 to delete now. The scenario
+ * chooses `snapshotIndex`, because Balsa's own snapshots always end with a sealed and applied
+ * segment, which would hide most mistakes.
  */
 function coveredBy(cluster: ScriptedCluster, snapshotIndex: number): SegmentStatus[] {
   const segments = segmentsOf(cluster);
@@ -35,8 +36,8 @@ function coveredBy(cluster: ScriptedCluster, snapshotIndex: number): SegmentStat
 }
 
 /**
- * Ends the run before the segment of `order` is deleted. A node deletes a segment only together
- * with a snapshot of its own, so the page would then show the order as safe.
+ * Fails the run if the student's code would delete the segment of `order`. The deletion is not
+ * carried out: the node would take a snapshot with it, and the page would show the order as safe.
  */
 function refuseDeletion(
   going: readonly SegmentStatus[],
@@ -100,7 +101,7 @@ const NOT_APPLIED: Scenario = {
     disk.remove(disk.files().findLast((path) => path.endsWith(".checkpoint")) ?? "");
     const slow = { effect: "slow", delayMs: 100, times: Infinity } as const;
     disk.fault({ ...slow, operation: "read", path: /\.log$/ });
-    // It applies nothing before it has won its election, which waits for these files.
+    // n1 applies nothing until it wins its election, which the slow sync of its vote delays.
     disk.fault({ ...slow, operation: "sync", path: /hard-state/ });
     await cluster.start("n1");
     const applied = cluster.raft("n1")?.appliedIndex ?? 0;

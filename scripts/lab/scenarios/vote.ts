@@ -14,7 +14,9 @@ async function divergeLogs(cluster: ScriptedCluster, shop: Shop): Promise<void> 
   cluster.reconnect();
 }
 
-/** Appends an order at a candidate that has won if `voter` has voted as it must. */
+/**
+ * Checks that `candidate` has won and acknowledges an order. It needs the vote of `voter` for that.
+ */
 async function expectWinner(shop: Shop, candidate: string, voter: string): Promise<void> {
   const name = shop.nextName;
   if ((await shop.append(candidate)) !== undefined) return;
@@ -108,7 +110,10 @@ const LONGER_LOG: Scenario = {
   },
 };
 
-/** The old candidate wins a term that is over. It can commit nothing, but the vote is spent. */
+/**
+ * A wrong voter grants a late request from an older term. That candidate can commit nothing, but
+ * the voter has no vote left for the current one.
+ */
 const OLD_REQUEST: Scenario = {
   name: "old-request",
   story: "In term 3, n1 got n2's late request from term 2, and then n3's, which n2 never got.",
@@ -123,7 +128,7 @@ const OLD_REQUEST: Scenario = {
     cluster.loses = () => false;
     await cluster.deliverVoteRequest("n3", "n2");
     await cluster.campaignUnheard("n3", 3);
-    // n3 refuses the pre-vote of n1, which so learns of term 3 without voting in it.
+    // n3 refuses the pre-vote of n1. From that answer n1 learns of term 3 without voting in it.
     cluster.candidates = ["n1"];
     cluster.timeOut("n1");
     await cluster.wait(ROUND_TRIP_MS);

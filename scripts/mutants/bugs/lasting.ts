@@ -1,6 +1,6 @@
 import type { Mutant } from "../mutant.ts";
 
-/** Bugs that lose nothing, but let one fault that stays stop the healthy rest. */
+/** Bugs that lose no data, but let one permanent fault stop the healthy nodes or clients. */
 export const LASTING_BUGS: readonly Mutant[] = [
   {
     name: "unfit-leader-stays",

@@ -18,9 +18,13 @@ export interface Route {
 export interface Listener {
   readonly process: SimProcess;
   readonly service: NodeService;
-  /** Receives each call whose request the node accepts, with the cluster that it names. */
+  /**
+   * Called for each request that the node accepts, with the cluster id that the caller has sent.
+   */
   readonly served?: (name: string, clusterId: string | undefined) => void;
-  /** Called when the node pauses a stream. It returns the function that ends the pause. */
+  /**
+   * Called when the node stops reading a stream. The returned function is called when it resumes.
+   */
   readonly paused?: (name: string) => () => void;
 }
 
@@ -154,8 +158,8 @@ export class Connection {
   }
 
   /**
-   * A ping waits behind the other events of a process with a limited processor. The result tells
-   * whether such a process has neither reached the ping nor sent anything since.
+   * Sends a ping to a node with limited CPU, where the ping waits behind other events. The returned
+   * function tells whether the node has since neither handled the ping nor sent anything.
    */
   #watchSilence(): () => boolean {
     const { process } = this.listener;

@@ -172,7 +172,7 @@ export const unprocessedKept = defineCheck({
       });
     for (const trim of watched.trims) {
       const { logStartOffset, nodeId, timeMs, unprocessed: offset = logStartOffset } = trim;
-      if (offset >= logStartOffset || isOrdered(trim, watched)) continue;
+      if (offset >= logStartOffset || wasRequested(trim, watched)) continue;
       found.add(`${nodeId} trims to ${logStartOffset}, but offset ${offset} is not processed`, {
         offset,
         timeMs,
@@ -182,7 +182,7 @@ export const unprocessedKept = defineCheck({
   },
 });
 
-function isOrdered({ logStartOffset, timeMs }: TrimSeen, { orders }: Watched): boolean {
+function wasRequested({ logStartOffset, timeMs }: TrimSeen, { orders }: Watched): boolean {
   return orders.some(
     ({ invokedMs, beforeOffset }) => invokedMs <= timeMs && beforeOffset >= logStartOffset,
   );
@@ -199,7 +199,7 @@ function checkTrim(trim: TrimSeen, watched: Watched, found: Findings): void {
     retentionMs !== undefined &&
     mayAge &&
     (newestGone === undefined || newestGone + retentionMs <= wallMs);
-  if (isOrdered(trim, watched) || enough || aged) return;
+  if (wasRequested(trim, watched) || enough || aged) return;
   found.add(
     `${nodeId} trims to ${logStartOffset} without a reason: ${bytesKept} bytes are left, ` +
       `retention.bytes is ${retentionBytes ?? "absent"}, retention.ms ${retentionMs ?? "absent"}`,

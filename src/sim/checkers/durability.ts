@@ -27,7 +27,10 @@ export const durability = defineCheck({
 
 /** The fault that restores an old copy of a disk. */
 const FORGETTING = "old-backup";
-/** After these faults a node may halt, but it may not start without an entry that it had synced. */
+/**
+ * Faults that destroy parts of the journal. After one of them a node may halt, but it must not
+ * start without an entry that it had synced.
+ */
 const LOST_SLOTS: ReadonlySet<string> = new Set(["lost-journal-slot", "journal-extent"]);
 
 function checkTrace({ nodes, trace, faults = [] }: RunRecord, found: Findings): void {

@@ -9,7 +9,7 @@ export const exceptions = defineCheck({
     for (const { event, facts, node, time } of trace) {
       if (event !== "error.unexpected") continue;
       const exception = facts["stack"] ?? facts["error"];
-      // A node rightly reports a read of a compacted file that its disk has failed.
+      // An injected read error in a compacted file is rightly reported as an exception.
       const hadReadError = faults.some(
         ({ atMs, kind, mayHalt }) =>
           kind === "read-error" && atMs <= time && mayHalt?.includes(node),

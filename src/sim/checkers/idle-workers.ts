@@ -4,15 +4,20 @@ import { keyOf } from "../observations/read-log.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { isDead, type JobHistory, type QueueHistory, queueHistories } from "./job-histories.ts";
 
-/** A job may wait this long beside a free place. That allows for a change of the leader. */
+/**
+ * A runnable job may wait this long while a worker has spare capacity, enough for a leader change.
+ */
 const WAIT_LIMIT_MS = 4000;
 const OUTCOME_LIMIT_MS = 500;
-/** Jobs end at round times, so a round interval could always look at the gap between two jobs. */
+/**
+ * The sampling interval is a prime, so that samples do not always fall into the gap between two
+ * jobs.
+ */
 const LOOK_EVERY_MS = 97;
-/** A job is a suspect when its worker has disappeared this often. */
+/** A job is suspected of crashing its workers when this many have disappeared while running it. */
 const SUSPICIOUS_CRASHES = 2;
 
-/** A period in which a job could have run, and was not dealt. */
+/** A period in which a job could have run, but was not given to a worker. */
 interface Wait {
   readonly offset: number;
   readonly fromMs: number;
@@ -20,7 +25,7 @@ interface Wait {
 }
 
 /** The jobs that could run, and the workers that could run them. */
-interface Supply {
+interface JobsAndWorkers {
   readonly queue: QueueHistory;
   readonly waits: readonly Wait[];
   readonly healthy: readonly WorkerLife[];
@@ -47,7 +52,7 @@ export const idleWorkers = defineCheck({
 });
 
 function checkWaits(
-  { healthy, queue, waits }: Supply,
+  { healthy, queue, waits }: JobsAndWorkers,
   { fromMs, untilMs }: ProgressRecord,
   found: Findings,
 ): void {
@@ -83,7 +88,8 @@ function waitsIn(
       fromMs: Math.max(fromMs, keyFreeMs),
       untilMs: turns.find(({ given }) => given.index >= index)?.given.timeMs ?? closedMs,
     });
-    // A job for later is due when the time of the log says so. That may once have been ahead.
+    // A delayed job is due at the first entry whose timestamp reaches its time. Timestamps follow
+    // the leaders' clocks, which may have been ahead of the simulated time.
     const dueMs =
       entries.find(
         ({ timeMs, timestamp }) => timeMs >= committedMs && timestamp >= (runAt ?? Infinity),
@@ -96,7 +102,10 @@ function waitsIn(
   });
 }
 
-/** A job takes its place until its outcome is committed, unless that takes too long. */
+/**
+ * Whether the job occupies its worker at `timeMs`. It does so from its start until its outcome is
+ * committed, but for at most `OUTCOME_LIMIT_MS` after its handler has ended.
+ */
 function takesPlace(
   { jobs }: QueueHistory,
   { beganMs, end, offset }: JobRun,
@@ -124,7 +133,9 @@ function placesAt(
   return total;
 }
 
-/** Only a window that an operator has made smaller excuses a wait. The default does not. */
+/**
+ * Whether an operator holds jobs back: by a pause, a rate limit, or a lowered limit of open jobs.
+ */
 function isHeldBack({ settings }: QueueHistory, timeMs: number): boolean {
   const [first, now] = [settings[0], settings.findLast(({ entry }) => entry.timeMs <= timeMs)];
   if (first === undefined || now === undefined) return false;

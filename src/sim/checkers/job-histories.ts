@@ -27,7 +27,9 @@ export interface JobRelease extends Release {
   readonly entry: CommittedEntry;
   /** The turn that the entry ended, if a worker held the job. */
   readonly turn: Turn | undefined;
-  /** True if the entry has opened the job as parked, because of its header. */
+  /**
+   * True if the job was parked as soon as it was opened, because its start time could not be used.
+   */
   readonly isOpening?: true;
 }
 

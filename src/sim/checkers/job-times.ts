@@ -4,7 +4,7 @@ import { defineQueueCheck, type Judged, runOf } from "./queues.ts";
 
 /** Timestamps are rounded to milliseconds. */
 const ROUNDING_MS = 2;
-/** A time that is at most this far ahead of the log is never a reason to park its job. */
+/** A start time that is at most this far in the future is valid, so its job must not be parked. */
 const NEAR_MS = 86_400_000;
 
 export const jobTimes = defineQueueCheck(
@@ -30,7 +30,7 @@ function checkRunAt(judged: Judged, { offset, releases, turns }: JobHistory): vo
   const [[release], [turn]] = [releases, turns];
   if (release?.isOpening === true && runAt !== null && runAt < release.entry.timestamp + NEAR_MS)
     add(`entry ${release.entry.index} parks job ${offset}, whose time is right`, offset);
-  // A release before the first turn is a retry by an operator, which the check `attempts` judges.
+  // If the job was released before it ever ran, an operator has retried it, and it may run early.
   if (turn === undefined || (release !== undefined && release.turn === undefined)) return;
   const { index, timeMs, timestamp } = turn.given;
   if (runAt === null) add(`entry ${index} deals job ${offset}, whose time is wrong`, offset);
@@ -75,8 +75,9 @@ function checkPace(judged: Judged): void {
 }
 
 /**
- * Returns true if less than `ms` have passed between two entries. The clocks of leaders differ, so
- * each step counts by the log's time or by the true time, whichever has advanced more.
+ * Returns true if less than `ms` have passed between two entries. Leaders' clocks differ, so each
+ * gap between entries counts as the larger of two: that of their timestamps, and the simulated
+ * time.
  */
 function isSooner(
   judged: Judged,
@@ -93,7 +94,9 @@ function isSooner(
   return passedMs < ms && !hasJumped(judged, first.timeMs, last.timeMs);
 }
 
-/** A job that has become due stays so, even if the time jumps back before the job is dealt. */
+/**
+ * Whether a clock jumped in this period. A job that was due before a jump back may then look early.
+ */
 function hasJumped({ record }: Judged, fromMs: number, untilMs: number): boolean {
   return record.jumpsMs.some((jumpMs) => jumpMs >= fromMs && jumpMs <= untilMs);
 }

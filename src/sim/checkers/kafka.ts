@@ -41,7 +41,7 @@ export function checkKafkaGroup({ programs, trace }: RunRecord, found: Findings)
       timeMs: acknowledgedMs,
     });
   }
-  // On full disks, the log does not store the members.
+  // A coordinator with a full disk does not store the members, so they may be dismissed early.
   if (!trace.some(({ event }) => event === "disk.low"))
     for (const { client, timeMs } of programs?.kafka?.earlyDismissals ?? [])
       found.add(`${client} lost its membership before its session was over`, { timeMs });

@@ -3,11 +3,16 @@ import { defineCheck } from "./check.ts";
 
 /** A call counts as served if it succeeds within this time. */
 export const SERVED_WITHIN_MS = 2000;
-/** This long after the trigger, the load must be served again, for `JUDGED_MS`. */
+/**
+ * This long after the disturbance has ended, calls must be served again. They are then checked for
+ * `JUDGED_MS`.
+ */
 export const RECOVERY_MS = 20_000;
 export const JUDGED_MS = 10_000;
 const SERVED_SHARE = 0.9;
-/** A pause of all nodes may cost this share of the logs their leader. */
+/**
+ * When all nodes are paused together, at most this fraction of the logs may change their leader.
+ */
 const DEPOSED_SHARE = 0.1;
 
 export const overload = defineCheck({

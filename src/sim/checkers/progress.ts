@@ -1,7 +1,9 @@
 import type { ClientProgress, ProgressRecord } from "../observations/progress-record.ts";
 import { defineCheck, type Findings } from "./check.ts";
 
-/** A log may elect a leader, hand over to the preferred one, and then meet the fault. */
+/**
+ * The elections allowed per log: a first one, one for the preferred leader, and some for the fault.
+ */
 const MAX_ELECTIONS = 5;
 
 export const progress = defineCheck({

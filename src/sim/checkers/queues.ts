@@ -150,10 +150,12 @@ function checkRuns({ add, queue, runs }: Judged): void {
   }
 }
 
-/** What has happened to a job since it was opened, or since it was last dead. */
+/**
+ * The attempts of a job since it was opened, or since an operator last retried it as a dead job.
+ */
 interface Tries {
   turns: number;
-  /** The turns that may count as failures. */
+  /** The number of attempts that the queue may count as failures. */
   failed: number;
   /** The failures that the queue has counted. */
   counted: number;
@@ -282,7 +284,7 @@ const CAUSES: Readonly<Record<Closing, Cause>> = {
     is({ queue, record }, { closed, offset, turns }, closedMs) {
       const { buries = false } = turns.at(-1) ?? {};
       const { bytes, name } = queue.source[offset] ?? {};
-      // The worker may have moved to a new log of the same name, so the closing entry says where.
+      // The log of dead letters may have been recreated, so its id is taken from the closing entry.
       const { control } = closed?.entry ?? {};
       const named = (buries && control?.control === "deal" && control.letters) || [];
       const entries = named.flatMap(({ log }) => record.logs.get(log) ?? []);

@@ -8,8 +8,11 @@ import { isMajority, memberChanges, type MembersSince } from "./members.ts";
 
 /** A leader without a majority must step down within this many election timeouts. */
 const STEP_DOWN_TIMEOUTS = 2;
-/** For this long after its own delay, a node may take up to four times as long for that. */
-const PATIENT = { forMs: 5000, factor: 4 };
+/**
+ * For `forMs` after a node was paused or throttled, it may take `factor` times as long to step
+ * down.
+ */
+const AFTER_DELAY = { forMs: 5000, factor: 4 };
 /** A one-way cut counts as lasting after this many election timeouts. */
 const LASTING_TIMEOUTS = 20;
 /** After this many election timeouts, a leader has connections to all nodes that it can reach. */
@@ -60,7 +63,7 @@ function checkStepDowns(record: RunRecord, found: Findings): void {
       if (!lacksQuorum || excused) continue;
       alone ??= Math.max(fromMs, stretch.fromMs);
       const aloneMs = Math.min(untilMs, stretch.untilMs) - alone;
-      const dueMs = wasDelayed(node, faults, alone) ? PATIENT.factor * usualMs : usualMs;
+      const dueMs = wasDelayed(node, faults, alone) ? AFTER_DELAY.factor * usualMs : usualMs;
       if (aloneMs <= dueMs) continue;
       found.add(`${node} leads term ${term} for more than ${dueMs} ms without reaching a quorum`, {
         term,
@@ -77,7 +80,7 @@ function wasDelayed(node: NodeId, faults: readonly Fault[], atMs: number): boole
   return faults.some(({ kind, stopped, untilMs = Infinity }) => {
     const isPause = (kind === "pause" || kind === "stall") && stopped?.includes(node) === true;
     const delays = kind === "throttle" || isPause;
-    return delays && untilMs <= atMs && atMs - untilMs < PATIENT.forMs;
+    return delays && untilMs <= atMs && atMs - untilMs < AFTER_DELAY.forMs;
   });
 }
 
@@ -138,7 +141,7 @@ function checkNeedless(record: RunRecord, found: Findings): void {
         ({ atMs: fromMs, untilMs = Infinity, mayHalt }) =>
           fromMs <= atMs && (untilMs >= atMs - settleMs || mayHalt !== undefined),
       );
-    // A leader may hand over some time after the fault that made it unfit has ended.
+    // A leader with a handicap may transfer its leadership well after the fault that caused it.
     const wasUnfit = trace.some((one) => one.event === "leader.unfit" && one.term === leader.term);
     if (wasUnfit || shaken || atMs - sinceMs <= settleMs) continue;
     found.add(
@@ -449,7 +452,7 @@ function checkStuckLeaders(record: RunRecord, usualMs: number, found: Findings):
     for (const leadership of led) {
       if (leadership.node !== node) continue;
       const sinceMs = Math.max(fromMs, leadership.fromMs);
-      const dueMs = wasDelayed(node, faults, sinceMs) ? PATIENT.factor * usualMs : usualMs;
+      const dueMs = wasDelayed(node, faults, sinceMs) ? AFTER_DELAY.factor * usualMs : usualMs;
       if (Math.min(untilMs, leadership.untilMs) - sinceMs <= dueMs) continue;
       const { term } = leadership;
       found.add(

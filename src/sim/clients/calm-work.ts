@@ -19,7 +19,9 @@ const APPEND_EVERY_MS = 15;
 /** The jobs of those batches take up to this long, and older jobs take no time. */
 const WORK_MS_MAX = 40;
 const LOOK_EVERY_MS = 200;
-/** The workers must close all jobs within this time, and the time for their backlog. */
+/**
+ * The workers must finish all jobs within this time, plus an allowance for the size of the backlog.
+ */
 const CALM_WORK_MS = 20_000;
 
 /**
@@ -75,7 +77,7 @@ export class CalmWorkers {
     });
   }
 
-  /** Unblocks the queue until all jobs are closed, or the time is up. */
+  /** Removes whatever blocks the queue, until all jobs are finished or the time is up. */
   async #waitForJobs({ admin }: Log): Promise<void> {
     while (this.#home.nowMs < this.#fromMs + this.limitMs) {
       await this.#home.sleep(LOOK_EVERY_MS);
@@ -101,7 +103,7 @@ export class CalmWorkers {
   }
 }
 
-/** Asks the leader of the queue's log to hand over, and adds that to `faults`. */
+/** Asks the leader of the queue's log to transfer its leadership, and records that in `faults`. */
 export function handOver(work: QueueWork, home: Operations, faults: Fault[]): void {
   const { log, nowMs, simulation } = home;
   const leader = simulation.running.find((host) => log.isLedBy(host));
@@ -114,7 +116,7 @@ export function handOver(work: QueueWork, home: Operations, faults: Fault[]): vo
   );
 }
 
-/** Runs a worker whose jobs all succeed, and which passes over those that retention has deleted. */
+/** Runs a worker whose jobs all succeed, and which skips jobs that retention has deleted. */
 export function runHealthyWorker(
   work: QueueWork,
   home: Operations,
@@ -132,7 +134,7 @@ export function runHealthyWorker(
   });
 }
 
-/** Undoes whatever the programs of the random faults have left in the way of the jobs. */
+/** Lifts the pause and the rate limit of a queue, and retries its parked and delayed jobs. */
 export async function unblock(
   work: QueueWork,
   home: Operations,
@@ -150,7 +152,7 @@ export async function unblock(
   }
 }
 
-/** Ends a pause and a rate limit. Resolves with whether the queue had one. */
+/** Ends a queue's pause and its rate limit. Resolves with whether it had either. */
 export async function liftLimits(admin: Admin, { paused, rate }: QueueInfo): Promise<boolean> {
   if (paused) await admin.resumeQueue(QUEUE_NAME);
   if (rate) await admin.changeQueue(QUEUE_NAME, { rate: null });

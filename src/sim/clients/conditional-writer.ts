@@ -8,14 +8,14 @@ import { type DrawnBatch, tombstoneBatch } from "./batch.ts";
 import type { Run } from "./program.ts";
 import { Writer } from "./writers.ts";
 
-/** The most appends of one burst. No burst begins while so many are unanswered. */
+/** The largest number of appends in a burst. No burst begins while this many are unanswered. */
 const BURST = 16;
 /** The fraction of bursts during which the program's connections are reset. */
 const RESET_SHARE = 0.15;
-/** The reset comes while the burst or its answers are on their way. */
+/** A reset comes within this time, while the burst or its answers are still in flight. */
 const RESET_WITHIN_MS = 20;
 
-/** The appends of one producer. The log must have them in this order. */
+/** The state of one producer. The log must contain its appends in the order of `sequence`. */
 interface Session {
   readonly name: string;
   readonly producer: Producer;
@@ -27,8 +27,8 @@ interface Session {
 }
 
 /**
- * Shares one producer between many appends, as a service does between its requests. Their
- * conditions are true or false, on the same key or on different ones, and some have no condition.
+ * Sends many concurrent appends through one producer, as a service does for its requests. Some have
+ * a true condition, some a false one, and some none. The conditions may concern the same key.
  */
 export class ConditionalWriter extends Writer {
   /** The offset of each key's newest record, as far as this program knows. */
@@ -58,7 +58,7 @@ export class ConditionalWriter extends Writer {
   }
 
   #burst(session: Session): void {
-    // The next offset, if nobody else writes and all conditions of the burst hold.
+    // `end` is the log's next offset if nobody else writes and all conditions of the burst hold.
     let end = this.operations.acknowledgedEnd;
     for (let left = randomInteger(this.random, 2, BURST); left > 0; left--) {
       const drawn = this.draw();
@@ -66,12 +66,12 @@ export class ConditionalWriter extends Writer {
       const kind = this.oneOf("plain", "end", "known", "known", "known", "absent");
       if (kind === "plain") void this.#append(session, drawn, undefined);
       else if (kind === "end" || key === undefined)
-        // An offset that is too high may be right when the append is sent again.
+        // An expected offset that is too high now may have become right when the append is retried.
         void this.#append(session, drawn, { nextOffset: end + this.oneOf(0, 0, 1, 2) });
       else if (kind === "known")
         void this.#append(session, drawn, { lastKeyOffset: this.#newest.get(key) ?? null });
       else {
-        // The deletion makes the condition true, but comes too late for it.
+        // The deletion that follows would make this condition true, so it must not overtake it.
         void this.#append(session, drawn, { lastKeyOffset: null });
         const deletion = tombstoneBatch(`${this.name}.del-${++this.#deletions}-0`, key);
         void this.#append(session, deletion, undefined);

@@ -15,7 +15,7 @@ const PAUSE_MS_MAX = 8000;
 /** The fraction of deletions after which the name is reused at once. */
 const RECREATE_SHARE = 0.6;
 
-/** Such a log keeps every record, whatever the other logs of the run do. */
+/** A log with these settings keeps every record, whatever the retention of the run's other logs. */
 export const KEEPING_SETTINGS = {
   cleanupPolicy: "delete",
   retentionBytes: null,

@@ -9,9 +9,11 @@ import { append, type SteadyProgram, type SteadyRun } from "./steady-programs.ts
 
 /** The fraction of the calls that read the end of a log. The others append. */
 const READ_SHARE = 0.2;
-/** The steady load takes half of the processors, so this is about three times what they can do. */
+/**
+ * A burst has this many times the steady rate, which is about three times the cluster's capacity.
+ */
 const EXCESS_FACTOR = 6;
-/** Impatient callers make these attempts, each right after the one before has timed out. */
+/** The timeouts of an impatient caller, which retries as soon as an attempt has timed out. */
 const IMPATIENT_LIMITS_MS = [300, 300, 300, 300] as const;
 
 export interface LoadPlan {
@@ -54,7 +56,7 @@ export class OpenLoad {
     });
   };
 
-  /** Returns a program that makes too many calls until `signal` aborts. */
+  /** Returns a program that overloads the cluster with extra calls until `signal` aborts. */
   excess(kind: Excess, signal: AbortSignal): SteadyProgram {
     const { callsPerSecond, timeoutMs } = this.#plan;
     const limitsMs = kind === "burst" ? [timeoutMs] : IMPATIENT_LIMITS_MS;

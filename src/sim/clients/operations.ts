@@ -13,7 +13,10 @@ import type { SimLog } from "../cluster/sim-log.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 import type { DrawnBatch } from "./batch.ts";
 
-/** With the smallest limits, a consumer needs a round trip or a remote read for each record. */
+/**
+ * The time allowed per record of a backlog. With the smallest limits, each record costs a consumer
+ * a round trip or a read from remote storage.
+ */
 const BACKLOG_MS_PER_RECORD = 50;
 
 /** The history of the requests that the clients of one log have made, with the answers. */

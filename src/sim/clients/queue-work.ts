@@ -17,7 +17,7 @@ import { type DrawnBatch, drawBatch } from "./batch.ts";
 import type { Operations } from "./operations.ts";
 
 export const QUEUE_NAME = "q";
-/** The log of `TroubledQueue`, which stores no other queue. */
+/** The name of the log that stores the queue of `TroubledQueue`, and no other queue. */
 export const TROUBLED_LOG = "hooks";
 export const JOB_TIMEOUT_MS = 2500;
 /** The fraction of the runs with named logs in which the queue has a source and results. */
@@ -130,7 +130,7 @@ export class QueueWork {
     const deletes = values.map((name) => name.endsWith("!"));
     const letters = { values, keys: values.map(keyOf), deletes, inputs: [] };
     const append = operations.beginAppend("dead letters", letters);
-    // The worker has sent the letter at some time after it got the job.
+    // The worker may have sent the dead letter at any time since it got the job.
     append.invokedMs = this.#dealtMs.get(first.deadJob.offset) ?? append.invokedMs;
     operations.acknowledge(append, first.offset);
   }

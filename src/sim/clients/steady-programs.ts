@@ -11,7 +11,10 @@ import type { Operations } from "./operations.ts";
 import type { Run } from "./program.ts";
 import { QUEUE_NAME, type QueueWork } from "./queue-work.ts";
 
-/** The only run of a program that has the default options, never crashes, and is not restarted. */
+/**
+ * The context of a *steady* program: a client with default options that runs once and never
+ * crashes.
+ */
 export interface SteadyRun extends Run {
   readonly name: string;
   readonly operations: Operations;
@@ -25,10 +28,10 @@ export interface SteadyRun extends Run {
 export type SteadyProgram = (run: SteadyRun) => Promise<void>;
 
 export const STEADY_PAUSE_MS_MAX = 2000;
-/** The program whose records the group answers with results. */
+/** The name of the writer for whose records `consume` appends results. */
 export const STEADY_WRITER = "steady-writer";
 
-/** Repeats `work` with pauses until the program shall end. */
+/** Repeats `work` with random pauses until the run's signal aborts. */
 export async function repeat(
   run: SteadyRun,
   work: (round: number) => Promise<unknown>,
@@ -57,7 +60,8 @@ export async function append(
   } catch (thrown) {
     const error = LogError.from(thrown);
     operations.reject(operation, error);
-    // A retention of seconds may delete the place at which a lost answer must be looked up.
+    // Two errors are expected: a false condition, and a trim of the records in which the producer
+    // would have looked up whether an unanswered append was written.
     if (error.code !== "OFFSET_TRIMMED" && error.code !== "EXPECTATION_FAILED") throw thrown;
   }
 }
@@ -69,7 +73,7 @@ export const write: SteadyProgram = (run) => {
 
 const FLOOD_IN_FLIGHT = 6;
 
-/** Appends without a pause. It may be slowed down, but it must get its turns, too. */
+/** Appends as fast as it can. The cluster may slow this producer down, but must not starve it. */
 export const flood: SteadyProgram = async (run) => {
   const producer = run.log.producer({ batchRecords: 1 });
   let round = 0;
@@ -86,7 +90,7 @@ export const follow: SteadyProgram = async ({ log, signal, step }) => {
   for await (const _record of log.tail({ from: "end", onTrimmed: "skip-to-start", signal })) step();
 };
 
-/** Reads the newest records, as a command does that is run again and again. */
+/** Reads the newest records again and again, each time with a new tail. */
 export const readToEnd: SteadyProgram = (run) =>
   repeat(run, async () => {
     const { highWatermark } = await run.log.offsets();
@@ -94,7 +98,7 @@ export const readToEnd: SteadyProgram = (run) =>
     for await (const _record of run.log.tail({ from, to: "end", onTrimmed: "skip-to-start" }));
   });
 
-/** Reads a key, and changes it on the condition that nobody else has. */
+/** Reads a key, and writes it on the condition that no other client has written it since. */
 export const changeKeys: SteadyProgram = (run) => {
   const producer = run.log.producer();
   const view = run.log.view();
@@ -107,7 +111,7 @@ export const changeKeys: SteadyProgram = (run) => {
   });
 };
 
-/** The only member of a group, which commits its position together with its results. */
+/** Consumes as the only member of a group, and commits its position together with its results. */
 export const consume: SteadyProgram = async ({ log, name, operations, signal, step }) => {
   const results = new GroupResults(name, operations);
   const group = log.group("steady", { from: "end", onTrimmed: "skip-to-start", signal });
@@ -140,7 +144,8 @@ export function workOn(queue: QueueWork): SteadyProgram {
         await unblock(queue, operations, log.admin, found).catch(unlessDeleted);
     };
     const work = () => runHealthyWorker(queue, operations, run, signal, async () => step());
-    // The operator of the random faults may just be deleting the queue, which ends its workers.
+    // The operator from the phase of random faults may still be deleting the queue. That ends the
+    // worker, which then starts again.
     const afterDeletion = (thrown: unknown): Promise<void> => {
       const isDeleted = LogError.from(thrown).message.includes(deletedQueue(QUEUE_NAME).message);
       if (!isDeleted || !mayBeDeleted()) throw thrown;
@@ -153,7 +158,7 @@ export function workOn(queue: QueueWork): SteadyProgram {
   };
 }
 
-/** The operator creates this log after the fault has begun. */
+/** The operator creates a log with this name in this round, when the permanent fault has begun. */
 const LATE_LOG = { name: "late", round: 9 } as const;
 
 export const operate: SteadyProgram = (run) =>

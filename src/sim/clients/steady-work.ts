@@ -7,18 +7,22 @@ import type { ClientProgress } from "../observations/progress-record.ts";
 import * as programs from "./steady-programs.ts";
 import type { Workload } from "./workload.ts";
 
-/** No client may go longer without a step. That allows for a lost connection and an election. */
+/**
+ * Each client must make progress within this time, which allows for a lost connection and an
+ * election.
+ */
 const STEP_LIMIT_MS = 10_000;
 /**
- * A queue may first wait for the lease of a worker that held jobs when the random faults ended. Its
- * leader also needs up to 15 s to find that its copy of the source is stuck, before it hands over.
+ * Workers get more time. A queue may have to wait until the lease of a dead worker expires. Its
+ * leader also needs up to 15 s to notice that its copy of the source log is stuck, and to hand
+ * over.
  */
 const WORKER_LIMIT_MS = 20_000;
-/** Kafka's clients ask a random node for the leader, so they may ask the broken one many times. */
+/** Kafka clients get more time: they ask random nodes for the leader, often the broken one. */
 const KAFKA_LIMIT_MS = 20_000;
 const FLOODING_PRODUCERS = 4;
 
-/** The clients whose progress is judged while one fault stays. Each log gets one of each kind. */
+/** The clients that must make progress during a permanent fault. Each log gets one of each kind. */
 export class SteadyWork {
   readonly #workload: Workload;
   readonly #clients = new Map<Workload, ClientProgress[]>();
@@ -42,9 +46,10 @@ export class SteadyWork {
   }
 
   /** Starts the clients of each log that has none yet. */
-  coverLogs(): void {
+  startOnNewLogs(): void {
     for (const workload of [this.#workload, ...this.#workload.named.values()])
-      if (!this.#clients.has(workload) && !workload.operations.mayBeDeleted) this.#cover(workload);
+      if (!this.#clients.has(workload) && !workload.operations.mayBeDeleted)
+        this.#startOn(workload);
   }
 
   flood(logId: LogId): void {
@@ -62,7 +67,7 @@ export class SteadyWork {
     this.#stop.abort();
   }
 
-  #cover(workload: Workload): void {
+  #startOn(workload: Workload): void {
     const { kafka, operations, queue } = workload;
     const { keyIndex, keys, logs } = operations.simulation.options;
     this.#start(workload, programs.STEADY_WRITER, programs.write);

@@ -20,27 +20,37 @@ const PLACES = 6;
 const MAX_ATTEMPTS = 5;
 const BACKLOG_JOBS = 200;
 const BATCH_JOBS = 50;
-/** A job takes this long, and then ends at the next tick, so that outcomes share their entries. */
+/**
+ * A job takes this long, rounded up to a multiple of `TICK_MS`, so that outcomes share log entries.
+ */
 const JOB_MS = 1000;
 const TICK_MS = 500;
 const FAILURE_TICK_MS = 100;
 
 const FAILING_KEY = "failing";
-/** These are more jobs than a queue had room for before cluster version 9. */
+/**
+ * The jobs of the failing key exceed the 1024 open jobs that a queue had before cluster version 9.
+ */
 const FAILING_JOBS = 1100;
-/** The failing key waits for the rest of the run. Other jobs can use up their attempts in it. */
+/**
+ * The long delay blocks the failing key for the rest of the run. With the short delay, a job can
+ * use up all its attempts within the run.
+ */
 const RETRY_DELAY_MS = { long: 600_000, short: 100 } as const;
 
 const DEPLOYMENTS = 2;
-/** The workers of a deployment are killed before they finish a job. The next ones start later. */
+/**
+ * A simulated deployment kills all workers after this time, before they finish a job. Their
+ * successors start after the same time again.
+ */
 const DEPLOYMENT_STEP_MS = 800;
 
 const DELAY_MS_MAX = 5000;
-/** The operator acts within the first time, and holds the queue back for the second. */
+/** The operator acts within `INTERVENE_WITHIN_MS`, and limits the queue for `HELD_BACK_MS`. */
 const INTERVENE_WITHIN_MS = 15_000;
 const HELD_BACK_MS = 6000;
 
-/** A queue with a backlog in a log of its own, whose programs meet one trouble. */
+/** A queue with a backlog in a log of its own, whose workers face one {@link QueueTrouble}. */
 export class TroubledQueue {
   readonly #work: SteadyWork;
   readonly #workload: Workload;
@@ -83,7 +93,10 @@ export class TroubledQueue {
     };
   }
 
-  /** @param faults receives a handover of the leadership, if the operator makes one. */
+  /**
+   * Starts the workers and other clients. A leadership transfer by the operator is added to
+   * `faults`.
+   */
   begin(trouble: QueueTrouble | undefined, faults: Fault[]): void {
     this.#startWorkers(trouble);
     this.#work.start(this.#workload, "operator", (run) => this.#intervene(run, faults));
@@ -99,7 +112,7 @@ export class TroubledQueue {
     });
   }
 
-  /** Only a worker can create a queue. */
+  /** Creates the queue by running a worker briefly, because no other call creates one. */
   async #create({ host, log }: SteadyRun): Promise<void> {
     const stop = new AbortController();
     const stopOnceCreated = async (): Promise<void> => {

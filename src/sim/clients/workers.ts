@@ -24,7 +24,7 @@ const CRASH_WITHIN_MS = 30_000;
  */
 const TICK_MS = 250;
 
-/** Only an operator can end this delay within a run. */
+/** This delay outlasts every run, so its job runs only if an operator retries it. */
 const LONG_DELAY_MS = 40 * 86_400_000;
 
 /** The ways in which a job can go wrong, each with its fraction of all jobs. */
@@ -115,10 +115,13 @@ export class JobWorker extends QueueProgram {
   }
 }
 
-/** The fraction of the batches for later whose header is no time. */
+/** The fraction of the delayed batches whose start time is not a valid number. */
 const WRONG_TIME_SHARE = 0.15;
 
-/** Appends jobs for later. It sets the header itself, so that a delay may outlast the retention. */
+/**
+ * Appends delayed jobs. It writes the header with the start time itself, because the client's
+ * option would refuse a delay that outlasts the retention.
+ */
 export class LaterWriter extends QueueProgram {
   #batches = 0;
 
@@ -182,7 +185,9 @@ export class QueueOperator extends QueueProgram {
     if (random.next() < 0.5) await this.#hasten(admin, queue);
   }
 
-  /** A pause or a rate lasts until the next visit, so that the queue mostly runs freely. */
+  /**
+   * Changes a random setting. A pause or a rate limit is lifted at the next call, so it is brief.
+   */
   async #changeSettings(admin: Admin, queue: QueueDetails): Promise<void> {
     if (await liftLimits(admin, queue)) return;
     const draw = this.random.next();

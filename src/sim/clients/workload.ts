@@ -149,7 +149,7 @@ export class Workload {
     ];
   }
 
-  /** Creates the programs of the queue, if this log is its source or shall store it. */
+  /** Creates the queue's clients, if this log is the queue's source or stores its state. */
   #createQueuePrograms(): readonly Worker[] {
     const { operations, queue } = this;
     if (queue === undefined) return [];

@@ -88,13 +88,13 @@ export class PlainWriter extends Writer {
   }
 }
 
-/** The fraction of a quiet writer's appends after which it rests. */
+/** The fraction of a quiet writer's appends after which it takes a long pause. */
 const REST_SHARE = 0.3;
-/** The rests end before, around and after the time at which a producer closes an idle stream. */
+/** The range of the long pauses includes the time after which a producer closes an idle stream. */
 const REST_MS_MIN = 4000;
 const REST_MS_MAX = 8000;
 
-/** Appends a few batches, and then rests while the others write. */
+/** Appends a few batches, and then takes a long pause while other clients write. */
 export class QuietWriter extends PlainWriter {
   protected override async think(run: Run): Promise<void> {
     const { operations, random } = this;

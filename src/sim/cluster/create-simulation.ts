@@ -22,19 +22,22 @@ const ALL_FEATURES_SHARE = 1 / 3;
  */
 const EXPENSIVE_SHARE = 1 / 4;
 const EXPENSIVE: readonly Feature[] = ["logs", "queues", "kafka"];
-/** The fraction of the runs with retention and consumers that have `retention.keep.unprocessed`. */
+/** Of the runs with retention and consumers, this fraction sets `retention.keep.unprocessed`. */
 const KEEP_UNPROCESSED_SHARE = 1 / 3;
-/** The fraction of the runs with Kafka's clients whose log has the settings of a new topic. */
+/**
+ * Of the runs with Kafka clients, this fraction gives the log the settings of a new Kafka topic.
+ */
 const KAFKA_TOPIC_SHARE = 3 / 4;
 const KAFKA_TOPIC = { messageTimestampType: "CreateTime", compactionKeepLastRecord: true } as const;
 /**
- * A queue must go on while disks are low. The checkpoints that uploads of tiny segments cause would
- * use up an allowance of the usual size.
+ * The disk reserve for runs with a queue and remote storage. Queues must keep working on low disks,
+ * but each upload of a tiny segment writes a checkpoint, which would use up the usual reserve.
  */
 const SPARE_BYTES_FOR_UPLOADS = 1 << 20;
 /**
- * Producers take turns only if they wait before the leader refuses them (`limitsBelow`). This is
- * more than the drawn limits let in, with one more message of each producer.
+ * The least `maxUncommittedBytes` in runs with a permanent fault. Flooding producers are served
+ * fairly only if backpressure stops them before the leader refuses them (`limitsBelow`). So this
+ * exceeds what the drawn limits admit, plus one message per producer.
  */
 const FLOODED_UNCOMMITTED_BYTES = 32 << 10;
 

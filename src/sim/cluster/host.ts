@@ -34,7 +34,9 @@ export interface SimHost {
   joins: boolean;
   /** The difference between the host's wall clock and the simulation's. */
   wallSkewMs: number;
-  /** The share of a core that its processes get. If undefined, their work takes no time. */
+  /**
+   * The share of a CPU core that the host's processes get. If undefined, their work takes no time.
+   */
   processorShare: number | undefined;
 }
 
@@ -96,7 +98,7 @@ export class SimProcess {
     this.#busyUntilMs = this.nowMs + ms;
   }
 
-  /** Works for as long as this kind of work takes on the process's share of a core. */
+  /** Keeps the process busy for the simulated time that this work takes on its share of a core. */
   spend(work: Work, times = 1): void {
     if (this.processorShare === undefined || !this.alive) return;
     const costMs = times * COSTS_MS[work];
@@ -129,7 +131,7 @@ export class SimProcess {
    * for each.
    */
   pause(): void {
-    // An idle process begins a new turn of its event loop afterwards.
+    // An idle process starts a new turn of its event loop after the pause, so timers run first.
     if (this.#waiting.isEmpty) this.#waiting.phase = "deferred";
     this.#pauses++;
   }

@@ -258,7 +258,7 @@ export class Simulation {
     host.disk.crash(this.wrapPolicy(policy));
   }
 
-  /** Gives the host's processes a share of a core. With undefined, their work takes no time. */
+  /** Limits the host to a share of a CPU core. If `share` is undefined, its work takes no time. */
   throttle(host: SimHost, share: number | undefined): void {
     host.processorShare = host.process.processorShare = share;
     this.record("processor limited", host, { share });

@@ -20,7 +20,7 @@ export interface OutcomeLimits {
    * With up to this many pending changes, every subset is tried. With more, only some subsets are.
    */
   readonly maxSubsetOf?: number;
-  /** Chooses the power losses by their labels, before the disk is copied for them. */
+  /** Selects the power losses to try by their labels, which saves copying the disk for the rest. */
   readonly isTried?: (label: string) => boolean;
 }
 

@@ -8,17 +8,17 @@ import type { Watcher } from "../cluster/simulation.ts";
 import { FaultInjection, type Nemesis } from "./nemesis.ts";
 import { hasBackupIn } from "./operator-backup.ts";
 
-/** A node runs for up to this long with a closed log before the operator acts. */
+/** The operator reacts within this time after a node has closed a faulty log. */
 const UNNOTICED_MS = 3000;
 
-/** After these faults the disk counts as lost anyway, so the operator may give up its copy. */
+/** After these faults the node's copy of the log counts as lost, so the operator may delete it. */
 const LOSSES: readonly string[] = ["lost-hard-state", "lost-log", "lost-unseen-log", "older-log"];
 
 /**
- * Acts as the operator of a node that has closed a log because of a random fault, so that a run
- * ends with equal logs. A log that was closed for another reason stays closed.
+ * Plays the operator who repairs a node after an injected fault has made it close a log, so that
+ * all copies are equal when the run ends. A log that was closed for another reason stays closed.
  */
-export function attendClosedLogs(nemesis: Nemesis): void {
+export function repairClosedLogs(nemesis: Nemesis): void {
   const { simulation } = nemesis;
   const watcher: Watcher = {
     traced: (event, host) => {
@@ -45,7 +45,7 @@ function stepFor(
 ): ((injection: FaultInjection) => void) | undefined {
   const directory = namedLogPath(DATA_DIRECTORY, logId);
   const reason = String(facts["reason"]);
-  // A node is started again after a failed read, and stays down if its files are corrupt.
+  // After an I/O error, the node is halted and restarted. It stays down if its files are corrupt.
   if (facts["kind"] === "io") return () => simulation.halt(host, new FatalError("io", reason));
   const isLost = faults.some(
     ({ kind, wipedLog }) =>

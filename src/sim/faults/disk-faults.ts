@@ -88,7 +88,7 @@ function shortWrites(injection: FaultInjection): void {
 function failOnce(injection: FaultInjection, operation: "write" | "sync" | "read"): void {
   const host = injection.victim();
   if (host === undefined) return injection.skip();
-  // Most reads are those of the default log, so half of the failures wait for a named log.
+  // Most reads go to the default log, so half of the read errors are aimed at named logs.
   const { random, simulation } = injection;
   const isAimed = operation === "read" && simulation.liveLogs.length > 0 && random.next() < 0.5;
   const aim = isAimed && { path: new RegExp(`^${LOGS_PATH}/`) };
@@ -125,8 +125,9 @@ export function createsJournal({ simulation }: FaultInjection, { disk }: SimHost
 }
 
 /**
- * Returns true if two checkpoints could take most of the space that `runLow` leaves. The node has
- * counted on that space, and may write them before its next check (seed 62930191 of `everything`).
+ * Returns true if two checkpoints could take most of the space that `runLow` leaves. The node may
+ * write them before it next measures the free space, and so fill its disk (seed 62930191 of
+ * `everything`).
  */
 function hasLargeState({ simulation }: FaultInjection, { disk }: SimHost): boolean {
   const checkpoints = disk.files().filter((path) => path.endsWith(".checkpoint"));

@@ -46,18 +46,20 @@ function crashExpendableHost(injection: FaultInjection): SimHost | undefined {
   const { simulation } = injection;
   const host = simulation.running.find((one) => mayEndForGood(simulation, one));
   if (host === undefined || hasLostDisk(simulation)) return undefined;
-  // After a mere kill, a later power loss could take the record that proves the corrupt one.
+  // This is a power loss and not a kill, so that no unsynced record remains. A later power loss
+  // could drop such a record, which may be the only proof that the corrupted one was synced.
   injection.endProcess(host, "power loss");
   injection.restartSoon(host);
   return host;
 }
 
-/** An extent begins at most this many slots before the newest record. */
+/** The overwritten range begins at most this many slots before the journal's newest record. */
 const MAX_OLDER_SLOTS = 4;
 
 /**
- * Cuts the power, and overwrites the newest slots with zeros or garbage. The extent is longer than
- * the slot before it has announced, so no torn write explains it and the node must halt.
+ * Cuts the power, and overwrites the journal's newest slots with zeros or garbage. The range is
+ * longer than the next write that the last intact slot announces. So it cannot be a torn write, and
+ * the node must halt.
  */
 function corruptExtent(injection: FaultInjection): void {
   const { simulation, random } = injection;

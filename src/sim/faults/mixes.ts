@@ -67,7 +67,7 @@ export interface Mix {
   readonly features?: readonly Feature[];
   /** The features of which each seed draws its own combination. */
   readonly drawn?: readonly Feature[];
-  /** The fraction of the runs without other named logs that have a topic with partitions. */
+  /** Of the runs without other named logs, this fraction has a topic with partitions. */
   readonly partitionsShare?: number;
 }
 
@@ -107,7 +107,9 @@ export const FAULT_MIXES = {
     features: ["key index"],
     drawn: ["compression", "encryption", "remote storage"],
   },
-  /** Many conditions are in flight through one producer, on a log with an index or compaction. */
+  /**
+   * One producer has many conditional appends in flight, on a log with a key index or compaction.
+   */
   conditions: {
     kinds: [...KEY_INDEX_FAULTS, ...TRANSFERS, ...DEFAULT_MIX],
     features: ["conditions", "key index"],
@@ -149,13 +151,15 @@ export const FAULT_MIXES = {
     partitionsShare: 0.5,
     drawn: ["compaction", "encryption", "logs"],
   },
-  /** After random faults that leave every node a voter, one fault stays for good. */
+  /** Random faults that destroy no disk are followed by one permanent fault. */
   lasting: {
     kinds: [...SAME_DISKS, ...TRANSFERS, ...PERMANENT_FAULTS],
     features: ["small limits"],
     drawn: ["compaction", "encryption", "remote storage", "logs", "queues", "key index", "kafka"],
   },
-  /** Many logs under a steady load have limited processors, and meet one passing trouble. */
+  /**
+   * Nodes with limited CPU serve a steady load on many logs, and must recover from one disturbance.
+   */
   overload: { kinds: OVERLOAD_TRIGGERS, features: ["logs"] },
   /** Each of these faults targets one rare case that random faults hardly ever reach. */
   aimed: { kinds: [LATE_SYNC, OLD_DENIAL, SNAPSHOT_AGAIN, POWER_LOSS_AFTER_INSTALLATION] },

@@ -14,9 +14,14 @@ export interface FaultKind {
   readonly weight: number;
   /** If true, the fault lasts until all faults end, and is the only fault of its simulation. */
   readonly lasting?: true;
-  /** If true, the fault begins after all others, and stays while clients must make progress. */
+  /**
+   * If true, the fault begins after the random faults, and lasts while clients must make progress.
+   */
   readonly permanent?: true;
-  /** If true, the fault comes after all others, and meets a steady load on limited processors. */
+  /**
+   * If true, the fault is a *trigger*: a brief disturbance after the random faults, which may push
+   * nodes with limited CPU and a steady load into a lasting overload.
+   */
   readonly trigger?: true;
   /**
    * If true, this can only be the first fault, in runs whose faults begin with the first start of
@@ -36,7 +41,9 @@ export interface FaultKind {
   readonly logs?: true;
   /** If true, the fault needs a simulation with `key.index`. */
   readonly keyIndex?: true;
-  /** If true, the fault needs a queue with a backlog, whose programs are the only clients. */
+  /**
+   * If true, the fault needs a queue with a backlog, and only that queue's clients run during it.
+   */
   readonly backlog?: true;
   readonly inject: (injection: FaultInjection) => void;
 }
@@ -52,7 +59,7 @@ interface NemesisOptions {
 
 /** The fraction of simulations that have a single lasting fault. */
 const LASTING_SHARE = 0.04;
-/** The fraction of the permanent faults that meet a backlog, in simulations that can have one. */
+/** In simulations with queues, this fraction of the permanent faults concerns a queue's backlog. */
 const BACKLOG_SHARE = 0.5;
 /** After the faults, members that are not running yet are started at this interval. */
 const MEMBERS_START_MS = 500;
@@ -138,9 +145,11 @@ export class Nemesis {
     this.#startMembers();
   }
 
-  /** Injects a permanent fault or a trigger, after `stop`. Another call of `stop` ends it. */
+  /**
+   * Injects the final fault, after `stop` has ended the random ones. Another `stop` ends it too.
+   */
   injectLast(): void {
-    // A trigger ends by its own timers, which do not run once the faults have stopped.
+    // An overload trigger is ended by timers, which would not run while `stopped` is true.
     if (this.#last[0]?.trigger === true) this.stopped = false;
     this.#inject(++this.injections, this.#last);
   }
@@ -186,7 +195,10 @@ export class Nemesis {
     return alone && chosen !== undefined ? [chosen] : this.#some(passing);
   }
 
-  /** Chooses either the kinds that need a backlog or the others, because their clients differ. */
+  /**
+   * Returns the candidates for the final fault: either all that need a queue's backlog, or all that
+   * do not. The choice is made early, because the two groups need different clients.
+   */
   #chooseLast(kinds: readonly FaultKind[]): readonly FaultKind[] {
     const hasBacklog = seededRandom(this.#options.seed ^ 0x0bac_1085).next() < BACKLOG_SHARE;
     const chosen = kinds.filter(({ backlog = false }) => backlog === hasBacklog);

@@ -3,22 +3,24 @@ import type { SimHost } from "../cluster/host.ts";
 import type { Excess } from "../observations/overload-record.ts";
 import { durationMs, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 
-/** The passing troubles that a loaded cluster with limited processors meets (`overload.ts`). */
+/**
+ * The brief disturbances from which a loaded cluster with limited CPU must recover (`overload.ts`).
+ */
 export const OVERLOAD_TRIGGERS: readonly FaultKind[] = [
   { name: "overload-pause", weight: 3, trigger: true, inject: pause },
   { name: "overload-restart", weight: 2, trigger: true, inject: restart },
   { name: "overload-slowdown", weight: 2, trigger: true, inject: slowDown },
-  ofClients("burst"),
-  ofClients("retries"),
+  excessCalls("burst"),
+  excessCalls("retries"),
 ];
 
 /** A node gets little processor time for a while. */
 export const THROTTLE: FaultKind = { name: "throttle", weight: 4, inject: throttleOne };
 
-/** With one log and a few clients, a node needs about the largest of these shares of a core. */
+/** The CPU shares of a starved node. With one log and a few clients, it needs about the largest. */
 const STARVING_SHARES = [0.002, 0.005, 0.02, 0.05] as const;
 
-/** Gives a node too little of a core, until the returned function is called. */
+/** Gives a node too little CPU time, until the returned function is called. */
 export function starve(injection: FaultInjection, host: SimHost): () => void {
   return throttle(injection, host, pick(injection.random, STARVING_SHARES) ?? 1);
 }
@@ -40,7 +42,7 @@ function throttleOne(injection: FaultInjection): void {
   injection.after(durationMs(injection.random), starve(injection, host));
 }
 
-/** Nodes on one machine often meet their trouble together. */
+/** Returns one node or all nodes, because nodes on one machine are often disturbed together. */
 function victims(injection: FaultInjection): readonly SimHost[] {
   const one = injection.victim();
   return one === undefined || injection.random.next() < 0.6 ? injection.simulation.running : [one];
@@ -57,7 +59,10 @@ function pause(injection: FaultInjection): void {
 
 const OPENED_CHECK_MS = 100;
 
-/** The trigger lasts until the nodes have opened their logs, which is work and not a reaction. */
+/**
+ * Kills and restarts nodes. The fault counts as over only when they have opened all their logs, so
+ * that the work of starting is not taken for a slow recovery.
+ */
 function restart(injection: FaultInjection): void {
   const { simulation } = injection;
   const hosts = victims(injection);
@@ -80,8 +85,8 @@ function slowDown(injection: FaultInjection): void {
     injection.after(forMs, throttle(injection, host, (host.processorShare ?? 1) / factor));
 }
 
-/** Chooses the calls that `OpenLoad` adds for a while. */
-function ofClients(excess: Excess): FaultKind {
+/** Returns a fault that only names a kind of extra calls. `OpenLoad` makes them while it lasts. */
+function excessCalls(excess: Excess): FaultKind {
   const inject = (injection: FaultInjection): void =>
     injection.after(randomInteger(injection.random, 3000, 8000), injection.begin({ excess }));
   return { name: `overload-${excess}`, weight: 2, trigger: true, inject };

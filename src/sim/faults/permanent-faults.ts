@@ -14,25 +14,25 @@ import { starve } from "./overload-faults.ts";
  * judged. They end only so that the other checks can compare all copies of the logs.
  */
 export const PERMANENT_FAULTS: readonly FaultKind[] = [
-  { name: "stays-dead", weight: 2, permanent: true, inject: ofNode(die) },
-  { name: "stays-paused", weight: 1, permanent: true, inject: ofNode(pause) },
-  { name: "stays-cut-off", weight: 3, permanent: true, inject: ofNode(cutOff) },
-  { name: "stays-slow", weight: 3, permanent: true, inject: ofNode(slowDown) },
-  { name: "stays-starved", weight: 3, permanent: true, inject: ofNode(starve) },
-  { name: "stays-stuck", weight: 1, permanent: true, inject: ofNode(hangDisk) },
-  { name: "stays-full", weight: 4, permanent: true, inject: ofNode(fillDisk) },
-  { name: "unusable-log", weight: 4, permanent: true, logs: true, inject: ofNode(ruinLog) },
-  { name: "unusable-keys", weight: 4, permanent: true, keyIndex: true, inject: ofNode(failKeys) },
+  { name: "stays-dead", weight: 2, permanent: true, inject: onNode(die) },
+  { name: "stays-paused", weight: 1, permanent: true, inject: onNode(pause) },
+  { name: "stays-cut-off", weight: 3, permanent: true, inject: onNode(cutOff) },
+  { name: "stays-slow", weight: 3, permanent: true, inject: onNode(slowDown) },
+  { name: "stays-starved", weight: 3, permanent: true, inject: onNode(starve) },
+  { name: "stays-stuck", weight: 1, permanent: true, inject: onNode(hangDisk) },
+  { name: "stays-full", weight: 4, permanent: true, inject: onNode(fillDisk) },
+  { name: "unusable-log", weight: 4, permanent: true, logs: true, inject: onNode(breakLog) },
+  { name: "unusable-keys", weight: 4, permanent: true, keyIndex: true, inject: onNode(failKeys) },
   { name: "stalled-readers", weight: 1, permanent: true, inject: stallReaders },
   { name: "flood", weight: 2, permanent: true, inject: flood },
-  ofQueue("broken-worker"),
-  ofQueue("failing-key"),
-  ofQueue("deployments"),
-  ofQueue("full-disks", fillAllDisks),
+  queueFault("broken-worker"),
+  queueFault("failing-key"),
+  queueFault("deployments"),
+  queueFault("full-disks", fillAllDisks),
 ];
 
-/** Chooses the trouble that the programs of `TroubledQueue` meet. */
-function ofQueue(trouble: QueueTrouble, begin?: FaultKind["inject"]): FaultKind {
+/** Returns a permanent fault that names a problem for the workers of `TroubledQueue`. */
+function queueFault(trouble: QueueTrouble, begin?: FaultKind["inject"]): FaultKind {
   const inject = (injection: FaultInjection): void => {
     begin?.(injection);
     injection.begin({ trouble });
@@ -40,8 +40,8 @@ function ofQueue(trouble: QueueTrouble, begin?: FaultKind["inject"]): FaultKind 
   return { name: trouble, weight: 1, permanent: true, logs: true, backlog: true, inject };
 }
 
-/** Breaks one node, provided that the others are a majority. */
-function ofNode(begin: (injection: FaultInjection, host: SimHost) => void): FaultKind["inject"] {
+/** Returns an injection that breaks one node, provided that the other voters are a majority. */
+function onNode(begin: (injection: FaultInjection, host: SimHost) => void): FaultKind["inject"] {
   return (injection) => {
     const { membership, running } = injection.simulation;
     const host = injection.victim();
@@ -71,10 +71,13 @@ function cutOff(injection: FaultInjection, { nodeId }: SimHost): void {
   injection.cutLinks(links.filter(({ from, to }) => [from, to].includes(only ?? nodeId)));
 }
 
-/** A leader learns that only its own link is slow from answers that queue on that link. */
+/**
+ * A leader gets this long to notice that its own link is slow, because the answers that show it are
+ * delayed on that link too.
+ */
 const SLOW_LINK_FOUND_MS = 10_000;
 
-/** Slows the node's disk, or its reading from the other nodes. */
+/** Slows down the node's disk, or the links on which it receives from the other nodes. */
 function slowDown(injection: FaultInjection, host: SimHost): void {
   const { random } = injection;
   const graceMs = host.leads.size > 0 ? SLOW_LINK_FOUND_MS : 0;
@@ -89,10 +92,13 @@ function hangDisk(injection: FaultInjection, host: SimHost): void {
 }
 
 const REFILL_EVERY_MS = 20;
-/** The free space of a full disk, as a fraction of the low mark. */
+/**
+ * The free space of a full disk, as a fraction of the limit below which a disk is low. Above half
+ * of that limit, a node still accepts the entries of queues and groups.
+ */
 const FREE = { withAllowance: 0.75, withoutAllowance: 0.5 };
 
-/** Keeps the disk low, as another program would that takes what is freed. */
+/** Keeps the disk nearly full, like another program that takes any space that is freed. */
 function fillDisk(injection: FaultInjection, host: SimHost, free = FREE.withoutAllowance): void {
   const { options, time } = injection.simulation;
   let isOver = false;
@@ -114,10 +120,10 @@ function fillAllDisks(injection: FaultInjection): void {
 }
 
 /**
- * Overwrites all copies of a file without which a named log cannot be opened. The node may not
- * halt. In the end the files get their bytes back, and the log must then have all its entries.
+ * Overwrites all copies of a file that a node needs to open a named log. The node must not halt.
+ * When the fault ends the files are restored, and the log must then have all its entries.
  */
-function ruinLog(injection: FaultInjection, host: SimHost): void {
+function breakLog(injection: FaultInjection, host: SimHost): void {
   const { random, simulation } = injection;
   const { disk, nodeId } = host;
   const opened = simulation.liveLogs.filter((one) => one.on(host)?.healthy === true);
@@ -136,7 +142,10 @@ function ruinLog(injection: FaultInjection, host: SimHost): void {
   simulation.start(host);
 }
 
-/** Lets every use of a key file fail. The node is restarted, so that it has none in its cache. */
+/**
+ * Makes every access to the key index's files fail. Sometimes it also restarts the node, which
+ * empties the cache of those files.
+ */
 function failKeys(injection: FaultInjection, host: SimHost): void {
   failAlways(host, ["create", "open", "read"], { effect: "fail", path: /\/keys\// });
   injection.begin({});
@@ -177,7 +186,7 @@ function stallReaders(injection: FaultInjection): void {
   injection.begin({ clientsOnly: true }, () => reader.process.end());
 }
 
-/** A flood costs a run in proportion to its commits, so the links are slowed to this meanwhile. */
+/** The links are slowed during a flood of appends, because fewer commits make the run cheaper. */
 const FLOODED_LINKS = { delayMsMin: 100, delayMsMax: 150 } as const;
 
 /** Chooses the log to which the flooding producers of `SteadyWork` append. */

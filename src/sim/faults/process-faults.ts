@@ -102,7 +102,7 @@ function resign(injection: FaultInjection): void {
   const host = injection.simulation.running.find(isLeader);
   if (host?.node === undefined) return injection.skip();
   const { process } = host;
-  // A node that has resigned never leads again, so it also ends if the faults end before it does.
+  // A node that has begun to shut down never leads again, so it is killed when the faults end.
   const end = injection.begin({}, () => {
     if (!process.alive || host.process !== process) return;
     injection.endProcess(host, "kill");

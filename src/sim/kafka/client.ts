@@ -10,7 +10,10 @@ import type { KafkaTopic } from "./topic.ts";
 
 /** The stock clients wait this long before they try again (`retry.backoff.ms`). */
 export const BACKOFF_MS = 100;
-/** Clients that start after the random faults wait this long, because a flood slows each commit. */
+/**
+ * The request timeout of clients that start after the random faults. It is long, because a flood of
+ * appends slows each commit.
+ */
 const CALM_TIMEOUT_MS = 5000;
 
 /** After these errors, a stock client looks for the leader or coordinator, and tries again. */
@@ -129,7 +132,7 @@ export class KafkaClient {
     const { error = "NONE" } = answer.topics[0] ?? {};
     if (error !== "NONE") this.expectRetriable(error, METADATA);
     const leaderId = answer.topics[0]?.partitions[this.topic.partition]?.leader;
-    // The clients of a log begin only when its creation is committed.
+    // A log's clients start only after its creation is committed, so its partition must be listed.
     if (error === "NONE" && leaderId === undefined)
       this.surprised(`Metadata without partition ${this.topic.partition}`);
     this.leader = this.hostNamed(answer.brokers.find(({ id }) => id === leaderId)?.host);

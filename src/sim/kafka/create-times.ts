@@ -2,8 +2,9 @@ import type { BatchRecord } from "../../wire/records/record-batch.ts";
 import { nameOfRecord } from "../observations/read-log.ts";
 
 /**
- * Returns the time that a Kafka writer gives a record, or undefined for the record of another
- * client. It follows from the record's name, so any reader can check it. The times are in no order.
+ * Returns the timestamp that a Kafka writer gives a record, or undefined for another client's
+ * record. It is a hash of the record's name, so any reader can check it, and timestamps are
+ * unordered.
  */
 export function createTimeOf(record: BatchRecord): number | undefined {
   const name = nameOfRecord(record);

@@ -46,11 +46,14 @@ const REJOIN: ReadonlySet<KafkaCode | undefined> = new Set([
   "UNKNOWN_MEMBER_ID",
 ] as const);
 
-/** Earlier versions have no place for the name of a static member. */
+/** JoinGroup carries the instance id of a static member only from version 5 on. */
 const STATIC_JOIN = { ...JOIN_GROUP, versions: [5, JOIN_GROUP.versions[1]] } as const;
 
-/** The members of all partitions form one group. Each names its partition in its user data. */
-const wish = struct({ subscription, userData: bytes });
+/**
+ * The metadata of a join. The members for all partitions form one group, so each member names the
+ * partition that it wants in its user data.
+ */
+const joinMetadata = struct({ subscription, userData: bytes });
 const assignment = struct({ version: fixed(int16, 0), topics: byTopic(int32) });
 
 /** What a consumer says to the coordinator of its group, in Kafka's classic protocol. */
@@ -60,11 +63,16 @@ export class GroupClient {
   readonly #client: KafkaClient;
   #coordinator: SimHost | undefined;
   #claim: Required<Claim>;
-  /** The member was certainly in a generation that had no rebalance yet, at or after this time. */
+  /**
+   * The latest time at which the member's session was certainly alive, with no rebalance under way.
+   */
   #settledMs = -Infinity;
-  /** The last accepted heartbeat. It counts once a commit shows that its node was not replaced. */
+  /**
+   * The last accepted heartbeat. It counts only once a commit proves that its node still
+   * coordinated.
+   */
   #heard: { readonly sentMs: number; readonly by: SimHost | undefined } | undefined;
-  /** The coordinator that has answered the last sync. */
+  /** The coordinator that answered the last SyncGroup request. */
   #assigner: SimHost | undefined;
 
   /**
@@ -85,7 +93,7 @@ export class GroupClient {
       subscription: { topics: [topic.name] },
       userData: Uint8Array.of(topic.partition),
     };
-    const protocols = [{ name: "any", metadata: encode(wish, own) }];
+    const protocols = [{ name: "any", metadata: encode(joinMetadata, own) }];
     const sessionMs = topic.operations.stopped ? CALM_SESSION_MS : SESSION_MS;
     const times = { sessionMs, rebalanceMs: SESSION_MS };
     const request = { ...this.#claim, ...times, protocolType: CONSUMER, protocols };
@@ -95,7 +103,8 @@ export class GroupClient {
     const { generation, memberId, protocol, protocolType, skipsAssignment } = joined;
     const members = skipsAssignment ? [] : joined.members;
     this.#claim = { ...this.#claim, generation, memberId };
-    // Only the group's leader gets the members. It moves partitions more often than stock ones.
+    // Only the group's leader gets the list of members. It assigns each partition at random, so
+    // partitions move more often than with a stock client.
     const wanted = new Set(members.map(partitionWantedBy));
     const owners = [...wanted].map((index) =>
       pick(
@@ -233,7 +242,7 @@ export class GroupClient {
   async #failed(error: KafkaCode | undefined, api: Api): Promise<undefined> {
     if (REJOIN.has(error)) {
       this.isJoined = false;
-      // A fenced program ends, and its supervisor starts it again.
+      // A real consumer would exit when it is fenced, and be restarted as a new member.
       if (error === "UNKNOWN_MEMBER_ID" || error === "FENCED_INSTANCE_ID") this.#dismissed();
     } else {
       this.#client.expectRetriable(error, api);
@@ -245,7 +254,7 @@ export class GroupClient {
 }
 
 function partitionWantedBy({ metadata }: { readonly metadata: Uint8Array }): number {
-  return wish.read(new Reader(metadata), 0).userData[0] ?? 0;
+  return joinMetadata.read(new Reader(metadata), 0).userData[0] ?? 0;
 }
 
 function encode<Value>(field: Field<Value>, value: Value): Uint8Array {

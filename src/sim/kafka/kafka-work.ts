@@ -15,7 +15,7 @@ const CALM_THINK_MS = 20;
 interface SteadyKafkaProgram {
   readonly name: string;
   readonly program: KafkaProgram;
-  /** Returns the times at which its appends or commits were acknowledged. */
+  /** Returns the times at which the program's appends or commits were acknowledged. */
   readonly stepsMs: () => readonly number[];
 }
 

@@ -8,12 +8,14 @@ import { KafkaProgram } from "./program.ts";
 const CRASH_WITHIN_MS = 20_000;
 /** The fraction of polls after which a member hangs for longer than the group waits for it. */
 const HANG_SHARE = 0.03;
-/** The fraction of commits after which a static member restarts while its former run lives on. */
+/**
+ * The fraction of commits after which a static member restarts while its old instance still runs.
+ */
 const RESTART_SHARE = 0.05;
 
 /** A member of a Kafka group, which commits what it has handled. It crashes and hangs. */
 export class KafkaMember extends KafkaProgram {
-  /** Half of the programs are static members, whose runs all have this name. */
+  /** Half of the programs are static members, which keep this instance id when they restart. */
   readonly #instanceId = this.random.next() < 0.5 ? this.name : null;
 
   protected async main(client: KafkaClient): Promise<void> {
@@ -38,7 +40,10 @@ export class KafkaMember extends KafkaProgram {
     await group.leave();
   }
 
-  /** If the member restarts, this resolves with a function that repeats its last commit. */
+  /**
+   * Consumes until the member must rejoin. If it restarts, the result repeats the old instance's
+   * commit.
+   */
   async #work(
     client: KafkaClient,
     group: GroupClient,

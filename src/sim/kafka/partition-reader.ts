@@ -81,8 +81,8 @@ export class PartitionReader {
       settings?.messageTimestampType === "CreateTime" ? createTimeOf(one) : undefined;
     const expected = timeOf(record);
     if (record.createTime === expected) return;
-    // A batch has one type of time. Beside a dead letter that has its producer's time, the
-    // leader's time of the other records therefore arrives as a `createTime`.
+    // A Kafka batch has one timestamp type. If one of its records has a producer's timestamp, the
+    // other records carry the leader's timestamp as their `createTime`.
     if (expected === undefined && batch.some((one) => timeOf(one) !== undefined)) return;
     this.#client.surprised(
       `the time ${record.createTime} instead of ${expected} at offset ${offset}`,

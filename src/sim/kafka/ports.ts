@@ -20,7 +20,7 @@ export class KafkaPorts {
   readonly #ports = new WeakMap<NodeService, SimKafkaPort>();
 
   constructor({ options, seed }: Simulation) {
-    // Elsewhere, the clients of a deleted log would create it again.
+    // Only runs with partitions create topics on first use, or clients would revive deleted logs.
     this.#topics = { autoCreate: options.partitions === true, partitions: FIRST_PARTITIONS };
     this.#random = seededRandom(seed ^ 0x0ca_f4a);
   }

@@ -13,7 +13,7 @@ export class StoppedGroup {
   hasCommitted = false;
   readonly #name: string;
 
-  /** @param owner the clients of the default log, whose record gets the trims */
+  /** @param owner the topic of the default log, in whose record the wrong trims are noted */
   constructor(name: string, owner: KafkaTopic) {
     this.#name = name;
     owner.operations.simulation.watchers.push({ logCreated: (log) => this.#watch(log, owner) });
@@ -34,7 +34,7 @@ export class StoppedGroup {
     log.watchers.push({
       traced: ({ event, facts, time: timeMs }) => {
         const logStartOffset = Number(facts["logStartOffset"]);
-        // Each node traces a trim, and does so again after a restart.
+        // Each node traces the same trim, and does so again after a restart. Only the first counts.
         if (event !== "log.trimmed" || logStartOffset <= start) return;
         if (this.hasCommitted) record.unreadTrims.push({ log: log.name, offset: start, timeMs });
         start = logStartOffset;

@@ -17,9 +17,9 @@ const LAST_PARTITIONS = 3;
 const PAUSE_MS_MAX = 6000;
 
 /**
- * Creates a topic with partitions, by a request or by its first use, and extends it later. It
- * checks that no node shows fewer partitions than an earlier answer has. If the topic keeps
- * unprocessed records, a group has stopped before the extension.
+ * Creates a topic with partitions, by a request or by first use, and adds a partition later. It
+ * checks that no node reports fewer partitions than an earlier answer did. If the topic keeps
+ * unprocessed records, a {@link StoppedGroup} commits before the partition is added.
  */
 export class TopicKeeper extends KafkaProgram {
   /** The number of partitions that the topic certainly has. */
@@ -91,26 +91,26 @@ export class TopicKeeper extends KafkaProgram {
     const topics = [
       { name: TOPIC, partitions: -1, replicationFactor: -1, assignments: [], settings: [] },
     ];
-    const answer = await client.askAny(CREATE_TOPICS, { topics, ...changeBy(client) });
+    const answer = await client.askAny(CREATE_TOPICS, { topics, ...changeOptions(client) });
     const error = answer?.topics[0]?.error;
     if (error === "NONE" || error === "TOPIC_ALREADY_EXISTS") this.#known = FIRST_PARTITIONS;
-    else expectPassing(client, error, CREATE_TOPICS);
+    else expectTransient(client, error, CREATE_TOPICS);
   }
 
   async #extend(client: KafkaClient): Promise<void> {
     const topics = [{ name: TOPIC, partitions: LAST_PARTITIONS, assignments: null }];
-    const answer = await client.askAny(CREATE_PARTITIONS, { topics, ...changeBy(client) });
+    const answer = await client.askAny(CREATE_PARTITIONS, { topics, ...changeOptions(client) });
     const error = answer?.topics[0]?.error;
-    // The second answer means that an earlier attempt has succeeded.
+    // INVALID_PARTITIONS means that an earlier attempt has already added the partition.
     if (error === "NONE" || error === "INVALID_PARTITIONS") this.#known = LAST_PARTITIONS;
-    else expectPassing(client, error, CREATE_PARTITIONS);
+    else expectTransient(client, error, CREATE_PARTITIONS);
   }
 }
 
-function changeBy({ timeoutMs }: KafkaClient): { timeoutMs: number; validateOnly: boolean } {
+function changeOptions({ timeoutMs }: KafkaClient): { timeoutMs: number; validateOnly: boolean } {
   return { timeoutMs, validateOnly: false };
 }
 
-function expectPassing(client: KafkaClient, error: KafkaCode | undefined, api: Api): void {
+function expectTransient(client: KafkaClient, error: KafkaCode | undefined, api: Api): void {
   if (error !== "NOT_CONTROLLER") client.expectRetriable(error, api);
 }

@@ -14,7 +14,7 @@ export class KafkaTopic {
   readonly operations: Operations;
   readonly ports: KafkaPorts;
   readonly record: KafkaRecord = emptyKafkaRecord();
-  /** The membership that was the last to get an assignment. */
+  /** The member id and generation of the member that most recently got an assignment. */
   lastClaim: Required<Claim> | undefined;
 
   constructor(operations: Operations, ports: KafkaPorts) {

@@ -67,7 +67,10 @@ export class KafkaWitness extends KafkaWriter {
     await producer.flush();
   }
 
-  /** Moves the group back by one record, in the name of a member, or as a tool if it has none. */
+  /**
+   * Tries to move the group's position back by one record, first as a member, then as an admin
+   * tool.
+   */
   async #stepBack(client: KafkaClient, coordinator: SimHost): Promise<void> {
     const { position = 0 } = client.topic.record.commits.at(-1) ?? {};
     const noTurn = { client: client.name, joiningMs: -Infinity, assignedMs: Infinity };

@@ -11,20 +11,30 @@ interface Extent {
   readonly length: number;
 }
 
-/** A run of bytes that was overwritten. */
+/** A fault that overwrites a contiguous range of bytes in a file. */
 export interface ExtentFault extends Extent {
   readonly kind: "extent";
   readonly fill: ExtentFill;
-  /** The same fault in another file. Files that grow together are often neighbours on the disk. */
+  /**
+   * A second overwritten range, in another file. Files that grow together often adjoin on the disk.
+   */
   readonly also?: Extent;
 }
 
-/** The extents begin at the borders of this many equal parts of a file, and have these lengths. */
+/**
+ * A file is divided into `parts` equal parts, and each overwritten range covers `lengths` of them.
+ */
 const FILE_GRID = { parts: 4, lengths: [1, 2, 4] };
-/** A record fills at most an eighth of the journal, so no torn write explains these extents. */
+/**
+ * The journal's ranges are longer than any record (an eighth of it), so none looks like a torn
+ * write.
+ */
 const JOURNAL_GRID = { parts: 16, lengths: [3, 4, 9, 15, 16] };
 
-/** Returns the cases of one file. Some also hit its index, or the other file of its pair. */
+/**
+ * Returns the ranges to overwrite in one file. Some faults also hit the file's index, or its second
+ * copy.
+ */
 export function extentsOf(
   file: string,
   fileBytes: number,
@@ -35,7 +45,7 @@ export function extentsOf(
   const pair = file.endsWith(".0")
     ? [{ ...whole, also: { ...whole, file: file.replace(/0$/, "1") } }]
     : [];
-  const extents = [...gridOf(file, fileBytes), ...endsOf(file, fileBytes, entries), ...pair];
+  const extents = [...gridOf(file, fileBytes), ...suffixesOf(file, fileBytes, entries), ...pair];
   return extents.flatMap((extent) =>
     EXTENT_FILLS.map((fill): ExtentFault => ({ kind: "extent", fill, ...extent })),
   );
@@ -49,8 +59,11 @@ function* gridOf(file: string, fileBytes: number): Iterable<Extent> {
       yield { file, position: border(first), length: border(first + length) - border(first) };
 }
 
-/** Yields, for each entry of a segment, its frame and its index entry with all that follows. */
-function* endsOf(
+/**
+ * Yields one fault per entry, which overwrites the segment and its index from that entry to the
+ * end.
+ */
+function* suffixesOf(
   file: string,
   fileBytes: number,
   entries: readonly PlacedEntry[],

@@ -92,7 +92,10 @@ function closedLogOf({ simulation }: RestartedCluster): TraceEvent | undefined {
   return undefined;
 }
 
-/** A node may close only the log of the corrupt file. It must name the place, and go on. */
+/**
+ * Checks that a node has closed only the log of the corrupt file, has named the log's directory,
+ * and still runs. Returns what is wrong, if anything.
+ */
 function whyNotContained(
   cluster: RestartedCluster,
   { node, logId, facts }: TraceEvent,
@@ -176,9 +179,9 @@ const SNAPSHOTS = `${DATA_DIRECTORY}/${SNAPSHOT_DIRECTORY}/`;
 
 /**
  * Returns all cases of one kind for a node's files: each byte flipped, each possible truncation,
- * extents overwritten, or each file missing. In images other than the plain one, only the files
+ * byte ranges overwritten, or each file missing. In images other than the plain one, only the files
  * that the plain image lacks are changed: snapshot files, compressed segments and the journal.
- * Extents are few, so they also cover the files of named logs.
+ * There are few byte ranges, so they are also tried on the files of named logs.
  */
 export function faultsOf(
   image: ClusterImage,

@@ -109,7 +109,7 @@ export function copyOf(message: PeerMessage): PeerMessage {
 interface Shipment {
   readonly bytes: number;
   readonly inOrder: boolean;
-  /** If this is undefined, the delay is drawn. */
+  /** A fixed network delay. If undefined, the delay is drawn at random. */
   readonly delayMs?: number | undefined;
   readonly arrived: (receiver: Endpoint, tookMs: number) => void;
   readonly troubled?: (trouble: Trouble) => void;
@@ -226,7 +226,7 @@ export class SimNetwork {
     answer: (receiver: Endpoint) => Promise<T>,
     probe?: LinkProbe,
   ): Promise<T> {
-    // A probe draws no random number, so that one which finds nothing leaves the run as it is.
+    // A probe of a link's speed gets a fixed delay. A random one would change all later draws.
     const delayMs = probe && this.conditions.delayMsMin;
     return new Promise((resolve, reject) => {
       let open = true;

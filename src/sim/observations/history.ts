@@ -213,9 +213,9 @@ export interface Fault {
   readonly unusableLog?: { readonly nodeId: NodeId; readonly logId: LogId } | undefined;
   /** The log to which producers append as fast as they can. */
   readonly flooded?: LogId | undefined;
-  /** The calls that clients add to a steady load. */
+  /** The kind of extra calls that clients add to the steady load during this fault. */
   readonly excess?: Excess | undefined;
-  /** What goes wrong for the programs of `TroubledQueue`. */
+  /** The problem that the workers of `TroubledQueue` face during this fault. */
   readonly trouble?: QueueTrouble | undefined;
   /** The time that the nodes get to find a permanent fault, before progress is judged. */
   readonly graceMs?: number | undefined;
@@ -364,7 +364,7 @@ export interface RunRecord {
   readonly faults?: readonly Fault[] | undefined;
   readonly refusals?: readonly Refusal[] | undefined;
   readonly recovery?: Recovery | undefined;
-  /** Undefined if no fault stayed for good. */
+  /** The progress of the clients during a permanent fault. Undefined if the run had none. */
   readonly progress?: ProgressRecord | undefined;
   readonly overload?: OverloadRecord | undefined;
   readonly delays?: Delays | undefined;
@@ -398,7 +398,9 @@ export interface RunRecord {
     | undefined;
   /** The named producers and groups on each node, if the run recorded them. */
   readonly names?: readonly KnownNames[] | undefined;
-  /** What the members have not removed after `max.compaction.lag.ms`, if the run has looked. */
+  /**
+   * The replaced values and overdue compactions that nodes still had after `max.compaction.lag.ms`.
+   */
   readonly unpurged?: readonly { readonly nodeId: NodeId; readonly what: string }[] | undefined;
   /** Undefined if the run did not record nonces. */
   readonly repeatedNonces?: readonly RepeatedNonce[] | undefined;

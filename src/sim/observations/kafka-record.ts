@@ -6,7 +6,7 @@ export interface KafkaRecord {
   /** The commits, without those that were refused. */
   readonly commits: GroupCommit[];
   readonly positions: GroupPosition[];
-  /** The members that were told to be unknown well within their session. */
+  /** The members that the coordinator called unknown well before their session timeout. */
   readonly earlyDismissals: { readonly client: string; readonly timeMs: number }[];
   /** The trims of records that a stopped group has not read, with the first lost offset. */
   readonly unreadTrims: {

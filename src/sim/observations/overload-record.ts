@@ -1,21 +1,23 @@
-/** More calls than the cluster can serve: many at once, or those of callers who try again. */
+/** A kind of overload: a burst of calls, or callers that retry after short timeouts. */
 export type Excess = "burst" | "retries";
 
-/** What happened to a steady load before and after one trigger. */
+/** What happened to a steady load before and after one brief disturbance, the *trigger*. */
 export interface OverloadRecord {
   readonly logs: number;
   /** The time from which the processors were limited. */
   readonly limitedMs: number;
   readonly triggerMs: number;
-  /** The end of the trigger. Undefined if it did not end. */
+  /** The time at which the disturbance ended. Undefined if it did not end. */
   readonly calmMs: number | undefined;
   readonly calls: readonly LoadCall[];
-  /** The elections won since the trigger. It is set only if all nodes were paused together. */
+  /**
+   * The number of elections won since the disturbance. Set only if it paused all nodes together.
+   */
   readonly electionsAfterPause: number | undefined;
 }
 
 export interface LoadCall {
   readonly dueMs: number;
-  /** Undefined unless the call has succeeded. */
+  /** The time at which the call succeeded. Undefined if it did not. */
   servedMs?: number;
 }

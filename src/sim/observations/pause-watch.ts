@@ -7,7 +7,9 @@ export class PauseWatch {
   readonly #pauses: StreamPause[] = [];
   readonly #unfinished = new Set<() => void>();
 
-  /** Begins a pause, and returns the function that ends it. The end of the process does so too. */
+  /**
+   * Begins a pause, and returns the function that ends it. A pause also ends when the process does.
+   */
   begin(nodeId: NodeId, process: SimProcess, call: string): () => void {
     const fromMs = process.nowMs;
     const end = (): void => {
@@ -20,7 +22,7 @@ export class PauseWatch {
     return end;
   }
 
-  /** Returns all pauses. Those that still last count up to now. */
+  /** Ends the pauses that still last, and returns all pauses. */
   finish(): readonly StreamPause[] {
     for (const end of this.#unfinished) end();
     return this.#pauses;

@@ -2,14 +2,14 @@ import type { NodeId } from "../../common/brand.ts";
 import type { LogId } from "../../common/log-id.ts";
 import type { JobRun } from "./queues-record.ts";
 
-/** What happened in the period in which one fault stayed. */
+/** The progress of the clients, and the elections, during a permanent fault. */
 export interface ProgressRecord {
   readonly fromMs: number;
   readonly untilMs: number;
   readonly clients: readonly ClientProgress[];
   /** The number of elections that were won in this period, by the name of the log. */
   readonly elections: Readonly<Record<string, number>>;
-  /** Set if the fault was the trouble of a queue. */
+  /** The queue's workers, if the permanent fault was a {@link QueueTrouble}. */
   readonly troubled?: TroubledWork | undefined;
 }
 
@@ -25,20 +25,20 @@ export interface TroubledWork {
 /** One process of a worker. */
 export interface WorkerLife {
   readonly places: number;
-  /** True if its handler throws at every job. */
+  /** True if the worker's handler throws at every job. */
   readonly isBroken: boolean;
   readonly runs: readonly JobRun[];
   readonly fromMs: number;
   killedMs?: number;
 }
 
-/** The progress of one client that does not depend on the broken part. */
+/** The progress of one client that the permanent fault must not stop. */
 export interface ClientProgress {
   readonly client: string;
-  /** The longest time that the client may go without a step. */
+  /** The longest time that the client may go without progress. */
   readonly limitMs: number;
   readonly startedMs: number;
-  /** The times at which it finished a step of its work, in ascending order. */
+  /** The times at which the client finished a step of its work, in ascending order. */
   readonly stepsMs: readonly number[];
   /** The error with which the client ended. */
   error?: { readonly timeMs: number; readonly text: string };

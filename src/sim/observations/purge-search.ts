@@ -4,7 +4,9 @@ import type { SimHost } from "../cluster/host.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 import type { RunRecord } from "./history.ts";
 
-/** Matches a whole name, because `p1-31-0|` is also the end of `kafka-p1-31-0|`. */
+/**
+ * Matches the whole name that begins a value, so that `p1-31-0|` is not found in `kafka-p1-31-0|`.
+ */
 const VALUE_START = /(?<![\w.-])[\w.-]+\|/g;
 
 /**
@@ -17,9 +19,9 @@ export async function searchAfterLag(
 ): Promise<RunRecord["unpurged"]> {
   const { queues, settings } = simulation.options;
   if (settings?.maxCompactionLagMs === undefined) return undefined;
-  // A dead letter is a copy of a value, and rightly stays.
+  // Runs with queues search for no values, because a dead letter rightly keeps a copy of one.
   const replaced = new Set(queues === true ? [] : replacedValues(appends));
-  // `min.compaction.lag.ms` counts in the log's time, and it wins over the maximum.
+  // While the log's time stands still, `min.compaction.lag.ms` does not pass and delays the purge.
   const frozenMs = settings.minCompactionLagMs ? standstillMs(simulation) : 0;
   await simulation.runFor(frozenMs + settings.maxCompactionLagMs);
   const { members, running } = simulation;
@@ -33,7 +35,9 @@ export async function searchAfterLag(
   );
 }
 
-/** Returns for how long the log's time stands still, because its leader's clock is behind it. */
+/**
+ * Returns how long the log's timestamps will stand still because the leader's clock is behind them.
+ */
 function standstillMs({ running, time, trace }: Simulation): number {
   const leader = running.find(({ node }) => node?.defaultLog.recoveredReplica?.proposals.open);
   const last = trace.findLast(({ event, log }) => event === "entry.appended" && log === undefined);

@@ -8,7 +8,7 @@ export interface QueuesRecord {
   readonly logs: ReadonlyMap<LogId, readonly CommittedEntry[]>;
   readonly runs: readonly JobRun[];
   readonly orders: readonly QueueOrder[];
-  /** The times at which a wall clock was set, or a log began a new time period. */
+  /** The times at which a wall clock was set, or a log's timestamps were allowed to jump. */
   readonly jumpsMs: readonly number[];
   /** The work after the faults. Undefined if the cluster did not have to recover. */
   readonly calm: CalmWork | undefined;
@@ -21,7 +21,7 @@ export interface CommittedEntry {
   readonly index: number;
   /** The time at which the first node knew that the entry was committed. */
   readonly timeMs: number;
-  /** The time of the log, in milliseconds since 1970. */
+  /** The entry's timestamp, in milliseconds since 1970. */
   readonly timestamp: number;
   readonly records: readonly SeenRecord[];
   readonly producer?: ProducerStamp | undefined;
@@ -34,7 +34,7 @@ export interface SeenRecord {
   readonly name: string;
   /** The length of its value. */
   readonly bytes: number;
-  /** The time in its header `balsa-run-at`. It is null if that is not a number. */
+  /** The start time in the record's header `balsa-run-at`. Null if the header is not a number. */
   readonly runAt?: number | null | undefined;
   /** For a dead letter, the offset and name of the job, and its last error. */
   readonly deadJob?:
@@ -63,7 +63,7 @@ export interface JobRun {
 export interface JobEnd {
   readonly how: "returned" | "threw" | "gave up" | "put off";
   readonly timeMs: number;
-  /** The delay of a job that is put off. */
+  /** The delay that the handler asked for with `RetryLater`. */
   readonly retryAfterMs?: number | undefined;
 }
 

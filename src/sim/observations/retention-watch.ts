@@ -143,9 +143,9 @@ export class RetentionWatch implements Watcher {
   }
 
   /**
-   * Finds the default log's oldest unprocessed record from `start` on, in the newest copy of each
-   * log. It returns undefined unless `host` has decided the trim, because a crash of that leader
-   * may have left only older copies.
+   * Finds the default log's oldest unprocessed record from `start` on, using the most up-to-date
+   * replica of each log. Returns undefined unless `host` is the leader, because after a crash of
+   * the leader that decided the trim, only outdated replicas may be left.
    */
   #oldestUnprocessed(host: SimHost, start: number): number | undefined {
     const { proposals, state: own } = host.node?.find(DEFAULT_LOG.id)?.recoveredReplica ?? {};
@@ -168,8 +168,9 @@ export class RetentionWatch implements Watcher {
   }
 
   /**
-   * Whether the leader keeps the oldest records for their consumers. A follower may expect them to
-   * go, because it judges their age by its own clock (seed 63100161 of `everything`).
+   * Whether the leader keeps the oldest records because consumers have not processed them. A
+   * follower may see them as expired, because it uses its own clock (seed 63100161 of
+   * `everything`).
    */
   #awaitsConsumers(): boolean {
     const replica = this.#simulation.running.find(isLeader)?.node?.defaultLog.recoveredReplica;
@@ -207,7 +208,10 @@ export class RetentionWatch implements Watcher {
   }
 }
 
-/** Lists the positions and open jobs of the default log's consumers that the log `id` stores. */
+/**
+ * Returns the offsets in the default log that the groups and queues stored in the log `id` still
+ * need.
+ */
 function unprocessedOffsets(id: LogId, { cursors, queues }: LogState, start: number): number[] {
   const reads = (source = id): boolean => source === DEFAULT_LOG.id;
   const groups = cursors.all().filter((cursor) => isGroup(cursor) && reads(cursor.source));

@@ -44,7 +44,7 @@ export class JumpingClock {
       const leftMs = timer.dueMs <= stopMs ? 0 : timer.dueMs - this.#nowMs;
       timer.cancel = scheduler.after(leftMs, timer.run);
     }
-    // What a timer defers must also run before the clock moves on.
+    // Callbacks that a timer defers must also run before the clock moves on.
     if (stopMs < timeMs) scheduler.after(0, () => scheduler.defer(() => this.jumpTo(timeMs)));
   }
 

@@ -18,8 +18,8 @@ const DELAY_MS_MAX = 22;
 /** The action `append` makes this many appends, which is enough to see them travel together. */
 const APPENDS_AT_ONCE = 12;
 /**
- * In the variant `stream`, the appends of one action come far enough apart to be told from each
- * other, and all before the first answer of a follower.
+ * In the variant `stream`, one action makes this many appends. They are spaced so that the page
+ * shows separate messages, and all are sent before a follower's first answer arrives.
  */
 const STREAM_APPENDS = 10;
 const STREAM_APPEND_EVERY_MS = 7;

@@ -44,7 +44,8 @@ export const VARIANTS = [
   "encrypted",
   // The network loses the entries that the second and the third leader create.
   "figure8",
-  // Like `quiet`, but on a slower network, and the scene has each sync and each follower's window.
+  // Like `quiet`, on a slower network. The page shows each sync, and the messages in flight per
+  // follower.
   "stream",
 ] as const;
 export type Variant = (typeof VARIANTS)[number];

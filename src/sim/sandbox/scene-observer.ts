@@ -91,7 +91,9 @@ export class SceneObserver {
     this.#change(nodeId, { readers });
   }
 
-  /** Adds the windows to the scene, and an event for each sync and each message with entries. */
+  /**
+   * Makes the scene show the limit on messages in flight, each sync, and each message with entries.
+   */
   showStreams(): void {
     this.#showsStreams = true;
   }

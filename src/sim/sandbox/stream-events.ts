@@ -4,8 +4,8 @@ type Picture = Partial<NodePicture>;
 type StreamEvent = Pick<EventRecord, "event" | "facts">;
 
 /**
- * Returns what one step of a node's core has sent and synced. A step reports at most one sync, and
- * one message to each follower.
+ * Returns the events for what a node has sent and synced in one step of its Raft core. A step has
+ * at most one sync, and one message to each follower.
  */
 export function streamEvents(before: Picture, after: Picture): readonly StreamEvent[] {
   const events: StreamEvent[] = [];

@@ -36,7 +36,7 @@ async function verified(host: SimHost, id: string) {
   return { files, entries: counts.journaledFrames };
 }
 
-/** The log `orders` has a checkpoint at its start, and entries in the journal. */
+/** Starts a cluster whose log `orders` begins at a checkpoint, and has entries in the journal. */
 async function withOrders(nodes: number, options: Partial<SimulationOptions> = {}) {
   const cluster = await LogsCluster.withLogs(3, {
     nodes,
@@ -255,10 +255,13 @@ describe.each(["at a start", "while it runs"])(
         await made.untilClosed();
       }
       isOld = false;
-      // These appends would go round the journal.
+      // These appends are enough to wrap around the journal, which is a ring.
       for (let count = 0; count < 150; count++) await cluster.appendTo(other, "x");
       expect(await cluster.valuesOn(host.nodeId, other, 150)).toHaveLength(150);
-      /** The other nodes are down, so all entries come from this disk. */
+      /**
+       * Checks the log on this node while the other nodes are down, so that no peer can supply
+       * entries.
+       */
       const expectWholeAlone = async () => {
         for (const one of simulation.hosts) simulation.crash(one, ALL_LOST);
         putBack?.();
@@ -359,7 +362,7 @@ describe("a running node", () => {
     await cluster.result((await cluster.leaderOf(id)).replica().maintenance.roll(false));
     host.disk.fault({ operation: "read", path: new RegExp(`${id}/log/`), effect: "fail" });
     await untilClosed();
-    // These appends go round the journal several times.
+    // These appends wrap around the journal, which is a ring, several times.
     for (let count = 0; count < 300; count++) await cluster.appendTo(other, "x");
     expect(savedFiles(host, id)).toHaveLength(2);
     if (nodes > 1) expect((await cluster.leaderOf(id)).nodeId).not.toBe(host.nodeId);

@@ -80,7 +80,7 @@ describe("a named log", () => {
     const all = { partitions: MAX_LOGS - 2, token };
     const extend = () => cluster.result(catalogue.extend(id, DEFAULT_LOG_SETTINGS, all));
     await extend();
-    // The token makes the second call a repetition.
+    // The second call has the same token, so it counts as a retry and adds no partition.
     await extend();
     await expect(cluster.create("more")).rejects.toThrow(`at most ${MAX_LOGS} logs`);
     await cluster.delete(made.id);

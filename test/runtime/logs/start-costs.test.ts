@@ -20,7 +20,7 @@ function counted<T extends object>(target: T, count: (method: string) => void): 
   });
 }
 
-/** Three nodes that count their work. `costs` returns it for one log on one node. */
+/** Starts three nodes that count their work. `costs` returns the counts per log and node. */
 async function countingCluster() {
   const none = { fileCalls: 0, flushes: 0, handshakes: 0, elections: 0, timers: 0 };
   let counts = { ...none };
@@ -98,7 +98,7 @@ describe("what one of many logs costs a node", () => {
     await minute();
     const resting = await minute();
     expect(resting.handshakes).toBe(0);
-    // A timer that fires every ten seconds would add six.
+    // A timer per log that fired every ten seconds would add six to this count.
     expect(resting.timers - without.timers).toBeLessThan(3);
   });
 });

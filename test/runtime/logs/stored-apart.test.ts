@@ -65,7 +65,7 @@ describe("the remote objects of a named log", () => {
     const all = [undefined, orders, bills];
     for (const log of all) await cluster.on(log).fill(40);
     await cluster.until("each log has objects", () => all.every((log) => count(log) >= 3));
-    // An upload that is under way would be a late one, which only the second sweep deletes.
+    // Let the uploads finish. One that ends after the deletion is removed only by a later sweep.
     await cluster.simulation.runFor(5000);
 
     await cluster.delete(orders);

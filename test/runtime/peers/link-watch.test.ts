@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { fromWireHandshake, toWireHandshake } from "../../../src/transport/call-codec.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
 
-/** The heartbeats alone are more than this rate carries. */
+/** A link with this rate cannot even carry the heartbeats. */
 const NARROW_BYTES_PER_MS = 1.5;
 
 type IsNarrow = (from: string, to: string) => boolean;

@@ -121,7 +121,7 @@ describe("an applier whose log is corrupt", () => {
 });
 
 describe("an applier with more entries than it may hold", () => {
-  /** It has room for two entries. Its log returns four entries in a read. */
+  /** Returns an applier with room for two entries, whose log returns four entries per read. */
   function smallApplier(corrupt = new Set<number>()) {
     const faulty: { index: number }[] = [];
     const read = vi.fn<(from: number, bytes: number, upTo: number) => unknown>((from, _, upTo) => {

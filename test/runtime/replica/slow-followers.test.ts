@@ -5,7 +5,7 @@ import { CALL_BYTES } from "../../../src/sim/network/network.ts";
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
 
-/** A compacted log of 32 segments, to which about five are appended each second. */
+/** These sizes give a compacted log of 32 segments, which grows by about five segments a second. */
 const KEYS = 64;
 const VALUE = "x".repeat(900);
 const ENTRY_BYTES = 1000;

@@ -16,7 +16,7 @@ function eventsAtTimeout(isFull: boolean, syncsDone: number): readonly string[] 
   return events;
 }
 
-/** Puts a campaign off, and returns the events that the core gets when the wait ends. */
+/** Postpones an election, and returns the events that the Raft core gets when the wait ends. */
 function eventsAfterWait(isResting: boolean): readonly string[] {
   const events: string[] = [];
   const timers: (() => void)[] = [];

@@ -34,7 +34,9 @@ export class ManyLogsCluster extends SmallCluster {
     return this.result((await this.leader()).catalogue.create(name, settings));
   }
 
-  /** Creates a topic, appends so many records to each partition, and returns their logs. */
+  /**
+   * Creates a topic, appends `records[i]` records to partition i, and returns the partitions' logs.
+   */
   async topic(name: string, records: readonly number[], settings: Partial<LogSettings> = {}) {
     const { catalogue } = await this.leader();
     await this.result(catalogue.create(name, settings, { partitions: records.length }));

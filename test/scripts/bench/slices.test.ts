@@ -10,7 +10,10 @@ function slice(value: number): Slice {
   return { operations: 1, perSecond: value, p50Ms: value, p99Ms: value, cpuUs: value, peakMib: 1 };
 }
 
-/** Returns the start of a contestant that notes its steps. Its figures are the seconds of a run. */
+/**
+ * Returns a function that starts a fake system, which records its calls in `steps`. Each slice
+ * reports its own length in seconds as its figures.
+ */
 function noting(name: string, steps: string[]): () => Promise<Contestant> {
   return async () => {
     steps.push(`+${name}`);

@@ -47,7 +47,7 @@ async function serve(
     async [Symbol.asyncDispose]() {
       for (const port of http) await port.close();
       await cluster[Symbol.asyncDispose]();
-      // Nothing that a client does may be taken for a bug of the node.
+      // No request of a client may make a node report an unexpected exception.
       expect(cluster.nodes.flatMap(({ exceptions }) => exceptions)).toEqual([]);
     },
   };
@@ -609,7 +609,7 @@ describe("an event stream", () => {
     await until(() => text.includes("id: -1\n\n"));
     scheduler.advance(10_000);
     scheduler.advance(10_000);
-    // Newer versions of Node send both in one chunk.
+    // Newer versions of Node send both heartbeats in one chunk, so lines are counted.
     await until(() => text.match(/^:$/gm)?.length === 2);
     socket.destroy();
     await until(() => scheduler.timers === 0);

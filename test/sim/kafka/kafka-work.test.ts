@@ -29,7 +29,7 @@ describe("a simulation with Kafka clients", () => {
     const options = { ...DEFAULT_RUN, seed: 68_000_282, faults: "kafka" };
     const { record, violations } = await runSimulation(options);
     expect(violations.map(({ message }) => message)).toEqual([]);
-    // The running group has read far more than the limits allow.
+    // The running group has read far more records than the retention limits would keep.
     const added = record.namedLogs?.logs.find(({ name }) => name === "_events@2");
     expect(added?.record.programs?.kafka?.handled.length).toBeGreaterThan(20);
   });

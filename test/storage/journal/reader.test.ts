@@ -25,7 +25,7 @@ const PATH = "data/journal";
 const SLOTS = 32;
 /** A record may have 16 slots in a journal of this size. */
 const MANY_SLOTS = 128;
-/** What small records announce. */
+/** The number of slots that a small record announces for the next write. */
 const REACH = 4;
 const ORDERS = "1-00000000000000aa";
 
@@ -142,7 +142,7 @@ describe.each(EXTENT_FILLS)("an extent of %s", (fill) => {
     ])("is corrupt if it takes one copy $side the announced slots", async ({ slot, which }) => {
       const position = copiesOf(shape, slot)[which];
       overwriteSlots(next - REACH, REACH, copy);
-      // A flipped bit beside a torn write is no extent.
+      // A flipped bit beside a torn write must not be taken for a destroyed range of slots.
       disk.flip(PATH, position);
       expect((await contents()).lost).toBeUndefined();
       disk.patch(PATH, position, copy);

@@ -15,7 +15,7 @@ describe("the recovery of a segment with many entries", () => {
     append(made.log, 3, entries(COUNT), { segmentBytes: 64 << 20, segmentMs: undefined });
     await made.data.close();
     disk.kill();
-    // Without its header, an entry is known only from its index entry.
+    // If a frame's header is corrupt, only the index file still identifies its entry.
     const corrupt = [2, WINDOW_SLOTS, WINDOW_SLOTS + 1, COUNT];
     for (const index of corrupt) disk.flip(`${FIRST}.log`, (index - 1) * FRAME_BYTES + 10);
     disk.flip(`${FIRST}.index`, indexBytes(WINDOW_SLOTS + 5) + INDEX_ENTRY_BYTES / 2);

@@ -48,7 +48,7 @@ const READING_NAMED = [
   "restore ./named-backups --data-dir ./named-restored",
   "log delete unused --yes",
 ];
-/** These leave a queue with two parked jobs, a key index and a Kafka group. */
+/** These commands create a queue with two parked jobs, a key index and a Kafka group. */
 const WRITING_QUEUES = [
   "log create jobs key.index=true",
   "append --log jobs -k a one two",
@@ -70,7 +70,9 @@ const READING_QUEUES = [
   "queue delete send --yes --log jobs",
   "restore ./named-backups --data-dir ./planned --dry-run",
 ];
-/** These leave a topic with partitions, and a queue with a dead letter and a job for later. */
+/**
+ * These commands create a topic with partitions, and a queue with a dead letter and a delayed job.
+ */
 const WRITING_PARTITIONS = [
   "log create clicks --partitions 2",
   "log extend clicks --partitions 3",
@@ -162,7 +164,7 @@ const SUPERVISED = [
   "chaos run pause.yaml --duration 1s",
   "cluster down",
 ];
-/** These need a cluster with proxies, and run before the others. */
+/** These commands need a cluster with proxies, and run before all other commands. */
 const ISOLATING = ["wait --for healthy --timeout 4m", "cluster isolate n3", "cluster heal"];
 /** Commands that fail. Their exit codes are part of the public surface. */
 const FAILING = ["tail -n abc", "tail --no-such-flag", "get 999999", "verify ./nothing"];

@@ -70,13 +70,17 @@ const FEW_FRAMES = `{
   globalThis.cancelAnimationFrame = (id) => void pending.delete(id);
 }`;
 
-/** No step takes this long on a slow machine. A test's own limit would not say which step hangs. */
+/**
+ * The time limit of one step in the browser. Unlike the limit of the test, it shows which step
+ * hangs.
+ */
 export const HANG_MS = 300_000;
 
 /**
- * Chromium fails its pending requests with ERR_NETWORK_CHANGED whenever the machine gains or loses
- * an address, and the tests in containers cause that. So Node makes the requests. Only the scene is
- * left to the browser, because it never ends, and the page requests it again after a failure.
+ * Makes a request of the page from Node. Chromium fails its pending requests with
+ * ERR_NETWORK_CHANGED whenever the machine gains or loses an address, which the tests in containers
+ * cause. Only the event stream is left to the browser, because it never ends, and the page reopens
+ * it after a failure.
  */
 async function fetchOutsideBrowser(route: Route): Promise<void> {
   try {

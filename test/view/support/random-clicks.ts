@@ -14,7 +14,7 @@ export async function clickAtRandom(page: Page, random: Random, clicks: number):
   await valueWhenThere(page, "stage.spots.length > 0");
   for (let click = 0; click < clicks; click++) {
     if (click % 2 === 0) {
-      // A view that hides the canvas goes only when the page is drawn again.
+      // A view that covers the canvas disappears only at the next redraw.
       await page.locator("#lanes").waitFor();
       const spots = await page.evaluate<Spot[]>("stage.spots");
       const { x, y, width, height } = spots[randomInteger(random, 0, spots.length - 1)] as Spot;

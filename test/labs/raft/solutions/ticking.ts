@@ -1,5 +1,6 @@
-// This Raft counts ticks of 10 ms, with pre-votes, sticky leaders, check-quorum and a no-op. It
-// pipelines small batches, sends before it saves, applies late, and keeps some covered entries.
+// This Raft counts ticks of 10 ms, and has pre-votes, sticky leaders, check-quorum and a no-op. It
+// pipelines small batches, sends entries before it saves them, applies them late, and keeps some
+// entries that its snapshot covers.
 import type {
   AppendEntries,
   AppendEntriesResult,

@@ -55,7 +55,7 @@ describe("the appends of one producer, with a condition on a key", () => {
   it("do not overtake an append whose condition the index cannot decide yet", async () => {
     const { cluster, leader } = await start();
     const stamped = stream(leader, [{ key: "a" }]);
-    // The first append is stamped by now, but not committed.
+    // By now the leader has given the first append its offset, but has not committed it.
     await cluster.simulation.runFor(0.01);
     const sent = stream(leader, [{ key: "b", lastKeyOffset: null }, { key: "b" }]);
     expect(await cluster.result(sent)).toEqual(["UNAVAILABLE", "PRODUCER_FENCED"]);

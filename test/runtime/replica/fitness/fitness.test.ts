@@ -12,7 +12,7 @@ import type { RemoteStore } from "../../../../src/storage/remote/remote-store.ts
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 import { LogsCluster } from "../../logs/logs-cluster.ts";
 
-/** Starts three nodes whose named logs rest at their preferred leaders. */
+/** Starts three nodes whose named logs are idle, and are led by their preferred leaders. */
 async function started(logs = 0) {
   const cluster = await LogsCluster.withLogs(1);
   const { simulation } = cluster;
@@ -241,7 +241,9 @@ describe("A leader that cannot serve some calls", () => {
 });
 
 describe("The watch of a key index", () => {
-  /** Returns the verdicts for these positions, in a log that grows by 100 records each time. */
+  /**
+   * Returns whether the index keeps up at each position, while the log grows by 100 records a step.
+   */
   function verdicts(...positions: readonly number[]): readonly boolean[] {
     const watch = new IndexWatch();
     return positions.map((position, at) => watch.keepsUp(position, Offset(100 * (at + 1))));

@@ -121,7 +121,8 @@ describe("retention.keep.unprocessed", () => {
     await set(KEEP);
     const { cursors } = await replicaOf(other);
     const outcomes = new Set<string>();
-    // A negative lead is the number of the three appends that come before the seek.
+    // A positive `lead` is the milliseconds by which the seek precedes three appends. A negative
+    // one is the number of those appends that precede the seek.
     for (const lead of [-3, -2, -1, 0, 2, 8, 32, 128]) {
       await seek("group", 1000);
       const start = await settledStart();

@@ -7,7 +7,7 @@ import { LogsCluster, withMutedLogs } from "../../logs/logs-cluster.ts";
 
 const RECORDS = 6;
 
-/** Starts a cluster with the topic `orders`, whose limit is far below its records. */
+/** Starts a cluster with the topic `orders`, whose records far exceed its `retention.bytes`. */
 async function started(keeps: boolean, options: Partial<SimulationOptions>) {
   const cluster = await LogsCluster.withLogs(1, options);
   const settings = { retentionKeepUnprocessed: keeps, retentionBytes: 2048 };

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { LogApi } from "../../../../src/runtime/node-api.ts";
 import { RemoteCluster } from "./remote-cluster.ts";
 
-/** Starts a topic with three partitions, each of which another node leads. */
+/** Starts a topic with three partitions, each led by a different node. */
 async function started() {
   const cluster = await RemoteCluster.with(1, {});
   await cluster.result((await cluster.leader()).catalogue.create("t", {}, { partitions: 3 }));

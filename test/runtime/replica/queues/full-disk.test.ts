@@ -7,7 +7,7 @@ import { lowBytes } from "../../../../src/sim/options.ts";
 import { SmallCluster } from "../../../support/small-cluster.ts";
 import { RawWorker } from "./raw-worker.ts";
 
-/** Starts a cluster with a backlog, and with all disks just below the low mark. */
+/** Starts a cluster with a backlog of jobs, whose disks all have just become low on space. */
 async function withBacklog(jobs: number, logs: readonly string[] = []) {
   const cluster = await SmallCluster.started(1, {}, { maxUncommittedBytes: 8192 });
   const { simulation } = cluster;

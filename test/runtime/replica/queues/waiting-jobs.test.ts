@@ -143,7 +143,7 @@ describe("Beside thousands of waiting jobs", () => {
     expect([jobs?.size, jobs?.get(0)?.error]).toEqual([12_000, "no 0"]);
     expect(jobs?.get(11_999)?.error).toContain("not kept");
     if (maxAttempts === 1) return;
-    // The delayed jobs have left room for the error of one that needs an operator.
+    // The delayed jobs' errors must leave room for the error of a job that is parked.
     await add(1, String);
     const id = worker.jobs.at(-1)?.id ?? null;
     const outcome = { id, error: "gone", giveUp: true, results: new Uint8Array(0) };

@@ -38,7 +38,10 @@ const NAMES = [
 ] as const;
 const FORMED = "0@0";
 
-/** One call is due in each second. The trigger ends after 10 s, and the calls for 15 s are late. */
+/**
+ * A correct record of an overload, with one call per second. The disturbance ends after 10 s, and
+ * the calls of 15 s are served late.
+ */
 export const OVERLOAD = {
   logs: 20,
   limitedMs: 0,

@@ -13,7 +13,7 @@ const withOverload = (changes: object) => () => ({
 const failing = (...seconds: number[]) =>
   OVERLOAD.calls.map((call, at) => (seconds.includes(at) ? { dueMs: call.dueMs } : call));
 
-/** One run for each way in which a fault that stays can stop the healthy rest. */
+/** One faulty run for each way in which a permanent fault can stop healthy nodes or clients. */
 export const PLANTED_PROGRESS = [
   {
     check: "overload",

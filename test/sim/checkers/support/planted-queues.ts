@@ -22,7 +22,7 @@ function changed(entries: Parameters<typeof goodQueues>[0], others: Partial<Queu
   });
 }
 
-/** The jobs are opened after a change of the settings. */
+/** Returns a record in which the queue's settings change before its jobs are opened. */
 function underSettings(settings: Parameters<typeof change>[0]) {
   const opening = deal({ open: [0, 1, 2, 3], give: [give(7, 0, 3), give(8, 1)] });
   return changed({ ...NO_WORK, 2: change(settings), 3: opening }, { runs: [], calm: undefined });

@@ -169,7 +169,7 @@ export class JournalNode {
     await diskIsIdle();
   }
 
-  /** Lets time pass until the node plans nothing more. */
+  /** Fires timers until the node has none left. */
   async rest(): Promise<void> {
     await diskIsIdle();
     while (this.timers.count > 0) await this.fireTimers();

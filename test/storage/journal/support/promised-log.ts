@@ -129,7 +129,9 @@ export class PromisedLog extends Heard {
     return start;
   }
 
-  /** Deletes the segments up to `last`. The promise does not cover a crash meanwhile. */
+  /**
+   * Deletes the segments up to `last`. This model of the log does not allow for a crash meanwhile.
+   */
   async deleteUpTo({ last }: LogStart): Promise<void> {
     await this.log.truncatePrefix(last.index, { snapshot: last });
     this.#frames = this.#frames.filter(({ header }) => header.index > last.index);

@@ -1,36 +1,39 @@
 import type { LogId } from "../common/log-id.ts";
 import type { SpaceMarks } from "../storage/disk/reserve.ts";
 
-/** A byte of a frame takes at most about this much space, with index entries and footers. */
+/** One byte of a log entry takes at most about this many bytes on disk, with its index. */
 const SPACE_PER_BYTE = 2;
-/** With more logs than this, their shares of the kept space shrink, so that all of them fit. */
+/** Each log may use a small share of the reserve. With more logs than this, the shares shrink. */
 const FULL_SHARES = 100;
-/** The space is checked early when the frames since the last check reach this share of the mark. */
+/** The free space is measured early once the logs have written this share of `lowBytes`. */
 const UNCHECKED_SHARE = 1 / 16;
-/** At this share, a follower takes no more frames until that check has ended. */
+/** At this share of `lowBytes`, a follower refuses entries until the space has been measured. */
 const MAX_UNCHECKED_SHARE = 1 / 8;
 
 /**
- * Divides the space below the low mark, for all logs of a node together
- * (docs/internals/crash-safety.md). The upper half is the *allowance*, with which queues and groups
- * go on, so that retention can delete what they have finished. The next quarter takes the entries
- * that were under way. The rest is for votes, trims and checkpoints.
+ * Rations the last free space of a disk among all logs of a node (docs/internals/crash-safety.md).
+ * The disk is *low* when less than `lowBytes` are free, and leaders then refuse new records.
+ *
+ * The first half of `lowBytes` is the *allowance*. Queues and consumer groups use it to record
+ * their progress, so that retention can delete what they have processed. The next quarter takes
+ * entries that were already in flight. The last quarter is a reserve for votes, trims and
+ * checkpoints.
  */
 export class LowDisk {
   readonly #lowBytes: number;
   #changed: () => void = () => undefined;
   #checkDue: () => void = () => undefined;
-  /** The frames since the latest check, while the disk is not low. */
+  /** The bytes of entries written since the latest measurement, while the disk is not low. */
   #uncheckedBytes = 0;
-  /** The free space at the latest check. It is infinite while the disk is not low. */
+  /** The free space at the latest measurement, or infinity if the disk was not low. */
   #measuredBytes = Number.POSITIVE_INFINITY;
-  /** The space that only small entries may use. */
-  #keptBytes = 0;
+  /** The size of the reserve, which only small entries may use. */
+  #reserveBytes = 0;
   #takenSinceCheck = 0;
-  /** These entries still count, because the check may have come before their writes. */
+  /** The bytes counted before the latest measurement, which may not have been written by then. */
   #takenBeforeCheck = 0;
-  /** The bytes that each log has taken of the kept space. */
-  readonly #ofKept = new Map<LogId, number>();
+  /** The bytes of the reserve that each log has used. */
+  readonly #reserveUsed = new Map<LogId, number>();
 
   constructor({ lowBytes }: SpaceMarks) {
     this.#lowBytes = lowBytes;
@@ -50,18 +53,18 @@ export class LowDisk {
     this.#changed = changed;
   }
 
-  /** Sets the function that is called when the logs have written too much to rely on the check. */
+  /** Sets the function that is called when so much was written that a new measurement is due. */
   onCheckDue(checkDue: () => void): void {
     this.#checkDue = checkDue;
   }
 
-  /** Takes the result of a check of the free space. */
+  /** Records a measurement of the free space. */
   measured(low: boolean, freeBytes: number): void {
     const { hasAllowance, isLow } = this;
     if (low && !isLow) {
-      // Another program may have taken nearly all space at once.
-      this.#keptBytes = Math.min(this.#lowBytes / 4, freeBytes / 2);
-      this.#ofKept.clear();
+      // The reserve is smaller if another program has taken nearly all space at once.
+      this.#reserveBytes = Math.min(this.#lowBytes / 4, freeBytes / 2);
+      this.#reserveUsed.clear();
     }
     this.#measuredBytes = low ? freeBytes : Number.POSITIVE_INFINITY;
     this.#takenBeforeCheck = this.#takenSinceCheck;
@@ -70,10 +73,10 @@ export class LowDisk {
     if (low !== isLow || this.hasAllowance !== hasAllowance) this.#changed();
   }
 
-  /** Counts frames that a log is about to store. */
+  /** Counts the bytes of entries that a log is about to store. */
   take(bytes: number): void {
     if (!this.isLow) {
-      // Another program may have filled the disk since the check.
+      // Measure early under heavy writes, because another program may have filled the disk.
       this.#uncheckedBytes += bytes;
       if (this.#uncheckedBytes >= UNCHECKED_SHARE * this.#lowBytes) this.#checkDue();
       return;
@@ -83,22 +86,22 @@ export class LowDisk {
     if (this.hasAllowance !== hasAllowance) this.#changed();
   }
 
-  /** Whether the disk is low, but has room for these bytes outside the kept space. */
+  /** Whether the disk is low, but can store these bytes without using the reserve. */
   fits(bytes: number): boolean {
-    return this.isLow && this.#freeBytes - SPACE_PER_BYTE * bytes >= this.#keptBytes;
+    return this.isLow && this.#freeBytes - SPACE_PER_BYTE * bytes >= this.#reserveBytes;
   }
 
-  /** Returns whether a log may store these frames from its leader, and counts them if so. */
+  /** Returns whether a follower may store entries of this size, and counts them if so. */
   mayReceive(logId: LogId, bytes: number, checkpointBytes = 0): boolean {
-    // Frames may arrive faster than the check that they have asked for ends.
+    // Entries may arrive faster than the free space can be measured, so refuse them until then.
     if (!this.isLow && this.#uncheckedBytes >= MAX_UNCHECKED_SHARE * this.#lowBytes) return false;
     const counted = bytes + checkpointBytes / SPACE_PER_BYTE;
     if (this.isLow && !this.fits(counted)) {
-      // Each log has a small share of its own, so that no other log can keep a trim from it.
-      const ofKept = (this.#ofKept.get(logId) ?? 0) + bytes;
-      const shares = Math.max(FULL_SHARES, this.#ofKept.size);
-      if (ofKept > this.#lowBytes / (20 * shares)) return false;
-      this.#ofKept.set(logId, ofKept);
+      // Each log has its own share of the reserve, so that it can always store a `trim` entry.
+      const used = (this.#reserveUsed.get(logId) ?? 0) + bytes;
+      const shares = Math.max(FULL_SHARES, this.#reserveUsed.size);
+      if (used > this.#lowBytes / (20 * shares)) return false;
+      this.#reserveUsed.set(logId, used);
     }
     this.take(counted);
     return true;

@@ -2,7 +2,7 @@ import { LogError } from "../common/errors.ts";
 import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
 import { ALL_RIGHTS, grants } from "../runtime/config/rights.ts";
 import { bytesOf } from "../runtime/replica/queues/job-records.ts";
-import type { Outcome, WorkerPlace, WorkerStream } from "../runtime/replica/queues/queues-api.ts";
+import type { Outcome, WorkerSession, WorkerStream } from "../runtime/replica/queues/queues-api.ts";
 import { accept, type ServerDuplex } from "../wire/call-network.ts";
 import type {
   Job,
@@ -35,7 +35,7 @@ export function work(context: ServiceContext, call: Call): void {
 class WorkStream implements WorkerStream {
   readonly #context: ServiceContext;
   readonly #call: Call;
-  #place: WorkerPlace | undefined;
+  #session: WorkerSession | undefined;
   /** The messages that arrive while the worker joins. Undefined before and after that. */
   #early: WorkRequest[] | undefined;
   #hasSource = false;
@@ -54,7 +54,7 @@ class WorkStream implements WorkerStream {
     this.#call.listen({
       message: (received) => this.#receive(received),
       // On a slow link, the heartbeats of a worker wait behind its results.
-      progress: () => this.#place?.heard([], false),
+      progress: () => this.#session?.heard([], false),
       end: () => this.end(undefined),
       drain: () => undefined,
     });
@@ -108,10 +108,10 @@ class WorkStream implements WorkerStream {
     if (this.#hasEnded) return;
     try {
       const request = accept(received);
-      const isFirst = this.#place === undefined && this.#early === undefined;
+      const isFirst = this.#session === undefined && this.#early === undefined;
       if (isFirst !== (request.join !== null))
         throw new LogError("INVALID_ARGUMENT", "the first message joins a queue, and no other");
-      if (this.#place !== undefined) return this.#report(this.#place, request);
+      if (this.#session !== undefined) return this.#report(this.#session, request);
       (this.#early ??= []).push(request);
       if (request.join !== null)
         this.#join(request.join).catch((thrown) => this.end(LogError.from(thrown)));
@@ -137,21 +137,21 @@ class WorkStream implements WorkerStream {
     const id = join.workerId || join.newWorkerId || undefined;
     const worker = { id, held: join.held, options, stream: this };
     this.#call.pause();
-    const place = await log.replica().queues.join(queue, worker);
+    const session = await log.replica().queues.join(queue, worker);
     if (this.#hasEnded) return;
     const early = this.#early ?? [];
-    this.#place = place;
+    this.#session = session;
     this.#early = undefined;
-    const { queueId, term, workerId } = place;
+    const { queueId, term, workerId } = session;
     this.#call.write({ ...NOTHING, joined: { queueId, workerId, term, knowsVerdicts: true } });
     this.#call.resume();
-    for (const request of early) this.#report(place, request);
+    for (const request of early) this.#report(session, request);
   }
 
-  #report(place: WorkerPlace, { join, outcomes, stop }: WorkRequest): void {
+  #report(session: WorkerSession, { join, outcomes, stop }: WorkRequest): void {
     if (this.#unsentBytes > MAX_UNREAD_BYTES)
       throw new LogError("BACKPRESSURE", "the worker does not read its stream");
-    place.heard(
+    session.heard(
       outcomes.map((outcome) => this.#checked(outcome)),
       stop,
     );
@@ -187,7 +187,7 @@ class WorkStream implements WorkerStream {
     this.#call.write({ joined: null, ...message }, () => {
       const wasCongested = this.isCongested;
       this.#unsentBytes -= bytes;
-      if (wasCongested && !this.isCongested) this.#place?.drained();
+      if (wasCongested && !this.isCongested) this.#session?.drained();
     });
   }
 
@@ -195,7 +195,7 @@ class WorkStream implements WorkerStream {
     if (this.#hasEnded) return;
     this.#flush();
     this.#hasEnded = true;
-    this.#place?.leave(mayReturn);
+    this.#session?.leave(mayReturn);
     this.#call.end(reason);
   }
 }

@@ -16,14 +16,14 @@ import { type LogSettings, settingsFields, settingsOf } from "./settings.ts";
  * joins.
  */
 export interface LogDescriptor extends NamedLog {
-  /** The founders of the log. Later members and later settings are stored in the log itself. */
+  /** The initial voters of the log. Later members and settings are stored in the log itself. */
   readonly voters: readonly { readonly nodeId: NodeId; readonly diskId: string }[];
   /** The voters that should lead the log, the most preferred one first. */
   readonly preferred: readonly NodeId[];
   readonly settings: LogSettings;
   /** The cluster version at which the log begins. */
   readonly clusterVersion: number;
-  /** The chain value before entry 1. */
+  /** The value of the log's hash chain before entry 1. */
   readonly firstChain: number;
 }
 
@@ -39,10 +39,13 @@ export interface Catalogue {
   readonly deletions?: Deletions | undefined;
 }
 
-/** The deleted topics. A Kafka producer may still continue its numbers from one of them. */
+/**
+ * A record of deleted Kafka topics. A Kafka producer may continue its sequence numbers from a
+ * deleted topic in a new topic of the same name.
+ */
 export interface Deletions {
   readonly count: number;
-  /** The hashes of the names of the latest ones, the oldest first. */
+  /** The name hashes of the most recently deleted topics, oldest first. */
   readonly nameHashes: readonly number[];
 }
 
@@ -53,26 +56,28 @@ interface Deletion {
   readonly id: LogId;
   /** Set if the log may have objects in the remote store. */
   readonly erase?: true;
-  /** If set, the catalogue adds it to its {@link Deletions}. */
+  /** The hash of the topic's name. If set, it is added to the catalogue's {@link Deletions}. */
   readonly nameHash?: number;
 }
 
 export type CatalogueControl =
   /**
-   * Creates a log. If the id exists, it replaces the descriptor, because a rescued log has other
-   * founders.
+   * Creates a log. If the id exists, the descriptor is replaced, because a rescue gives a log new
+   * initial voters.
    */
   | { readonly control: "createLog"; readonly log: LogDescriptor }
   /** Deletes a log. */
   | ({ readonly control: "deleteLog" } & Deletion)
   /** Creates several partitions of a topic at once. */
   | { readonly control: "createLogs"; readonly logs: readonly LogDescriptor[] }
-  /** Deletes the log with this id and its further partitions. */
+  /** Deletes the log with this id, and the logs that are the other partitions of its topic. */
   | ({ readonly control: "deleteTopic" } & Deletion)
   /** Records that all objects of this deleted log are gone from the remote store. */
   | { readonly control: "erasedLog"; readonly id: LogId };
 
-/** The positions of the logs in each list. The list of a catalogue never changes. */
+/**
+ * A cache of each log's position in a list of logs. It stays valid, because lists are immutable.
+ */
 const POSITIONS = new WeakMap<object, ReadonlyMap<LogId, number>>();
 
 export const EMPTY_CATALOGUE: Catalogue = { created: 0, logs: [] };
@@ -85,7 +90,7 @@ export function hasDeleted({ created, logs }: CatalogueIds, id: LogId): boolean 
   return sequenceOf(id) <= created && findLog(logs, id) === undefined;
 }
 
-/** Finds a log of a catalogue without a scan, because many callers do this for every log. */
+/** Finds a log by its id in constant time, because many callers look up every log. */
 export function findLog<Log extends Pick<NamedLog, "id">>(
   logs: readonly Log[],
   id: LogId,

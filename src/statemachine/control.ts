@@ -25,7 +25,8 @@ export type Control =
   | { readonly control: "trim"; readonly logStartOffset: Offset }
   /**
    * The cleanup policy may delete or compact sealed segments up to `index`, which is the last entry
-   * of a segment. With `purgeTo`, the offset after that entry's records, it also orders a purge.
+   * of a segment. If `purgeTo` is set, the entry also orders a purge (a full compaction), and
+   * `purgeTo` is the offset after the records up to `index`.
    */
   | { readonly control: "snapshot"; readonly index: LogIndex; readonly purgeTo?: Offset }
   /** Starts a new time period and a new segment. Later entries may have earlier timestamps. */

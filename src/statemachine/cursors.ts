@@ -12,7 +12,7 @@ import {
 } from "./kafka-generations.ts";
 import { KafkaUsage } from "./kafka-usage.ts";
 
-/** A log remembers at most this many cursors of each kind, except Kafka's positions. */
+/** A log stores at most this many cursors of each kind. Kafka's groups have their own limits. */
 export const MAX_NAMES = 2048;
 /**
  * When the table is full, a new named producer replaces one that was not used for this long (7
@@ -59,7 +59,7 @@ export interface OpenedCursor {
   readonly next: number;
   /** The log that a group reads, if it is not this log. The source of a group never changes. */
   readonly source?: SourceId | undefined;
-  /** What a Kafka consumer has committed together with `next`. */
+  /** The metadata that a Kafka consumer has committed together with its offset. */
   readonly metadata?: StoredText | undefined;
 }
 
@@ -114,7 +114,7 @@ export interface RememberedAppend {
   readonly term: Term;
 }
 
-/** Whether the cursor is the position of a consumer group, of Balsa's own or of Kafka's. */
+/** Whether the cursor belongs to a consumer group, either a Balsa group or a Kafka group. */
 export function isGroup({ kind }: Pick<Cursor, "kind">): boolean {
   return kind === "group" || kind === "kafkaGroup";
 }
@@ -155,7 +155,7 @@ export class CursorTable {
     return new CursorTable(this.all(), this.#lastEpoch, this.#generations.values());
   }
 
-  /** Whether the table differs from that of a new log. */
+  /** Whether the table has state that a checkpoint must store. */
   get isUsed(): boolean {
     return this.#lastEpoch > 0 || this.#generations.size > 0;
   }
@@ -186,7 +186,7 @@ export class CursorTable {
     return this.withHash(hash).find((name) => name.kind === kind);
   }
 
-  /** Returns the cursors of a name. Only a Kafka group has several, one for each log. */
+  /** Returns the cursors with this name hash. Only a Kafka group has several: one per partition. */
   withHash(hash: string): readonly Cursor[] {
     const ids = [...(this.#idsOfHash.get(hash) ?? [])];
     return ids.flatMap((id) => this.#cursors.get(id) ?? []);
@@ -209,7 +209,7 @@ export class CursorTable {
     }
   }
 
-  /** Adds or replaces a cursor, and keeps the index and the totals up to date. */
+  /** Adds or replaces a cursor, and updates `#idsOfHash` and `kafkaUsage`. */
   #put(cursor: Cursor): void {
     const { hash, id, kind } = cursor;
     const before = this.#cursors.get(id);
@@ -263,9 +263,9 @@ export class CursorTable {
   }
 
   /**
-   * Called when a time period starts. The log's time may have gone back, so later timestamps are
-   * reset to this one. Kafka's cursors expire by age alone, so they count as used now even if the
-   * time has jumped ahead.
+   * Called when the log's clock has jumped, which starts a time period. A time of use that now lies
+   * in the future is reset to `timestamp`. So are those of all Kafka cursors, which would otherwise
+   * expire early after a jump forward.
    */
   startPeriod(timestamp: number): void {
     for (const name of this.#cursors.values())
@@ -290,7 +290,7 @@ export function stopsOfGroups(
   return ids.toSorted((one, other) => one - other).map((id) => ({ control: "stop", id }));
 }
 
-/** Returns the stored generations in an order that is the same on every node. */
+/** Returns the stored members of all Kafka groups, in the same order on every node. */
 export function generationsOf(table: CursorTable): readonly StoredGeneration[] {
   return [...table.generations.values()].sort((one, other) => (one.hash < other.hash ? -1 : 1));
 }
@@ -326,7 +326,7 @@ function openedFields(opened: OpenedCursor): OpenedCursor {
   return { encrypted, epoch, hash, holder, id, kind, ...rest };
 }
 
-/** Reads the optional field `metadata`. Returns undefined if it is there and not valid. */
+/** Reads the optional field `metadata`. Returns undefined if it is present but invalid. */
 function metadataIn(fields: Record<string, unknown>): Pick<OpenedCursor, "metadata"> | undefined {
   if (fields["metadata"] === undefined) return {};
   const metadata = storedTextOf(fields["metadata"]);

@@ -1,34 +1,43 @@
-// This file has the state with which retention waits for the queues and groups of all logs
-// (docs/internals/log-maintenance.md#unprocessed-records).
+// This file has the replicated state with which retention keeps records that a queue or a consumer
+// group has not processed yet (docs/internals/log-maintenance.md#unprocessed-records).
 import { isCount, isPlainObject, type JsonFields } from "../common/json-fields.ts";
 import { DEFAULT_LOG, isLogId, type LogId } from "../common/log-id.ts";
 import type { LogSettings } from "./settings.ts";
 
-/** Keeps the records of a log from `offset` on, for a consumer that is about to read them. */
+/**
+ * Keeps retention from deleting the records of the log `source` from `offset` on, while a consumer
+ * is being created at that offset or moved back to it.
+ */
 export interface Hold {
-  /** The entry that took the hold. */
+  /** The index of the `hold` entry. */
   readonly index: number;
   readonly offset: number;
   readonly source: LogId;
 }
 
-/** A log that stores consumers of this log. A leader trims only if it has applied it to `index`. */
+/**
+ * Another log that stores queues or groups which read this log. The leader of this log deletes
+ * records only after it has applied the other log up to `index`, so that it knows those consumers.
+ */
 export interface ConsumerLog {
   readonly id: LogId;
   readonly index: number;
 }
 
 export interface ConsumerLogs {
-  /** False until all logs were searched for consumers that are older than the setting. */
+  /** False until all logs were searched for consumers from before `retention.keep.unprocessed`. */
   readonly complete: boolean;
   readonly logs: readonly ConsumerLog[];
 }
 
-/** All keys are sorted, because a checkpoint stores this object as it is. */
+/**
+ * A log's state for `retention.keep.unprocessed`. The fields must stay in alphabetical order,
+ * because a checkpoint stores this object as it is.
+ */
 export interface Holds {
-  /** Undefined unless this log has `retention.keep.unprocessed`. */
+  /** The logs that store consumers of this log. Undefined unless the setting is on for this log. */
   readonly consumerLogs: ConsumerLogs | undefined;
-  /** The holds of this log's consumers. There is at most one for each source. */
+  /** The holds that consumers stored in this log have taken, at most one for each log they read. */
   readonly taken: readonly Hold[];
 }
 
@@ -59,13 +68,19 @@ export function applyHold(holds: Holds, entry: HoldControl, index: number): Hold
   return { ...holds, taken };
 }
 
-/** @param areFirst whether the log begins with these settings, so that no consumer is older */
+/**
+ * Creates or removes the list of consumer logs when the log's settings change.
+ * @param areFirst whether these are the log's first settings, so that no consumer can exist yet
+ */
 export function holdsUnder(holds: Holds, settings: LogSettings, areFirst: boolean): Holds {
   const { consumerLogs = { complete: areFirst, logs: [] } } = holds;
   return { ...holds, consumerLogs: settings.retentionKeepUnprocessed ? consumerLogs : undefined };
 }
 
-/** Returns the entry that a restore or a rescue needs, because other logs may have lost entries. */
+/**
+ * Returns the entry with which a restore or a rescue resets the list of consumer logs. The list may
+ * name indexes that the other logs have lost.
+ */
 export function renewalsOfHolds({ consumerLogs }: Holds): readonly HoldControl[] {
   return consumerLogs === undefined ? [] : [{ control: "consumerLogs", complete: false, logs: [] }];
 }

@@ -3,7 +3,9 @@ import type { StoredText } from "./queue-controls.ts";
 /** The number that stands for no error. */
 export const NO_ERROR = 0;
 
-/** The errors of a queue's open jobs. Jobs with the same error share its text and its number. */
+/**
+ * The error messages of a queue's open jobs. Each distinct message is stored once, under a number.
+ */
 export class JobErrors {
   #numbers = new Map<string, number>();
   #texts: (StoredText | undefined)[] = [undefined];
@@ -32,7 +34,7 @@ export class JobErrors {
     return this.#uses[this.#numbers.get(keyOf(text)) ?? NO_ERROR] ?? 0;
   }
 
-  /** Counts more jobs that have this error, and returns its number. */
+  /** Adds `jobs` uses of an error message, and returns the number of that message. */
   add(text: StoredText | undefined, jobs = 1): number {
     if (text === undefined) return NO_ERROR;
     const key = keyOf(text);
@@ -43,7 +45,7 @@ export class JobErrors {
     return number;
   }
 
-  /** Counts one job less, and forgets an error that no job has. */
+  /** Removes one use of an error message, and forgets the message after its last use. */
   remove(number: number): void {
     const text = this.#texts[number];
     if (text === undefined) return;

@@ -1,24 +1,27 @@
-// The log stores the members of each Kafka group as a text that only the Kafka port reads.
+// This file defines how the log stores the current members (the *generation*) of each Kafka
+// consumer group. They are an opaque text here, which only the Kafka port parses.
 import { isPlainObject, type JsonFields } from "../common/json-fields.ts";
 
-/** A text of a user's. It is encrypted if the records were encrypted when it was written. */
+/**
+ * Text that a client has supplied. It is encrypted if the log was encrypted when it was written.
+ */
 export interface StoredText {
   readonly encrypted: boolean;
   readonly text: string;
 }
 
-/** The members of a Kafka group. The text is empty if there was no room for them. */
+/** The members of a Kafka group. The text is empty if they exceeded the limits of size. */
 export interface StoredGeneration extends StoredText {
-  /** The hash of the group's name, as its positions have it. */
+  /** The hash of the group's name. The cursors of the group have the same hash. */
   readonly hash: string;
-  /** The coordinator's name for this state of the group. */
+  /** An id that the group's coordinator has given to this version of the members. */
   readonly revision: string;
 }
 
 export type GenerationControl =
   /** Replaces the stored members of a Kafka group. */
   | ({ readonly control: "generation" } & StoredGeneration)
-  /** A later coordinator knows no members of this group. */
+  /** Deletes the stored members of a Kafka group. */
   | { readonly control: "endGeneration"; readonly hash: string };
 
 export function endOfGeneration({ hash }: StoredGeneration): GenerationControl {

@@ -1,7 +1,7 @@
 import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
 import type { StoredText } from "./kafka-generations.ts";
 
-/** A position takes about this much of a checkpoint, without its name and its metadata. */
+/** A committed offset takes about this many bytes of a checkpoint, without name and metadata. */
 const POSITION_BYTES = 220;
 
 interface Position {
@@ -10,20 +10,22 @@ interface Position {
   readonly metadata?: StoredText | undefined;
 }
 
-/** Running totals of what Kafka's groups store, so that a commit need not count all groups. */
+/** Running totals of what Kafka groups store, so that an offset commit need not scan all groups. */
 export class KafkaUsage {
-  /** The number of positions in each log, and the length of their groups' names. */
+  /**
+   * For each log, the number of committed offsets in it and the total length of their group names.
+   */
   readonly sources = new Map<LogId, { readonly positions: number; readonly nameBytes: number }>();
   metadataBytes = 0;
   generationBytes = 0;
   #positionBytes = 0;
 
-  /** About the size of all this in a checkpoint. */
+  /** The approximate size of all Kafka groups in a checkpoint. */
   get imageBytes(): number {
     return this.#positionBytes + this.metadataBytes + this.generationBytes;
   }
 
-  /** Adds a position to the totals, or takes it away. */
+  /** Adds a group's committed offset to the totals (`sign` 1), or removes it (`sign` -1). */
   count({ metadata, name, source = DEFAULT_LOG.id }: Position, sign: 1 | -1): void {
     const before = this.sources.get(source);
     const positions = (before?.positions ?? 0) + sign;

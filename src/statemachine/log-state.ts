@@ -127,7 +127,7 @@ export class LogState {
     return this.#snapshot;
   }
 
-  /** Undefined until a snapshot has ordered a purge. */
+  /** The latest purge (a full compaction) that a snapshot has ordered, if there was one. */
   get purge(): PurgeMark | undefined {
     return this.#purge;
   }
@@ -327,7 +327,7 @@ export interface StateImage extends LogOrigin {
   readonly settings: LogSettings | undefined;
   readonly logStartOffset: Offset;
   readonly snapshot: SnapshotMark;
-  /** Undefined until a snapshot has ordered a purge. */
+  /** The latest purge (a full compaction) that a snapshot has ordered, if there was one. */
   readonly purge?: PurgeMark | undefined;
   /** The time periods after the first one, oldest first. Undefined if there are none. */
   readonly periods?: readonly TimePeriod[] | undefined;
@@ -343,7 +343,7 @@ export interface StateImage extends LogOrigin {
   readonly queues?: QueueTable | undefined;
   /** Undefined if the cluster has never had a named log. */
   readonly catalogue?: Catalogue | undefined;
-  /** Undefined unless the log keeps unprocessed records, or has taken a hold. */
+  /** Undefined unless the log has `retention.keep.unprocessed`, or a consumer in it has a hold. */
   readonly holds?: Holds | undefined;
 }
 
@@ -353,7 +353,8 @@ const decoder = new TextDecoder("utf-8", { fatal: true });
 /**
  * Encodes an image as JSON with sorted keys, so that equal images have equal bytes on every node.
  * From version 2 on, the fields are nested one level deeper, so that a program that knows only
- * version 1 does not find them and stops. The rows of open jobs follow after a zero byte.
+ * version 1 does not find them and stops. If queues have waiting jobs, a zero byte and the binary
+ * rows of those jobs follow the JSON.
  */
 export function encodeStateImage(image: StateImage): Uint8Array {
   const { clusterVersion, settings, logStartOffset, snapshot, voters, periods = [] } = image;

@@ -9,25 +9,27 @@ import {
 } from "./queue-controls.ts";
 import { type Row, RowPages } from "./row-pages.ts";
 
-/** A job that the queue has looked at and not closed yet. A closed job leaves no trace. */
+/** A job that the queue tracks: it is waiting, running or parked. A closed job has no state. */
 export interface OpenJob extends Release {
-  /** How often it was dealt to run. This number never falls, so it fences earlier attempts. */
+  /** How often the job was given to a worker to run. It never falls, so it fences old attempts. */
   readonly attempt: number;
   /** The worker that holds the job, if one does. */
   readonly holder?: Holder | undefined;
   /** The timestamp of the entry that last changed the job. */
   readonly sinceMs: number;
-  /** The hash of its key under the queue's secret, or `NO_KEY`, or `UNKNOWN_KEY`. */
+  /** The hash of the job's key under the queue's secret, or `NO_KEY`, or `UNKNOWN_KEY`. */
   readonly keyHash: number;
 }
 
 export type JobKey = Pick<OpenJob, "keyHash" | "offset">;
 
-/** The queue has no order, or the job was opened before the queue got its secret. */
+/**
+ * The `keyHash` of a job in an unordered queue, or of one that is older than the queue's secret.
+ */
 export const UNKNOWN_KEY = 0;
 export const NO_KEY = 1;
 
-/** A row has four float64 and four uint32, in memory and in checkpoints. */
+/** The size of a job's binary row: four float64 and four uint32, in memory and in checkpoints. */
 export const JOB_ROW_BYTES = 48;
 const OFFSET = 0;
 const SINCE = 8;
@@ -36,11 +38,11 @@ const KEY_HASH = 24;
 const ATTEMPT = 32;
 const FAILURES = 36;
 const CRASHES = 40;
-/** The lowest two bits are the step, and the others are the number of the error. */
+/** The lowest two bits of this field are the next step. The rest is a number in `JobErrors`. */
 const STEP_AND_ERROR = 44;
 const FLOATS = [OFFSET, SINCE, DELAY, KEY_HASH];
 
-/** The rows of jobs as a checkpoint has them. Errors are numbered from 1, by their first use. */
+/** Job rows as a checkpoint stores them. A row refers to `errors` by position, counting from 1. */
 export interface StoredRows {
   readonly rows: Uint8Array;
   readonly errors: readonly StoredText[];
@@ -49,8 +51,8 @@ export interface StoredRows {
 export type ReadonlyOpenJobs = Omit<OpenJobs, "delete" | "set">;
 
 /**
- * The open jobs of a queue, by offset. Very many may wait, so a job that no worker holds is only a
- * row of bytes.
+ * The open jobs of a queue, by offset. Hundreds of thousands may wait, so a job that no worker
+ * holds is stored as a compact binary row, and not as an object.
  */
 export class OpenJobs {
   #rows = new RowPages(JOB_ROW_BYTES);
@@ -96,12 +98,14 @@ export class OpenJobs {
     return row && this.#jobIn(row);
   }
 
-  /** Yields the jobs from an offset on, in order. To change jobs meanwhile, walk over a copy. */
+  /**
+   * Yields the jobs from an offset on, in order. A caller that changes jobs must iterate a copy.
+   */
   *values(from = 0): Generator<OpenJob, void, undefined> {
     for (const page of this.#pages(from, (row) => this.#jobIn(row))) yield* page;
   }
 
-  /** Yields the same jobs in small lists, and only with their keys, which is much faster. */
+  /** Yields the offsets and key hashes of the jobs in small arrays, much faster than `values`. */
   keyPages(from: number): Iterable<readonly JobKey[]> {
     return this.#pages(from, keyIn);
   }
@@ -127,7 +131,7 @@ export class OpenJobs {
     setStepAndError(row, job.step, error);
   }
 
-  /** Returns whether the job was open. */
+  /** Removes a job, and returns whether it was open. */
   delete(offset: number): boolean {
     if (this.#held.delete(offset)) return true;
     const row = this.#rows.find(offset);
@@ -137,7 +141,10 @@ export class OpenJobs {
     return true;
   }
 
-  /** Returns the jobs that no worker holds. Equal jobs give equal bytes, whatever their history. */
+  /**
+   * Returns the rows of the jobs that no worker holds, for a checkpoint. The errors are numbered by
+   * first use, so that equal jobs give equal bytes on every node.
+   */
   storedRows(): StoredRows {
     const rows = this.#rows.toBytes();
     const view = new DataView(rows.buffer);
@@ -153,7 +160,7 @@ export class OpenJobs {
     return { rows, errors };
   }
 
-  /** Returns undefined unless `storedRows` can have given these rows. */
+  /** The reverse of `storedRows`. Returns undefined if the rows are not valid. */
   static ofStoredRows({ errors, rows }: StoredRows): OpenJobs | undefined {
     const jobs = new OpenJobs();
     jobs.#rows = RowPages.fromBytes(JOB_ROW_BYTES, rows);
@@ -174,7 +181,7 @@ export class OpenJobs {
     return areDistinct ? jobs : undefined;
   }
 
-  /** Merges the held jobs into the pages of rows. */
+  /** Yields the jobs from an offset on in pages, with the running jobs merged in by offset. */
   *#pages<T extends JobKey>(from: number, read: (row: Row) => T): Iterable<(OpenJob | T)[]> {
     const held = [...this.#held.values()].filter(({ offset }) => offset >= from);
     held.sort((one, other) => other.offset - one.offset);

@@ -3,23 +3,27 @@ import { isCount, type JsonFields } from "../common/json-fields.ts";
 import { type TimePeriod, writtenMs } from "../common/time-period.ts";
 
 /**
- * The newest snapshot that ordered a purge. A *purge* is a compaction that compares all files,
- * whatever the strategy and the dirty ratio are.
+ * The newest snapshot that ordered a purge. A *purge* is a full compaction: it processes all files,
+ * whatever the compaction strategy and the dirty ratio are.
  */
 export interface PurgeMark {
   /** The last entry that the snapshot covers. */
   readonly index: LogIndex;
-  /** The offset after the records of that entry. */
+  /** The offset after the last record that the snapshot covers. */
   readonly nextOffset: Offset;
   /** The timestamp of the `control: snapshot` entry. */
   readonly timestamp: number;
-  /** The timestamp of the first purge that reached `nextOffset`. */
+  /** The timestamp of the first purge that covered all records below `nextOffset`. */
   readonly coveredMs: number;
-  /** The first entry of the time period of both times. It is 0 for the first period. */
+  /**
+   * The index at which the time period of `timestamp` and `coveredMs` begins, or 0 for the first.
+   */
   readonly period: LogIndex;
 }
 
-/** Returns the mark that follows `before` when another purge is ordered in the period `newest`. */
+/**
+ * Returns the mark of a new purge. `before` is the previous mark, and `newest` the current period.
+ */
 export function nextPurge(
   before: PurgeMark | undefined,
   { index, nextOffset, timestamp }: Pick<PurgeMark, "index" | "nextOffset" | "timestamp">,

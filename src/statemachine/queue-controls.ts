@@ -10,7 +10,7 @@ export interface QueueDefinition {
   readonly source?: LogId | undefined;
   /** Whether a job waits until all earlier jobs with its key are closed. */
   readonly byKey: boolean;
-  /** The window with which the queue was created. */
+  /** The limit of open jobs with which the queue was created. */
   readonly window: number;
 }
 
@@ -35,7 +35,7 @@ export interface Holder {
   readonly deadLetters?: LogId | undefined;
 }
 
-/** What has gone wrong with a job since it was opened, or since an operator retried it. */
+/** The failures of a job since it was opened, or since an operator retried it. */
 interface Faults {
   /** How often its handler has failed or run out of time. */
   readonly failures: number;
@@ -47,10 +47,13 @@ interface Faults {
 
 /**
  * What happens next to a job that no worker holds.
- * - `run`: it is dealt to a worker.
- * - `runAlone`: the same as `run`. Leaders before cluster version 9 marked suspects with it.
- * - `bury`: it is dealt to a worker that appends it to the dead letters.
- * - `park`: it waits for an operator.
+ *
+ * | step | meaning |
+ * |---|---|
+ * | `run` | The job is given to a worker, which runs it. |
+ * | `runAlone` | Means `run`. Before cluster version 9, it marked a job whose workers crashed. |
+ * | `bury` | The job is given to a worker, which appends it to the dead-letter log. |
+ * | `park` | The job waits for an operator. |
  */
 export type NextStep = (typeof NEXT_STEPS)[number];
 export const NEXT_STEPS = ["run", "runAlone", "bury", "park"] as const;
@@ -67,39 +70,44 @@ export interface Release extends Faults {
 export const CLOSINGS = ["finished", "deadLetters", "dropped", "lost", "compacted"] as const;
 export type Closing = (typeof CLOSINGS)[number];
 
-/** A log for dead letters, and the offset after the last letter that a queue has written there. */
+/** A dead-letter log, and the offset after the last dead job that the queue has written there. */
 export interface LetterLog {
   readonly log: LogId;
   readonly end: number;
 }
 
-/** The part of a deal that opens jobs. */
+/** The part of a deal that *opens* jobs, which adds records of the source to the queue's state. */
 export interface Opening {
-  /** The jobs from the queue's `next` up to this offset are lost. */
+  /**
+   * The jobs from the queue's `next` up to this offset count as lost: their records are deleted.
+   */
   readonly lostTo?: number | undefined;
-  /** The ascending offsets of the jobs that are opened. Compaction removed those in between. */
+  /** The offsets of the opened jobs, ascending. Gaps are records that compaction has removed. */
   readonly open: readonly number[];
-  /** The new `next` of the queue. */
+  /** The queue's new `next`: the offset of the first record that is not opened yet. */
   readonly next: number;
-  /** A new secret for the hashes of keys. It voids the hashes of the jobs that are open. */
+  /** A new secret for hashing keys. It invalidates the key hashes of the jobs already open. */
   readonly secret?: StoredText | undefined;
   /** For each opened job, the hash of its key. */
   readonly keyHashes?: readonly number[] | undefined;
-  /** For each opened job, the time before which it does not run, or an error that parks it. */
+  /** For each opened job, its earliest start time, or an error message with which it is parked. */
   readonly runAt?: readonly (number | string)[] | undefined;
 }
 
-/** The changes to one queue since its previous deal. It closes, releases, opens, and then gives. */
+/**
+ * The leader's decisions about one queue in one round. They are applied in this order: close jobs,
+ * release jobs from their workers, open new jobs, and give jobs to workers.
+ */
 export interface Deal extends Opening {
   readonly control: "deal";
   readonly id: number;
   /** The offsets of the open jobs that are closed, by the way in which they are closed. */
   readonly close: Readonly<Partial<Record<Closing, readonly number[]>>>;
-  /** Where the dead letters of the closed jobs are, so that a restore can tell if they are lost. */
+  /** The ends of the dead-letter logs, so that a restore can tell if dead letters are missing. */
   readonly letters?: readonly LetterLog[] | undefined;
   readonly release: readonly Release[];
   readonly give: readonly { readonly holder: Holder; readonly offsets: readonly number[] }[];
-  /** The time before which the rate limit lets no further job start. It may have a fraction. */
+  /** The earliest time at which the rate limit lets the next job start. It need not be whole. */
   readonly nextStartMs?: number | undefined;
   /** Set if an operator lets a stopped queue continue. */
   readonly resume?: true | undefined;
@@ -109,18 +117,18 @@ export interface Deal extends Opening {
 export interface Renewal {
   readonly control: "renewQueue";
   readonly id: number;
-  /** Set if the source was cut back to this offset, which the queue had passed. The queue stops. */
+  /** Set if the source log now ends at this offset, below the queue's `next`. The queue stops. */
   readonly end?: number | undefined;
 }
 
-/** Creates a queue that begins at offset `next`, unless its name is taken or the log is full. */
+/** Creates a queue that begins at offset `next`, unless its name is taken or a limit is reached. */
 interface Creation {
   readonly control: "createQueue";
   readonly queue: QueueDefinition;
   readonly next: number;
   /**
-   * From cluster version 9 on, the window need not fit beside the others. The entry says so itself,
-   * because a restore applies entries without knowing the version of their log.
+   * Set from cluster version 9 on: the windows of a log's queues no longer share one limit. The
+   * flag is in the entry, because a restore applies entries without knowing the log's version.
    */
   readonly unreserved?: true;
 }
@@ -131,7 +139,10 @@ export type QueueControl =
   | Deal
   | Renewal
   | { readonly control: "changeQueue"; readonly id: number; readonly settings: QueueSettings }
-  /** Follows `control: time`. The time of this entry was `fromMs` in the previous period. */
+  /**
+   * Adjusts the times in all queues after the log's clock has jumped (`control: time`). `fromMs` is
+   * the timestamp that this entry would have had without the jump.
+   */
   | { readonly control: "shiftQueues"; readonly fromMs: number }
   | { readonly control: "deleteQueue"; readonly id: number };
 
@@ -157,8 +168,8 @@ export function queueControlOf(fields: JsonFields): QueueControl | undefined {
 
 function isDeal(fields: JsonFields): fields is JsonFields & Deal {
   const { close, give, id, letters = [], nextStartMs = 0, release, resume = true } = fields;
-  const isGift = (gift: unknown): boolean =>
-    isPlainObject(gift) && isHolder(gift["holder"]) && areCounts(gift["offsets"]);
+  const isAssignment = (assignment: unknown): boolean =>
+    isPlainObject(assignment) && isHolder(assignment["holder"]) && areCounts(assignment["offsets"]);
   const isClosing = ([closing, offsets]: [string, unknown]): boolean =>
     CLOSINGS.some((known) => known === closing) && areCounts(offsets);
   if (!isCount(id) || !isOpening(fields) || !Number.isFinite(nextStartMs) || resume !== true)
@@ -166,7 +177,7 @@ function isDeal(fields: JsonFields): fields is JsonFields & Deal {
   if (!isPlainObject(close) || !Object.entries(close).every(isClosing)) return false;
   if (!areLetterLogs(letters)) return false;
   if (!Array.isArray(release) || !release.every(isRelease)) return false;
-  return Array.isArray(give) && give.every(isGift);
+  return Array.isArray(give) && give.every(isAssignment);
 }
 
 function isOpening(fields: JsonFields): boolean {

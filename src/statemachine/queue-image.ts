@@ -15,10 +15,13 @@ import {
 } from "./queue-controls.ts";
 import { firstSettings, type Queue, QueueTable, type QueueTotals } from "./queues.ts";
 
-/** From cluster version 9 on, the jobs that no worker holds are binary rows after the JSON. */
+/**
+ * The queues as a checkpoint stores them. From cluster version 9 on, the jobs that no worker holds
+ * are not in the JSON `fields`, but in binary `rows`.
+ */
 export interface QueuesImage {
   readonly fields: object;
-  /** The rows of each queue that has some. */
+  /** The job rows, as one array for each queue that has any. */
   readonly rows: readonly Uint8Array[];
 }
 

@@ -26,7 +26,7 @@ import {
   type StoredText,
 } from "./queue-controls.ts";
 
-/** A queue remembers this many logs for dead letters, so that a backup can copy them after it. */
+/** A queue remembers this many dead-letter logs, so that a backup copies them after the queue. */
 const REMEMBERED_DEAD_LETTER_LOGS = 8;
 
 /** How many jobs were closed in each way, and how many attempts have failed. */
@@ -45,9 +45,12 @@ interface QueueState {
   /** The secret with which the keys of the jobs are hashed. */
   secret: StoredText | undefined;
   readonly totals: QueueTotals;
-  /** The logs to which the holders of its jobs append dead letters. */
+  /** The dead-letter logs that the workers of this queue have used. */
   deadLetterLogs: readonly LetterLog[];
-  /** Whether the source has lost records that the queue had passed. Nothing is dealt meanwhile. */
+  /**
+   * Whether the queue waits for an operator, because a restore or a rescue has cut its source log
+   * back below `next`.
+   */
   stopped: boolean;
 }
 
@@ -156,8 +159,9 @@ export class QueueTable {
   }
 
   /**
-   * The old cluster may have dealt later attempts, and other records at the same offsets. With a
-   * new id, the queue refuses its workers, even those that do not say which cluster they mean.
+   * Gives a queue a new id after a restore or a rescue. The old cluster may have given its workers
+   * later attempts, or different records at the same offsets. The new id fences those workers, even
+   * if they do not send a cluster id.
    */
   #renew(queue: QueueState, end: number | undefined, timestamp: number): void {
     for (const job of queue.jobs.copy().values())
@@ -184,7 +188,10 @@ function changeSettings(queue: QueueState, settings: QueueSettings): void {
   queue.settings = settings;
 }
 
-/** The time of the log has jumped. A delay keeps its length, and a job for later keeps its time. */
+/**
+ * Adjusts a queue to a jump of the log's clock. A retry delay keeps its length, while a start time
+ * that a producer has set stays as it is.
+ */
 function shift(queue: QueueState, jumpMs: number): void {
   if (queue.nextStartMs > 0) queue.nextStartMs += jumpMs;
   for (const job of queue.jobs.copy().values())
@@ -206,7 +213,7 @@ function applyDeal(queue: QueueState, deal: Deal, sinceMs: number): void {
   const from = Math.max(queue.next, deal.lostTo ?? 0);
   totals.lost += from - queue.next;
   if (deal.secret !== undefined) changeSecret(queue, deal.secret);
-  // Most jobs are given as they are opened, and never need a row.
+  // Most jobs go to a worker in the deal that opens them, so their binary rows are not written.
   const opened = new Map(deal.open.map((offset, at) => [offset, newJob(deal, at, sinceMs)]));
   queue.next = Math.max(from, deal.next);
   totals.compacted += Math.max(0, queue.next - from - deal.open.length);
@@ -230,7 +237,7 @@ function changeSecret(queue: QueueState, secret: StoredText): void {
   for (const job of queue.jobs.copy().values()) queue.jobs.set({ ...job, keyHash: UNKNOWN_KEY });
 }
 
-/** The job has all fields from the start, because V8 is very slow to add a field to a copy. */
+/** Creates a job with all its fields at once, because V8 is very slow to add a field to a copy. */
 function newJob(opening: Opening, at: number, sinceMs: number): OpenJob {
   const runAt = opening.runAt?.[at] ?? 0;
   const isTime = typeof runAt === "number";
@@ -277,7 +284,7 @@ export function isDelayed({ delayMs, sinceMs }: OpenJob, nowMs: number): boolean
   return delayMs > 0 && sinceMs + delayMs > nowMs;
 }
 
-/** Whether the job's delay comes from its producer, and not from an attempt. */
+/** Whether the job's delay is a start time that its producer has set, and not a retry delay. */
 export function isScheduled({ attempt, delayMs }: OpenJob): boolean {
   return attempt === 0 && delayMs > 0;
 }

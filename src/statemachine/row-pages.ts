@@ -1,23 +1,23 @@
-/** A page is small, because a change moves or copies up to a whole one. */
+/** Pages are small, because one change may move or copy a whole page. */
 const PAGE_ROWS = 64;
 
 interface Page {
   readonly bytes: Uint8Array;
   readonly view: DataView;
   rows: number;
-  /** The token of the only table that may change this page. */
+  /** The token of the table that may change this page. Other tables must copy the page first. */
   readonly owner: object;
 }
 
-/** The place of a row. It is valid until the table changes. */
+/** The position of a row in its page. It is valid until the table changes. */
 export interface Row {
   readonly view: DataView;
   readonly at: number;
 }
 
 /**
- * Rows of a fixed size, in the order of their ids. The id is the little-endian float64 with which a
- * row begins. A copy shares each page until one of the two tables changes it.
+ * A table of fixed-size binary rows, sorted by id. The id is the little-endian float64 with which a
+ * row begins. Copies of a table share their pages (copy on write).
  */
 export class RowPages {
   readonly #rowBytes: number;
@@ -48,7 +48,7 @@ export class RowPages {
     return this.#idAt(page, row) === id ? this.#placeOf(page, row) : undefined;
   }
 
-  /** Returns a row that the caller may change. A new row is filled with zeros after its id. */
+  /** Finds or inserts the row with this id, for writing. A new row has zeros after its id. */
   write(id: number): Row {
     if (this.#pages.length === 0) this.#pages.push(this.#newPage());
     const pageAt = this.#pageOf(id);
@@ -56,7 +56,7 @@ export class RowPages {
     let row = this.#rowOf(page, id);
     if (this.#idAt(page, row) === id) return this.#placeOf(page, row);
     if (page.rows === PAGE_ROWS) {
-      // Rows that are added at the end leave full pages behind.
+      // Split a full page in half, but start an empty page for a row at the end of the table.
       const isAtEnd = row === PAGE_ROWS && pageAt === this.#pages.length - 1;
       const kept = isAtEnd ? PAGE_ROWS : PAGE_ROWS / 2;
       const next = this.#newPage();
@@ -121,7 +121,7 @@ export class RowPages {
     return table;
   }
 
-  /** Keeps the pages half full on average. Only a table's single page can be empty. */
+  /** Merges a page with the next one if both fit into one, so pages stay half full on average. */
   #joinWithNext(pageAt: number): void {
     const next = this.#pages[pageAt + 1];
     if (next === undefined || (this.#pages[pageAt] as Page).rows + next.rows > PAGE_ROWS) return;
@@ -153,7 +153,7 @@ export class RowPages {
   #pageOf(id: number): number {
     let low = 0;
     let high = this.#pages.length - 1;
-    // Most changes concern the newest rows, so the search looks there first.
+    // Most changes concern the newest rows, so the binary search tries the last page first.
     for (let middle = high; low < high; middle = (low + high + 1) >> 1) {
       if (this.#idAt(this.#pages[middle] as Page, 0) <= id) low = middle;
       else high = middle - 1;

@@ -13,7 +13,7 @@ type CleanupPolicy = (typeof CLEANUP_POLICIES)[number];
 
 export const TIMESTAMP_TYPES = ["CreateTime", "LogAppendTime"] as const;
 
-/** Kafka's default for `max.message.bytes`. A larger batch could hold too large a record. */
+/** Kafka's default for `max.message.bytes`. A larger batch could exceed Balsa's record limit. */
 export const MAX_KAFKA_MESSAGE_BYTES = MAX_RECORD_BYTES + 12;
 
 /** The replicated settings of the log, which a `control: settings` entry contains. */
@@ -51,12 +51,12 @@ export interface LogSettings {
   /** `min.compaction.lag.ms`: compaction keeps all records that are younger than this. */
   readonly minCompactionLagMs: number;
   /**
-   * `max.compaction.lag.ms`: a deleted or replaced value leaves the files within this time.
+   * `max.compaction.lag.ms`: a deleted or replaced value is removed from disk within this time.
    * Undefined means no limit.
    */
   readonly maxCompactionLagMs: number | undefined;
   readonly compactionStrategy: CompactionStrategy;
-  /** `compaction.keep.last.record`: an expired tombstone stays until another record follows. */
+  /** `compaction.keep.last.record`: the log's last record stays, even as an expired tombstone. */
   readonly compactionKeepLastRecord: boolean;
   /** `key.index`: the nodes index all records by key, in a log that is not compacted. */
   readonly keyIndex: boolean;
@@ -74,13 +74,13 @@ export interface LogSettings {
   /** `message.timestamp.type`: whether Kafka's clients see the producer's time or the leader's. */
   readonly messageTimestampType: (typeof TIMESTAMP_TYPES)[number];
   /**
-   * `max.message.bytes`: the Kafka port refuses a batch that is larger than this as it was sent.
-   * Undefined leaves only the limits that all records and batches have.
+   * `max.message.bytes`: the Kafka port refuses a batch whose size on the wire is larger than this.
+   * If undefined, only the general limits of records and batches apply.
    */
   readonly maxMessageBytes: number | undefined;
 }
 
-/** The values of a log that began before there were settings for Kafka's topics. */
+/** The values of the two Kafka topic settings in a log that is older than these settings. */
 export const WITHOUT_TOPIC_SETTINGS = {
   messageTimestampType: "LogAppendTime",
   maxMessageBytes: undefined,

@@ -80,11 +80,11 @@ export const LASTING_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/queues/round.ts",
-        find: "blame.failed(holder.id, job)",
-        replace: "blame.forget(holder.id)",
+        find: "health.failed(holder.id, job)",
+        replace: "health.forget(holder.id)",
       },
       {
-        file: "runtime/replica/queues/blame.ts",
+        file: "runtime/replica/queues/worker-health.ts",
         find: "return !isBusy || this.#streaks.has(holder.id);",
         replace: "return !isBusy && this.#streaks.has(holder.id);",
       },

@@ -14,19 +14,23 @@ import {
 } from "./format.ts";
 
 const BLANKS_BYTES = 1 << 20;
-/** A smaller announcement would expose shorter corruption, but more groups would need two syncs. */
+/**
+ * Each record *announces* the most slots that the next one may have, and at least this many. With a
+ * lower minimum, recovery could tell shorter corruption from a torn write. But more writes would
+ * need an extra record, and so an extra sync, just to announce their size.
+ */
 const MIN_ANNOUNCED_SLOTS = 4;
-/** An announcement allows twice the size of the largest of this many records. */
+/** A record announces twice the size of the largest among this many recent records. */
 const RECENT_RECORDS = 16;
-/** One record announces an erasure, and the next one shows that it has ended. */
+/** An erasure needs two records: one announces it, and the next one shows that it has ended. */
 const ERASURE_RECORDS = 2;
 
-/** Writes records into the slots of the journal's file. After the last slot comes the first. */
+/** Writes records into the journal's file, which is a ring buffer of slots of a fixed size. */
 export class JournalRing {
   readonly id: number;
   readonly slots: number;
   readonly maxRecordBytes: number;
-  /** The largest record always fits while at most this many slots are in use. */
+  /** A record of the maximum size always fits while at most this many slots are in use. */
   readonly capacity: number;
   readonly #file: File;
   readonly #maxRecordSlots: number;
@@ -49,8 +53,8 @@ export class JournalRing {
   }
 
   /**
-   * Creates the file at its full size, because a write that does not grow a file syncs faster. It
-   * begins with an empty record, so a journal without any record is corrupt.
+   * Creates the file at its full size, because a write that does not grow a file syncs faster. An
+   * empty record is written first, so recovery can treat a journal without records as corrupt.
    */
   static async create(
     fileSystem: FileSystem,
@@ -86,15 +90,15 @@ export class JournalRing {
   }
 
   /**
-   * Returns how many bytes the next record may have, if the slots from `oldest` on are needed.
-   * Space for one more record stays free behind it. So a torn write destroys only slots that the
-   * record before it has declared free, and recovery does not take them for lost ones.
+   * Returns how many bytes the next record may have, if the slots from `oldest` on are still
+   * needed. Space for one more record always stays free. So a torn write destroys only slots that
+   * the previous record has declared free, and recovery does not mistake them for lost data.
    */
   room(oldest: number): number {
     return Math.min(this.#freeSlots(oldest) * PART_BYTES, this.maxRecordBytes);
   }
 
-  /** Whether the records before and after an erasure fit. */
+  /** Whether there is room for the two records that begin and end an erasure. */
   hasRoomToErase(oldest: number): boolean {
     return this.#freeSlots(oldest) >= ERASURE_RECORDS;
   }
@@ -103,33 +107,34 @@ export class JournalRing {
     return this.slots - (this.#next - oldest) - this.#maxRecordSlots;
   }
 
-  /** The newest record has announced that the next one has at most this many bytes. */
+  /** The most bytes that the next record may have, as the newest record has announced. */
   get announcedBytes(): number {
     return this.#announcedSlots * PART_BYTES;
   }
 
   /**
    * Writes one record, and resolves when it is durable. Calls must not overlap.
-   * @param waitingBytes The size of the groups that already wait for the next record.
+   * @param waitingBytes the size of the data that is already waiting for the next record
    */
   write(groups: readonly Group[], oldest: number, waitingBytes = 0): Promise<void> {
     return this.#writeRecord(groups, oldest, waitingBytes, undefined);
   }
 
   /**
-   * Overwrites slots before `oldest`. An empty record first releases and announces them, so that a
-   * torn write is not taken for corruption. The caller must write another record afterwards.
+   * Overwrites old slots, so that deleted entries leave the disk. An empty record first announces
+   * the range, so that recovery does not mistake a torn erasure for corruption. The caller must
+   * write another record afterwards, which marks the erasure as ended.
    */
   async erase(range: SlotRange, oldest: number, waitingBytes = 0): Promise<void> {
     const { id, slots } = this;
     const { to } = range;
     assert(to <= oldest, "only released slots are erased");
-    // The two records overwrite their own places. Garbage in the place of the second one would look
-    // like the beginning of an extent that has destroyed the newest records.
+    // Leave out the slots that the erasure's own two records will overwrite. A torn erasure in the
+    // next record's slot would look like corruption that has destroyed the newest records.
     const from = Math.max(range.from, this.#next + ERASURE_RECORDS - slots);
     await this.#writeRecord([], oldest, waitingBytes, { from, to });
-    // Each slot becomes an empty record. A blank one would look like the end of the journal if
-    // corruption destroyed all newer slots.
+    // Each erased slot becomes an empty record, and not a blank slot. If corruption destroyed all
+    // newer slots, recovery would mistake a blank slot for the end of the journal.
     const empty = { id, slots, recordBytes: 0, part: 0, nextSlots: 1 };
     for (let sequence = from; sequence < to; sequence++) {
       const slot = this.#encoded.subarray((sequence - from) * SLOT_BYTES);
@@ -167,7 +172,10 @@ export class JournalRing {
       await this.#file.writeAndSync([this.#encoded.subarray(beforeEnd, bytes)], 0);
   }
 
-  /** Limits the next record. Recovery knows that no torn write has destroyed more than that. */
+  /**
+   * Chooses the most slots that the next record may have. Recovery uses this limit to tell a torn
+   * write from corruption: a torn write cannot have destroyed more slots.
+   */
   #announce(recordSlots: number, waitingSlots: number): number {
     this.#recent.push(recordSlots);
     if (this.#recent.length > RECENT_RECORDS) this.#recent.shift();

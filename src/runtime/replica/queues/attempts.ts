@@ -1,4 +1,4 @@
-// This file has the rules that decide what becomes of a job after an attempt has gone wrong.
+// This file decides the next step of a job after a failed attempt or a crash of its worker.
 import { LONGEST_DOUBLED_DELAY_MS } from "../../../common/limits.ts";
 import type { Random } from "../../../common/ports.ts";
 import type {
@@ -10,20 +10,23 @@ import type {
 import type { OpenJob } from "../../../statemachine/open-jobs.ts";
 import type { Outcome, WorkerOptions } from "./queues-api.ts";
 
-/** A job is a suspect once its worker has disappeared this often. */
+/** After this many crashes of its workers, a job is a *suspect*: it may be what kills them. */
 const SUSPICIOUS_CRASHES = 2;
 
 const CRASH_ERROR = "its worker ended or fell silent";
 
-/** What the handler has asked for. */
-type Wish = Pick<Outcome, "givesUp" | "retryAfterMs">;
+/** What the job's handler has requested: no further attempt, or a retry after a given delay. */
+type HandlerRequest = Pick<Outcome, "givesUp" | "retryAfterMs">;
 
-/** The handler has failed, or has run out of time. Crashes do not count against such a job. */
+/**
+ * Returns the next step of a job whose handler has failed or timed out. Only these failures count
+ * towards `maxAttempts` here. Crashes of the job's workers do not.
+ */
 export function afterFailure(
   job: OpenJob,
   error: StoredText,
   worker: WorkerOptions,
-  { givesUp = false, retryAfterMs }: Wish = {},
+  { givesUp = false, retryAfterMs }: HandlerRequest = {},
 ): Release {
   // A dead letter that cannot be written must not be lost, so the job waits for an operator.
   if (job.step === "bury") return { ...unchanged(job), step: "park", error };
@@ -38,8 +41,8 @@ export function afterFailure(
 }
 
 /**
- * The worker has disappeared while it ran the job. Any of its jobs may have killed it, so only a
- * job that ran alone can die of that.
+ * Returns the next step of a job whose worker has disappeared. Any of the worker's jobs may have
+ * caused the crash, so a job is given up only if it was the only one running there.
  */
 export function afterCrash(job: OpenJob, holder: Holder, ranAlone: boolean): Release {
   if (job.step === "bury") return unchanged(job);
@@ -48,34 +51,41 @@ export function afterCrash(job: OpenJob, holder: Holder, ranAlone: boolean): Rel
   return isDead ? { ...counted, step: deadStep(holder) } : counted;
 }
 
-/** An operator ends the delay of a job, or gives a parked one all its attempts again. */
+/**
+ * Returns the next step of a job that an operator retries. A delayed job runs at once, and a parked
+ * job starts again with no failures.
+ */
 export function afterRetry(job: OpenJob): Release {
   if (job.step !== "park") return unchanged(job);
   return { offset: job.offset, step: "run", delayMs: 0, failures: 0, crashes: 0 };
 }
 
-/** Jitter only lengthens a delay, because a handler may have named the earliest useful time. */
+/**
+ * Adds a random amount to a retry delay. The delay never gets shorter, because the handler may have
+ * requested it as a minimum.
+ */
 export function withJitter(release: Release, worker: WorkerOptions, random: Random): Release {
   const mostMs = release.delayMs * (worker.retryJitter ?? 0);
   if (mostMs === 0) return release;
   return { ...release, delayMs: release.delayMs + Math.round(mostMs * random.next()) };
 }
 
-/** Releases a job without holding anything against it. */
+/** Takes a job from its worker without counting a failure or a crash. */
 export function unchanged({ crashes, failures, offset, step }: OpenJob): Release {
   return { offset, step, delayMs: 0, failures, crashes };
 }
 
-/** Whether the job may be what kills its workers. */
+/** Whether the job's workers have crashed so often that the job itself may be the cause. */
 export function isSuspect({ crashes, step }: OpenJob): boolean {
   return crashes >= SUSPICIOUS_CRASHES && step !== "bury";
 }
 
 /**
- * Returns how many places a worker may use while it has this job. Each crash of a suspect halves
- * them, so a job that kills its worker ends up alone, and two deployments cost little.
+ * Returns how many jobs a worker may run at once while it runs this job. Each crash of a suspect
+ * halves that number, so a job that kills its workers eventually runs alone. A harmless job that
+ * was merely caught in two restarts reduces the number only once.
  */
-export function placesBeside(job: OpenJob, { places }: WorkerOptions): number {
+export function capacityWith(job: OpenJob, { places }: WorkerOptions): number {
   if (!isSuspect(job)) return places;
   return Math.max(1, Math.ceil(places / 2 ** (job.crashes - SUSPICIOUS_CRASHES + 1)));
 }

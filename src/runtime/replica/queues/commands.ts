@@ -1,4 +1,5 @@
-// This file turns the commands of an operator into entries.
+// This file turns an operator's commands for a queue (retry, drop, change, delete) into log
+// entries.
 import { LogError } from "../../../common/errors.ts";
 import { nameInCommand } from "../../../common/log-hints.ts";
 import type { OpenJob } from "../../../statemachine/open-jobs.ts";
@@ -18,19 +19,19 @@ export interface CommandEntry {
 }
 
 export interface CommandLimits {
-  /** The name of the queue, for hints. The queue itself may have it only encrypted. */
+  /** The plain name of the queue, for error messages. The stored name may be encrypted. */
   readonly name: string;
   /** The time of the log when the command was given. */
   readonly logMs: number;
-  /** An entry changes the named jobs, and at most this many others. */
+  /** One entry changes all jobs that the operator named, and other jobs up to this total. */
   readonly roundJobs: number;
 }
 
 type Entries = Generator<CommandEntry, void, undefined>;
 
 /**
- * Yields the entries of a command. Each is made from the queue as it is then, so the caller asks
- * for the next one only when all earlier entries of the queue are applied.
+ * Yields the log entries that carry out a command. Each entry is computed from the current state of
+ * the queue, so the caller must wait until the queue's earlier entries are applied.
  * @throws LogError INVALID_ARGUMENT | OFFSET_TRIMMED if a named job cannot be changed
  */
 export function* planCommand(queue: Queue, command: QueueCommand, limits: CommandLimits): Entries {
@@ -49,18 +50,18 @@ function* retry(queue: Queue, command: Retry, { logMs, name, roundJobs }: Comman
   const { delayed, failed, logStartOffset, parked } = command;
   const named = namedJobs(queue, command, name);
   for (const job of named) checkRetry(job, logStartOffset, name);
-  const isMeant = (job: OpenJob): boolean =>
+  const isSelected = (job: OpenJob): boolean =>
     stateOf(job) === "parked"
       ? parked
       : isDelayed(job, logMs) && (delayed || (failed && job.attempt > 0));
-  const canRun = (job: OpenJob): boolean => job.offset >= logStartOffset && isMeant(job);
+  const canRun = (job: OpenJob): boolean => job.offset >= logStartOffset && isSelected(job);
   const select = parked || delayed || failed ? canRun : undefined;
   let isFirst = true;
   for (const { isLast, jobs } of pagesOf(queue, named, select, roundJobs)) {
-    // A job without its record stays as it is. It fails the call only if no other job can run.
+    // Jobs whose records were deleted are skipped. If no other job is selected, report them.
     if (isFirst && jobs.length === 0)
       for (const job of queue.jobs.values())
-        if (isMeant(job)) checkRetry(job, logStartOffset, name);
+        if (isSelected(job)) checkRetry(job, logStartOffset, name);
     isFirst = false;
     yield {
       control: { ...emptyDeal(queue), release: jobs.map(afterRetry) },
@@ -90,9 +91,9 @@ function* drop(queue: Queue, command: Drop, { name, roundJobs }: CommandLimits):
   const named = new Set(command.offsets);
   const isDropped = (job: OpenJob): boolean =>
     named.has(job.offset) || (parked && stateOf(job) === "parked");
-  const isMeant = (job: OpenJob): boolean =>
+  const isSelected = (job: OpenJob): boolean =>
     isDropped(job) || (lost && job.offset < logStartOffset && job.holder === undefined);
-  const select = parked || lost ? isMeant : undefined;
+  const select = parked || lost ? isSelected : undefined;
   for (const { isLast, jobs } of pagesOf(
     queue,
     namedJobs(queue, command, name),
@@ -110,7 +111,10 @@ function* drop(queue: Queue, command: Drop, { name, roundJobs }: CommandLimits):
   }
 }
 
-/** Yields the named and the selected jobs, in pieces. It leaves out jobs that are opened later. */
+/**
+ * Yields the `named` jobs and those that `select` accepts, one page for each log entry. Jobs that
+ * are opened after the first page are left out.
+ */
 function* pagesOf(
   queue: Queue,
   named: readonly OpenJob[],

@@ -23,15 +23,18 @@ import { planRound } from "./round.ts";
 /** The pause after the log has refused an entry, unless the error asks for a longer one. */
 const REFUSED_PAUSE_MS = 20;
 
-/** No timer is longer, because the log's time may jump, and other queues may free the budget. */
+/**
+ * The dealer wakes at least this often while it waits for a time, because the log's clock may jump,
+ * and other queues may free part of the node's budget of open jobs.
+ */
 const LONGEST_SLEEP_MS = 5000;
-/** The schedule takes in this many times as many jobs in one step as a round does. */
+/** One step adds at most this multiple of a round's job limit to the `JobSchedule`. */
 const SCHEDULED_ROUNDS = 2;
 
-/** The command of an operator. One that concerns many jobs takes several entries. */
+/** An operator's command in progress. A command for many jobs takes several log entries. */
 interface RunningCommand {
   readonly entries: Iterator<CommandEntry, void>;
-  /** How many jobs it has changed so far. */
+  /** The number of jobs that the command has changed so far. */
   count: number;
   readonly done: Deferred<number>;
 }
@@ -41,14 +44,15 @@ const NO_OUTCOMES: ReadonlySet<Outcome> = new Set();
 /** The parts of the replica that a dealer uses. */
 export interface DealerPorts {
   readonly proposals: Pick<ProposalQueue, "appendForQueue" | "lackOfSpace">;
-  /** Reports that this node cannot read the source. `retry` rejects for as long as that is so. */
+  /** Reports that this node cannot read the log with the jobs. `retry` repeats the failed read. */
   stalled(reason: LogError, retry: () => Promise<void>): void;
 }
 
 /**
- * Runs one queue on the leader. Every entry of the queue passes through here, and only one round of
- * entries is under way at a time. So each decision sees all earlier ones in the applied state, and
- * a worker hears only of what is committed.
+ * Runs one queue on the leader. It appends the queue's entries in *rounds*: the results of finished
+ * jobs, and one `deal` entry that assigns jobs to workers. A round begins only when the previous
+ * one is applied. So each decision sees all earlier ones, and workers learn only committed
+ * decisions. docs/internals/queues.md defines the terms.
  */
 export class Dealer {
   readonly pool: WorkerPool;
@@ -61,9 +65,9 @@ export class Dealer {
   readonly #commands: RunningCommand[] = [];
   #schedule: JobSchedule;
   #reader: SourceReader | undefined;
-  /** Undefined while no worker is connected. */
+  /** The records of the jobs. Undefined while no worker is connected. */
   #records: JobRecords | undefined;
-  /** The outcomes that the latest round has recorded, until they are answered. */
+  /** The outcomes that the latest round has committed, and whose workers await the answer. */
   #committed = NO_OUTCOMES;
   #hasBegun = false;
   #isBusy = false;
@@ -92,14 +96,15 @@ export class Dealer {
     return this.#hasEnded;
   }
 
-  /** Sets the way to the source, which each worker's call brings along. */
+  /** Sets the reader of the log that has the jobs. Each joining worker supplies one. */
   readFrom(reader: SourceReader): void {
     this.#reader = reader;
   }
 
   /**
-   * Deals the jobs of the queue's own log before they are committed, so that both entries travel
-   * together. The deal comes later in the same term, so it is never committed without its jobs.
+   * Called when the leader has appended entries. If they are jobs of this queue, they are dealt
+   * before they are committed, so that jobs and deal replicate together. That is safe: the deal
+   * follows the jobs in the same term, so it cannot be committed without them.
    */
   stamped(frames: FrameBlock): void {
     const isOwnLog = this.#queue.definition.source === undefined;
@@ -131,7 +136,7 @@ export class Dealer {
     for (const command of this.#commands.splice(0)) abandon(command, reason);
   }
 
-  /** Runs a step at the end of this turn, so that all that happens in the turn shares one deal. */
+  /** Schedules a step for the end of this event-loop turn, so that its events share one deal. */
   #wake(): void {
     if (this.#isWoken) return;
     this.#isWoken = true;
@@ -163,7 +168,7 @@ export class Dealer {
     if (state.appliedIndex < this.#awaitedIndex) return this.#wakeAfter(REFUSED_PAUSE_MS);
     if (state.queues.get(this.#queue.id) === undefined) return this.end(deletedQueue(this.#name));
     const nowMs = clock.nowMs();
-    // The holders are known only here, because a deal of an earlier dealer may have been under way.
+    // Only now is it known which workers hold jobs: an earlier deal may have been in flight.
     if (!this.#hasBegun) this.pool.awaitHolders(nowMs);
     this.#hasBegun = true;
     const leaseLookMs = this.pool.checkLeases(nowMs);
@@ -196,7 +201,7 @@ export class Dealer {
       queue: this.#queue,
       clusterVersion: state.clusterVersion,
       workers: this.pool.all(),
-      blame: this.pool.blame,
+      health: this.pool.health,
       schedule: this.#schedule,
       space: this.space,
       records: this.#records,
@@ -219,7 +224,10 @@ export class Dealer {
     });
   }
 
-  /** While an entry is under way, its command is not in the list, and gets the entry's outcome. */
+  /**
+   * Appends the next entry of a command. The command is out of `#commands` until that entry has
+   * succeeded or failed.
+   */
   #continueCommand(command: RunningCommand): void {
     try {
       const { control, count, isLast } = command.entries.next().value as CommandEntry;
@@ -260,7 +268,7 @@ export class Dealer {
     this.#wake();
   }
 
-  /** Reads the source while workers are connected, and frees the records when none is. */
+  /** Keeps reading job records while workers are connected, and frees them when none is. */
   #followSource(): void {
     if (this.#reader === undefined || this.pool.connected().length === 0)
       return this.#stopReading();
@@ -279,7 +287,7 @@ export class Dealer {
     } catch (thrown) {
       const error = LogError.from(thrown);
       this.#context.unexpected(error);
-      // The source is still being recovered. Its reads fail too, and are repeated.
+      // The log with the jobs is still being recovered. The read loops retry until it is open.
       if (error.code === "UNAVAILABLE") return;
       this.pool.stopAll(error);
       this.#stopReading();
@@ -292,7 +300,7 @@ export class Dealer {
   }
 }
 
-/** A command that has changed some jobs must not claim that nothing has happened. */
+/** Fails a command. If it has already changed some jobs, its outcome is reported as unknown. */
 function abandon({ count, done }: RunningCommand, error: LogError): void {
   done.reject(count > 0 ? copyError(error, { outcome: "unknown" }) : error);
 }

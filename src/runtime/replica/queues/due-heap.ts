@@ -1,4 +1,4 @@
-/** A job and the time at which it is due. The attempt tells whether it has been dealt since. */
+/** A job and the time at which it is due. The entry is stale if the job's attempt has changed. */
 export interface Due {
   readonly dueMs: number;
   readonly offset: number;
@@ -8,7 +8,10 @@ export interface Due {
 const FIELDS = 3;
 const SMALLEST = 2 * FIELDS;
 
-/** A binary heap of jobs by their time, and then by their offset. It has no object for a job. */
+/**
+ * A min-heap of jobs, ordered by due time and then by offset. It stores plain numbers in one array,
+ * so that a large heap creates no work for the garbage collector.
+ */
 export class DueHeap {
   #numbers = new Float64Array(SMALLEST);
   #size = 0;
@@ -17,7 +20,7 @@ export class DueHeap {
     return this.#size;
   }
 
-  /** The earliest time, or infinity. */
+  /** The earliest due time in the heap, or infinity if the heap is empty. */
   get dueMs(): number {
     return this.#size === 0 ? Number.POSITIVE_INFINITY : (this.#numbers[0] as number);
   }

@@ -2,11 +2,11 @@ const FREE = 0;
 const FEWEST_SLOTS = 4;
 
 /**
- * A map from hashes, which are random and positive, to numbers. A `Map` with hundreds of thousands
- * of such keys takes several times as long to fill, and makes every full garbage collection slow.
+ * A hash table whose keys are positive, evenly distributed numbers. A `Map` with hundreds of
+ * thousands of such keys fills several times slower, and slows every full garbage collection.
  */
 export class HashTable {
-  /** Each slot has a hash and its value. A hash lies in the first free slot from its home on. */
+  /** Each slot is a key followed by its value. Collisions are resolved by linear probing. */
   #slots = new Float64Array(2 * FEWEST_SLOTS);
   #size = 0;
 
@@ -28,7 +28,7 @@ export class HashTable {
     const mask = slots.length - 1;
     let hole = this.#find(hash);
     if (slots[hole] === FREE) return;
-    // A search stops at a free slot, so the hashes whose search passes the hole move into it.
+    // A lookup stops at a free slot, so later keys that probed past the hole are moved into it.
     for (let at = (hole + 2) & mask; slots[at] !== FREE; at = (at + 2) & mask) {
       if (((at - this.#homeOf(slots[at] as number)) & mask) < ((at - hole) & mask)) continue;
       slots.copyWithin(hole, at, at + 2);

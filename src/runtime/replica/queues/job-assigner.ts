@@ -1,39 +1,39 @@
 import type { OpenJob } from "../../../statemachine/open-jobs.ts";
 import type { Deal } from "../../../statemachine/queue-controls.ts";
-import { isSuspect, placesBeside } from "./attempts.ts";
-import type { Blame } from "./blame.ts";
+import { isSuspect, capacityWith } from "./attempts.ts";
+import type { WorkerHealth } from "./worker-health.ts";
 import type { Lane } from "./job-schedule.ts";
 import type { JoinedWorker } from "./joined-worker.ts";
 
-/** A job that has failed waits this long for a place on a more promising worker. */
-const PATIENCE_MS = 5000;
-/** It waits this long before it spends its last attempt on a doubted worker. */
-const LAST_PATIENCE_MS = 300_000;
+/** A retry waits up to this long for a worker with a better record before it takes another. */
+const BETTER_WORKER_WAIT_MS = 5000;
+/** A last attempt waits up to this long before it goes to a worker that may be broken. */
+const LAST_ATTEMPT_WAIT_MS = 300_000;
 
 interface Load {
   readonly worker: JoinedWorker;
   running: number;
-  /** The places that it may use, beside the suspects that it has or is being emptied for. */
+  /** How many jobs the worker may run at once. Suspect jobs reduce this capacity. */
   places: number;
-  /** Whether it is failing while another worker is not. */
-  readonly isShunned: boolean;
-  /** The most jobs that it may get in this deal. */
+  /** Whether the worker is limited to test jobs, because it is failing while another is not. */
+  readonly isThrottled: boolean;
+  /** The most jobs that the worker may get in this deal. */
   readonly maxGiven: number;
   readonly given: number[];
 }
 
-type Candidate = Pick<Load, "isShunned" | "worker">;
+type Candidate = Pick<Load, "isThrottled" | "worker">;
 
 /** Chooses the workers for the jobs of one deal. */
 export class JobAssigner {
-  /** The time at which a worker may take a job that it cannot take now. */
+  /** The earliest time at which a wait ends that keeps a job from a worker in this deal. */
   nextLookMs = Number.POSITIVE_INFINITY;
   readonly #loads: readonly Load[];
-  /** The workers that cannot get jobs for a moment, and are worth waiting for. */
-  readonly #away: readonly Candidate[];
-  readonly #blame: Blame;
+  /** The workers that are briefly congested or disconnected. A retry may wait for one of them. */
+  readonly #brieflyUnavailable: readonly Candidate[];
+  readonly #health: WorkerHealth;
   readonly #nowMs: number;
-  #isEmptying = false;
+  #isDraining = false;
 
   /**
    * @param workers the workers, beginning with the one that has waited longest for a job
@@ -42,24 +42,24 @@ export class JobAssigner {
   constructor(
     workers: readonly JoinedWorker[],
     jobsOf: (worker: JoinedWorker) => readonly OpenJob[],
-    blame: Blame,
+    health: WorkerHealth,
     nowMs: number,
   ) {
-    this.#blame = blame;
+    this.#health = health;
     this.#nowMs = nowMs;
     const available = workers.filter(({ isAvailable }) => isAvailable);
-    this.#away = workers
+    this.#brieflyUnavailable = workers
       .filter(({ isAvailable, isLost, stopping }) => !isAvailable && !isLost && !stopping)
-      .map((worker) => ({ worker, isShunned: blame.isFailing(worker.holder.id) }));
-    const areAllFailing = available.every(({ holder }) => blame.isFailing(holder.id));
+      .map((worker) => ({ worker, isThrottled: health.isFailing(worker.holder.id) }));
+    const areAllFailing = available.every(({ holder }) => health.isFailing(holder.id));
     this.#loads = available.map((worker) => {
       const { holder, options } = worker;
       const jobs = jobsOf(worker);
       let { places } = options;
-      for (const job of jobs) places = Math.min(places, placesBeside(job, options));
-      const isShunned = !areAllFailing && blame.isFailing(holder.id);
-      const maxGiven = isShunned ? Number(this.#hasCome(blame.nextProbeMs(holder.id))) : places;
-      return { worker, running: jobs.length, places, isShunned, maxGiven, given: [] };
+      for (const job of jobs) places = Math.min(places, capacityWith(job, options));
+      const isThrottled = !areAllFailing && health.isFailing(holder.id);
+      const maxGiven = isThrottled ? Number(this.#isReached(health.nextProbeMs(holder.id))) : places;
+      return { worker, running: jobs.length, places, isThrottled, maxGiven, given: [] };
     });
   }
 
@@ -72,7 +72,7 @@ export class JobAssigner {
     return loads.map(({ given, worker }) => ({ holder: worker.holder, offsets: given }));
   }
 
-  /** Gives a job that was never dealt to the least busy worker. The workers must not be full. */
+  /** Gives a job that has never run to the least busy worker. Some worker must have room. */
   giveNew(offset: number): void {
     add(leastBusy(this.#loads, hasRoom) as Load, offset);
   }
@@ -84,62 +84,71 @@ export class JobAssigner {
   give(job: OpenJob, dueMs: number): Lane | undefined {
     const choices = this.#choices(job, dueMs);
     const fits = (load: Load): boolean =>
-      hasRoom(load) && load.running < placesFor(job, load) && this.#mayNarrow(load, job);
+      hasRoom(load) && load.running < capacityAfter(job, load) && this.#mayReduceCapacity(load, job);
     for (const loads of choices) {
       const load = leastBusy(loads, fits);
       if (load === undefined) continue;
-      load.places = placesFor(job, load);
+      load.places = capacityAfter(job, load);
       add(load, job.offset);
       return undefined;
     }
     if (job.step === "bury") return "dead";
     if (!isSuspect(job))
       return this.#loads.some((load) => isLastAttempt(job, load)) ? "lastAttempt" : "retry";
-    this.#emptyFor(job, choices.flat());
+    this.#drainWorkerFor(job, choices.flat());
     return "suspect";
   }
 
-  /** Returns the workers that may get a job: first the most promising ones, and then the others. */
+  /**
+   * Returns the workers that may get a job, in two lists: those least likely to fail it, and the
+   * riskier ones that are acceptable because the job has waited long enough.
+   */
   #choices(job: OpenJob, dueMs: number): readonly (readonly Load[])[] {
     if (job.step === "bury")
       return [this.#loads.filter(({ worker }) => worker.options.deadLetters !== undefined)];
     if (job.failures === 0) return [this.#loads];
     const hasFailed = ({ worker }: Candidate): boolean =>
-      this.#blame.hasFailed(worker.holder.id, job.offset);
-    const isDoubted = (one: Candidate): boolean =>
-      this.#blame.isDoubted(one.worker.holder.id) ||
-      (isLastAttempt(job, one) && this.#blame.isUntried(one.worker, job.offset, this.#nowMs));
-    const doubtOf = (load: Candidate): number =>
-      4 * Number(load.isShunned) + 2 * Number(isDoubted(load)) + Number(hasFailed(load));
+      this.#health.hasFailed(worker.holder.id, job.offset);
+    const mayBeBroken = (one: Candidate): boolean =>
+      this.#health.hasFailedRepeatedly(one.worker.holder.id) ||
+      (isLastAttempt(job, one) && this.#health.isUnproven(one.worker, job.offset, this.#nowMs));
+    const riskOf = (load: Candidate): number =>
+      4 * Number(load.isThrottled) + 2 * Number(mayBeBroken(load)) + Number(hasFailed(load));
     const isTolerable = (load: Load): boolean => {
       const isLast = isLastAttempt(job, load);
-      if (load.isShunned && (isLast || hasFailed(load))) return false;
-      return this.#hasCome(dueMs + (isLast && isDoubted(load) ? LAST_PATIENCE_MS : PATIENCE_MS));
+      if (load.isThrottled && (isLast || hasFailed(load))) return false;
+      return this.#isReached(dueMs + (isLast && mayBeBroken(load) ? LAST_ATTEMPT_WAIT_MS : BETTER_WORKER_WAIT_MS));
     };
-    const least = Math.min(...this.#loads.map(doubtOf), ...this.#away.map(doubtOf));
+    const least = Math.min(...this.#loads.map(riskOf), ...this.#brieflyUnavailable.map(riskOf));
     return [
-      this.#loads.filter((load) => doubtOf(load) === least),
-      this.#loads.filter((load) => doubtOf(load) > least && isTolerable(load)),
+      this.#loads.filter((load) => riskOf(load) === least),
+      this.#loads.filter((load) => riskOf(load) > least && isTolerable(load)),
     ];
   }
 
-  /** One worker gets no more jobs until it has few enough for the suspect. The others continue. */
-  #emptyFor(job: OpenJob, loads: readonly Load[]): void {
-    const load = leastBusy(loads, (one) => !one.isShunned && this.#mayNarrow(one, job));
-    if (load === undefined || this.#isEmptying) return;
-    this.#isEmptying = true;
-    load.places = placesFor(job, load);
+  /**
+   * Makes room for a suspect job, which must run beside few other jobs. One worker gets no new jobs
+   * until it runs few enough, while the other workers continue.
+   */
+  #drainWorkerFor(job: OpenJob, loads: readonly Load[]): void {
+    const load = leastBusy(loads, (one) => !one.isThrottled && this.#mayReduceCapacity(one, job));
+    if (load === undefined || this.#isDraining) return;
+    this.#isDraining = true;
+    load.places = capacityAfter(job, load);
   }
 
-  /** Suspects reserve at most half of several workers. */
-  #mayNarrow(load: Load, job: OpenJob): boolean {
-    if (!isReserved(load, placesFor(job, load)) || isReserved(load)) return true;
-    const working = this.#loads.filter(({ isShunned }) => !isShunned);
-    const reserved = working.filter((one) => isReserved(one)).length;
+  /**
+   * Whether a suspect job may reduce this worker's capacity. At most half of the workers, but at
+   * least one, may be cut to less than half of their capacity.
+   */
+  #mayReduceCapacity(load: Load, job: OpenJob): boolean {
+    if (!isBelowHalfCapacity(load, capacityAfter(job, load)) || isBelowHalfCapacity(load)) return true;
+    const working = this.#loads.filter(({ isThrottled }) => !isThrottled);
+    const reserved = working.filter((one) => isBelowHalfCapacity(one)).length;
     return reserved === 0 || 2 * (reserved + 1) <= working.length;
   }
 
-  #hasCome(timeMs: number): boolean {
+  #isReached(timeMs: number): boolean {
     if (timeMs > this.#nowMs) this.nextLookMs = Math.min(this.nextLookMs, timeMs);
     return timeMs <= this.#nowMs;
   }
@@ -154,13 +163,13 @@ function hasRoom({ given, maxGiven, places, running }: Load): boolean {
   return running < places && given.length < maxGiven;
 }
 
-/** Returns the places that a worker may use once it has this job. */
-function placesFor(job: OpenJob, { places, worker }: Load): number {
-  return Math.min(places, placesBeside(job, worker.options));
+/** Returns how many jobs a worker may run at once after it has got this job. */
+function capacityAfter(job: OpenJob, { places, worker }: Load): number {
+  return Math.min(places, capacityWith(job, worker.options));
 }
 
-/** Whether suspects leave the worker less than half of its places. */
-function isReserved(load: Load, places = load.places): boolean {
+/** Whether suspect jobs leave the worker less than half of its configured capacity. */
+function isBelowHalfCapacity(load: Load, places = load.places): boolean {
   return 2 * places < load.worker.options.places;
 }
 

@@ -6,8 +6,8 @@ interface State {
 }
 
 /**
- * Limits the open jobs of all queues of a node. Every node has every log, so a leader also counts
- * the jobs that other leaders have opened, as far as it has applied their entries.
+ * Limits the total number of open jobs in all queues of a node. Every node replicates every log, so
+ * the count includes the logs that other nodes lead, as far as this node has applied them.
  */
 export class JobBudget {
   /** The states of the node's open logs. */
@@ -18,7 +18,7 @@ export class JobBudget {
     this.#limit = limit;
   }
 
-  /** Returns how many jobs a queue may have open. It may have some however many the others have. */
+  /** Returns how many jobs a queue may have open. Each queue is guaranteed a small minimum. */
   limitOf({ jobs }: Queue): number {
     let others = -jobs.size;
     for (const { queues } of this.states) others += queues.openJobs;

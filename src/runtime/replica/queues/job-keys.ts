@@ -7,26 +7,27 @@ import type { Queue } from "../../../statemachine/queues.ts";
 import type { LogRecord } from "../../../wire/messages/log-messages.ts";
 import type { QueueTexts } from "../stored-texts.ts";
 
-/** Operators see this much of a key. */
+/** Operators are shown at most this many bytes of a job's key. */
 const SHOWN_BYTES = 100;
 const SECRET_BYTES = 16;
 
 /**
- * What the leader knows about the keys of an ordered queue's jobs. The rows have their hashes, so a
- * new leader need not read their records. The secret of the hashes belongs to the queue, and so
- * outlasts a restore. If the leader cannot use that secret, it makes another, and reads the keys.
+ * Tracks the keys of the open jobs in a queue that is ordered by key. The replicated state has a
+ * hash of each job's key, so a new leader need not read the records. The hashes use a secret that
+ * is stored with the queue, and so stay valid after a restore. If the leader cannot use that
+ * secret, it creates a new one and reads the keys from the records again.
  */
 export class JobKeys {
   readonly #queue: Queue;
   readonly #texts: QueueTexts;
   readonly #secret: string;
   readonly #storedSecret: StoredText;
-  /** The hashes that the rows lack, by offset. */
+  /** The key hashes that are not in the replicated state yet, by the job's offset. */
   readonly #hashes = new Map<number, number>();
-  /** The beginnings of some keys, by hash. */
-  readonly #shown = new Map<number, string>();
-  /** The jobs whose records are read only to show their keys. */
-  readonly #unshown: number[] = [];
+  /** The first bytes of a limited number of keys, by hash, for display to operators. */
+  readonly #keyPrefixes = new Map<number, string>();
+  /** The offsets of the jobs whose records must still be read to fill `#keyPrefixes`. */
+  readonly #keysToRead: number[] = [];
 
   constructor(queue: Queue, texts: QueueTexts, random: Random) {
     this.#queue = queue;
@@ -38,12 +39,15 @@ export class JobKeys {
     this.#storedSecret = needsNew ? texts.seal(this.#secret) : stored;
   }
 
-  /** Whether the log has begun to encrypt. Anyone could then use this secret to guess keys. */
+  /**
+   * Whether the secret is stored in plain text although the log is now encrypted. Anyone with the
+   * files could then test guesses of keys against the hashes, so the secret must be replaced.
+   */
   get isExposed(): boolean {
     return this.#queue.definition.byKey && this.#texts.isExposed(this.#storedSecret);
   }
 
-  /** The secret that a deal with hashes must set, unless the queue has it. */
+  /** The secret that the next deal must store, or undefined if the queue already has it. */
   get newSecret(): StoredText | undefined {
     const isSet = contentOf(this.#queue.secret ?? "") === contentOf(this.#storedSecret);
     return isSet ? undefined : this.#storedSecret;
@@ -59,34 +63,34 @@ export class JobKeys {
     if (!this.#queue.definition.byKey) return NO_KEY;
     const hash = key === undefined ? NO_KEY : this.#hash(key);
     if (!this.#isInRow(this.#queue.jobs.get(offset))) this.#hashes.set(offset, hash);
-    if (key !== undefined && this.#shown.size < MAX_DETAILED_JOBS && !this.#shown.has(hash))
-      this.#shown.set(hash, Buffer.from(key.subarray(0, SHOWN_BYTES)).toString("latin1"));
+    if (key !== undefined && this.#keyPrefixes.size < MAX_DETAILED_JOBS && !this.#keyPrefixes.has(hash))
+      this.#keyPrefixes.set(hash, Buffer.from(key.subarray(0, SHOWN_BYTES)).toString("latin1"));
     return hash;
   }
 
-  /** Forgets the noted hash of a job that is closed, or whose row has it by now. */
+  /** Forgets the in-memory hash of a job that is closed, or whose hash is now replicated. */
   changed(offset: number, job: JobKey | undefined): void {
     if (job === undefined || this.#isInRow(job)) this.#hashes.delete(offset);
   }
 
-  /** Called for the first open job of a key. */
+  /** Called when a key gets its first open job. Schedules a read of the key for display. */
   began(hash: number, offset: number): void {
-    if (this.#shown.size + this.#unshown.length < MAX_DETAILED_JOBS && !this.#shown.has(hash))
-      this.#unshown.push(offset);
+    if (this.#keyPrefixes.size + this.#keysToRead.length < MAX_DETAILED_JOBS && !this.#keyPrefixes.has(hash))
+      this.#keysToRead.push(offset);
   }
 
   /** Called when a key has no open job any more. */
   ended(hash: number): void {
-    this.#shown.delete(hash);
+    this.#keyPrefixes.delete(hash);
   }
 
-  takeUnshown(count: number): number[] {
-    return this.#unshown.splice(0, count);
+  takeKeysToRead(count: number): number[] {
+    return this.#keysToRead.splice(0, count);
   }
 
   /** Returns the beginning of a job's key, if it is known. */
   bytesOf(job: JobKey): Uint8Array | undefined {
-    const text = this.#shown.get(this.hashOf(job));
+    const text = this.#keyPrefixes.get(this.hashOf(job));
     return text === undefined ? undefined : Buffer.from(text, "latin1");
   }
 
@@ -94,7 +98,7 @@ export class JobKeys {
     return job !== undefined && job.keyHash !== UNKNOWN_KEY && this.newSecret === undefined;
   }
 
-  /** Returns 52 bits. Two keys with the same hash would only wait for each other. */
+  /** Returns a 52-bit hash. A collision is harmless: the jobs of both keys just run in order. */
   #hash(key: Uint8Array): number {
     const digest = createHash("sha256").update(this.#secret).update(key).digest("hex");
     return NO_KEY + 1 + Number.parseInt(digest.slice(0, 13), 16);

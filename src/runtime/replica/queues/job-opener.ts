@@ -4,15 +4,15 @@ import { NO_KEY } from "../../../statemachine/open-jobs.ts";
 import type { Opening } from "../../../statemachine/queue-controls.ts";
 import type { LogRecord } from "../../../wire/messages/log-messages.ts";
 import type { KnownRecords } from "./job-records.ts";
-import type { Situation } from "./situation.ts";
+import type { RoundInput } from "./round-input.ts";
 
-/** Opens the new jobs of one deal. */
+/** Chooses the records that one deal *opens*, which adds them to the queue's state as jobs. */
 export class JobOpener {
-  readonly #situation: Situation;
+  readonly #input: RoundInput;
   readonly #records: KnownRecords;
   readonly #closed: ReadonlySet<number>;
   readonly #ahead: Iterator<LogRecord, undefined>;
-  /** The first record that is read and not opened. */
+  /** The next record to open. Undefined if all records that were read ahead are opened. */
   #record: LogRecord | undefined;
   readonly #open: number[] = [];
   readonly #keyHashes: number[] = [];
@@ -21,8 +21,8 @@ export class JobOpener {
   #waiting = 0;
 
   /** @param closed the jobs that the same round closes */
-  constructor(situation: Situation, records: KnownRecords, closed: ReadonlySet<number>) {
-    this.#situation = situation;
+  constructor(input: RoundInput, records: KnownRecords, closed: ReadonlySet<number>) {
+    this.#input = input;
     this.#records = records;
     this.#closed = closed;
     this.#ahead = records.ahead();
@@ -31,7 +31,7 @@ export class JobOpener {
 
   /** Opens jobs up to the first one that can run now, and returns its offset if there is one. */
   openNext(): number | undefined {
-    const { clusterVersion, logMs, schedule } = this.#situation;
+    const { clusterVersion, logMs, schedule } = this.#input;
     while (this.#record !== undefined && this.#hasRoom) {
       const { offset } = this.#record;
       const keyHash = schedule.keys.note(this.#record);
@@ -48,13 +48,13 @@ export class JobOpener {
   }
 
   get opening(): Opening {
-    const { clusterVersion, queue, schedule } = this.#situation;
+    const { clusterVersion, queue, schedule } = this.#input;
     const open = this.#open;
     const hasKeys = queue.definition.byKey && clusterVersion >= SINCE_VERSION.largeQueues;
     const keys = { secret: schedule.keys.newSecret, keyHashes: this.#keyHashes };
     return {
       open,
-      // Compaction may have removed the records after the last one.
+      // Once all read records are opened, also skip any gap that compaction left after them.
       next: this.#record === undefined ? this.#records.readTo : (open.at(-1) ?? queue.next - 1) + 1,
       ...(hasKeys && open.length > 0 && keys),
       ...(this.#runAt.some((runAt) => runAt !== 0) && { runAt: this.#runAt }),
@@ -62,21 +62,21 @@ export class JobOpener {
   }
 
   get #hasRoom(): boolean {
-    const { maxOpenJobs, queue, roundJobs, schedule } = this.#situation;
+    const { maxOpenJobs, queue, roundJobs, schedule } = this.#input;
     const openJobs = queue.jobs.size - this.#closed.size + this.#open.length;
     return openJobs < maxOpenJobs && this.#waiting < roundJobs && schedule.knowsAllKeys;
   }
 
-  /** Marks a key as busy, and returns whether no earlier open job has it. */
+  /** Marks a key as used by this deal, and returns whether no earlier open job has that key. */
   #takeKey(keyHash: number): boolean {
     if (keyHash === NO_KEY) return true;
     if (this.#busyKeys.has(keyHash)) return false;
     this.#busyKeys.add(keyHash);
-    return this.#situation.schedule.firstOf(keyHash, this.#closed) === undefined;
+    return this.#input.schedule.firstOf(keyHash, this.#closed) === undefined;
   }
 }
 
-/** Returns the time before which a job must not run, or why its header cannot be read. */
+/** Returns the earliest start time from a job's header, or a message if the header is invalid. */
 export function runAtIn(
   { headers }: LogRecord,
   clusterVersion: number,

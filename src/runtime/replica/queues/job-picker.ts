@@ -4,52 +4,54 @@ import type { JobAssigner } from "./job-assigner.ts";
 import type { JobOpener } from "./job-opener.ts";
 import { type Lane, monotonic } from "./job-schedule.ts";
 import { Pace } from "./pace.ts";
-import type { Situation } from "./situation.ts";
+import type { RoundInput } from "./round-input.ts";
 
-/** After this many open jobs a new one has its turn, so that a mass of due jobs starves nothing. */
-const OPEN_JOBS_IN_ROW = 3;
-/** A round leaves a lane when this many of its jobs have found no worker that suits them. */
+/**
+ * After this many already open jobs, a new job is dealt, so that retries cannot starve new jobs.
+ */
+const OPEN_JOBS_PER_NEW_JOB = 3;
+/** A round stops searching a lane after this many of its jobs have found no suitable worker. */
 const LOOK_AHEAD = 16;
 
-/** Decides which jobs get the free places of one deal. */
+/** Decides which of the waiting and new jobs one deal gives to the workers that have room. */
 export class JobPicker {
   readonly pace: Pace;
-  /** The dead jobs for which no worker has a log of dead letters. */
-  readonly unburied: OpenJob[] = [];
-  readonly #situation: Situation;
+  /** The dead jobs that must be parked, because no worker has a dead-letter log. */
+  readonly deadJobsToPark: OpenJob[] = [];
+  readonly #input: RoundInput;
   readonly #assigner: JobAssigner;
   readonly #closed: ReadonlySet<number>;
   readonly #seen = new Set<number>();
-  /** The entries that return to a lane after the round. */
+  /** The jobs that found no worker in this round. They return to their lanes afterwards. */
   readonly #passedOver: { readonly lane: Lane; readonly due: Due }[] = [];
   readonly #misses = new Map<Lane, number>();
-  #looksLeft: number;
+  #jobsLeftToExamine: number;
 
   /** @param closed the jobs that the same round closes */
-  constructor(situation: Situation, assigner: JobAssigner, closed: ReadonlySet<number>) {
-    this.pace = new Pace(situation.queue, situation.logMs);
-    this.#situation = situation;
+  constructor(input: RoundInput, assigner: JobAssigner, closed: ReadonlySet<number>) {
+    this.pace = new Pace(input.queue, input.logMs);
+    this.#input = input;
     this.#assigner = assigner;
     this.#closed = closed;
-    this.#looksLeft = situation.roundJobs;
+    this.#jobsLeftToExamine = input.roundJobs;
   }
 
-  /** The monotonic time at which another round may find more, even if nothing happens. */
+  /** The monotonic time at which another round may be able to deal more, without any new event. */
   get nextLookMs(): number {
-    if (this.#looksLeft === 0) return this.#situation.nowMs;
-    return Math.min(this.#assigner.nextLookMs, monotonic(this.pace.nextLookMs, this.#situation));
+    if (this.#jobsLeftToExamine === 0) return this.#input.nowMs;
+    return Math.min(this.#assigner.nextLookMs, monotonic(this.pace.nextLookMs, this.#input));
   }
 
   pick(opener: JobOpener): void {
-    const { schedule } = this.#situation;
+    const { schedule } = this.#input;
     while (!this.#assigner.isFull) if (!this.#dealFrom("dead")) break;
-    // Suspects come before other jobs, because they decide how many places a worker may use.
+    // Suspect jobs are dealt before ordinary ones, because they reduce a worker's capacity.
     while (this.#mayStart) if (!this.#dealFrom("suspect")) break;
     while (this.#mayStart) {
-      if (schedule.dealtInRow >= OPEN_JOBS_IN_ROW && this.#dealNew(opener)) continue;
+      if (schedule.dealtSinceNewJob >= OPEN_JOBS_PER_NEW_JOB && this.#dealNew(opener)) continue;
       if (this.#dealFrom("lastAttempt") || this.#dealFrom("retry") || this.#dealFrom("any"))
-        schedule.dealtInRow++;
-      else if (!this.#mayStart || this.#looksLeft === 0 || !this.#dealNew(opener)) break;
+        schedule.dealtSinceNewJob++;
+      else if (!this.#mayStart || this.#jobsLeftToExamine === 0 || !this.#dealNew(opener)) break;
     }
     for (const { due, lane } of this.#passedOver) schedule.lanes[lane].push(due);
   }
@@ -63,17 +65,17 @@ export class JobPicker {
     if (offset === undefined) return false;
     this.#assigner.giveNew(offset);
     this.pace.started();
-    this.#situation.schedule.dealtInRow = 0;
+    this.#input.schedule.dealtSinceNewJob = 0;
     return true;
   }
 
-  /** Deals the first job of a lane that is due and finds a worker. Returns false if none does. */
+  /** Deals the first due job of a lane that finds a worker. Returns whether it has dealt one. */
   #dealFrom(lane: Lane): boolean {
-    const { nowMs, schedule } = this.#situation;
-    while (this.#looksLeft > 0 && (this.#misses.get(lane) ?? 0) < LOOK_AHEAD) {
+    const { nowMs, schedule } = this.#input;
+    while (this.#jobsLeftToExamine > 0 && (this.#misses.get(lane) ?? 0) < LOOK_AHEAD) {
       const due = schedule.lanes[lane].pop(nowMs);
       if (due === undefined) break;
-      const job = this.#firstSight(due, lane);
+      const job = this.#validJob(due, lane);
       const waitsIn = job && this.#offer(job, due);
       if (waitsIn === lane) this.#misses.set(lane, (this.#misses.get(lane) ?? 0) + 1);
       else this.#looksLeft--;
@@ -83,24 +85,24 @@ export class JobPicker {
     return false;
   }
 
-  /** Returns the job of an entry, unless the entry is stale or double. */
-  #firstSight(due: Due, lane: Lane): OpenJob | undefined {
+  /** Returns the job that a lane entry names, unless the entry is stale or a duplicate. */
+  #validJob(due: Due, lane: Lane): OpenJob | undefined {
     if (this.#closed.has(due.offset) || this.#seen.has(due.offset)) return undefined;
-    const job = this.#situation.schedule.jobOf(due, this.#closed);
+    const job = this.#input.schedule.jobOf(due, this.#closed);
     if (job === undefined || (job.step === "bury") !== (lane === "dead")) return undefined;
     this.#seen.add(due.offset);
     return job;
   }
 
-  /** Returns the lane in which the job must wait, if it must. */
+  /** Tries to give a job to a worker. If the job must wait, returns the lane for it. */
   #offer(job: OpenJob, { dueMs }: Due): Lane | undefined {
     const isDead = job.step === "bury";
-    const { workers } = this.#situation;
+    const { workers } = this.#input;
     if (isDead && workers.every(({ options }) => options.deadLetters === undefined)) {
-      this.unburied.push(job);
+      this.deadJobsToPark.push(job);
       return undefined;
     }
-    if (isDead && this.#situation.space.holdsBack("dead letters")) return "dead";
+    if (isDead && this.#input.space.holdsBack("dead letters")) return "dead";
     const waitsIn = this.#assigner.give(job, dueMs);
     if (waitsIn === undefined && !isDead) this.pace.started();
     return waitsIn;

@@ -13,29 +13,32 @@ import type { JobSchedule } from "./job-schedule.ts";
 import { ReadLoop, type ReadLoopPorts } from "./read-loop.ts";
 import type { SourceReader } from "./queues-api.ts";
 
-/** The size of one read of new records, and of one read for an open job. */
+/** The sizes of a read that fetches new records, and of one that fetches an open job's record. */
 const AHEAD_READ_BYTES = 256 << 10;
 const OPEN_READ_BYTES = 32 << 10;
-/** A batch with more records is decoded only if two reads in a row are within this share of it. */
+/**
+ * A batch with more than `SMALL_BATCH_RECORDS` records is decoded whole only if the previous read
+ * was nearby: within `NEAR_SHARE` of the batch's record count.
+ */
 const SMALL_BATCH_RECORDS = 64;
 const NEAR_SHARE = 1 / 8;
 /** The memory counted for a record besides its bytes. */
 const RECORD_OVERHEAD_BYTES = 256;
-/** One read looks for the keys of this many open jobs. */
+/** The keys of at most this many open jobs are fetched in one pass. */
 const KEYS_AT_ONCE = 256;
-/** After this long without a record, the node checks that it has all that are committed. */
+/** After this long without a new record, the node checks that its replica is not lagging. */
 const QUIET_MS = 5000;
-/** A check that has failed is repeated sooner, because the workers may be waiting. */
+/** After a failed read, the check for lag is repeated this soon, because workers may be waiting. */
 const ASK_AGAIN_MS = 100;
 
 /** What the leader knows about the records of a queue's jobs. */
 export interface KnownRecords {
-  /** The oldest offset of the source. */
+  /** The offset of the oldest record in the log that has the jobs. */
   readonly logStartOffset: number;
-  /** Returns all records from the queue's `next` up to `readTo`. */
+  /** Returns the records that were read ahead: from the queue's `next` offset up to `readTo`. */
   ahead(): Iterator<LogRecord, undefined>;
   readonly readTo: number;
-  /** The open jobs for which a read has shown that compaction has removed the record. */
+  /** The offsets of the open jobs whose records turned out to be removed by compaction. */
   readonly compacted: ReadonlySet<number>;
   /** Whether compaction or retention has removed the record of a job. */
   isGone(offset: number): boolean;
@@ -59,7 +62,7 @@ export class JobRecords implements KnownRecords {
   readonly #openLoop: ReadLoop;
   /** The offset of the last read that failed. */
   #failedAt: Offset | undefined;
-  /** The offset of the last read for an open job. */
+  /** The offset at which the record of an open job was last read. */
   #lastReadAt = Number.NEGATIVE_INFINITY;
 
   constructor(queue: Queue, reader: SourceReader, maxBytes: number, ports: ReadLoopPorts) {
@@ -82,8 +85,9 @@ export class JobRecords implements KnownRecords {
   }
 
   /**
-   * Follows the entries that were applied since the last call.
-   * @throws LogError if the source is deleted or not open
+   * Catches up with the queue's applied state: the records of newly opened jobs leave the
+   * read-ahead buffer.
+   * @throws LogError if the log with the jobs is deleted or not open
    */
   follow(): void {
     const { jobs, next } = this.#queue;
@@ -92,14 +96,17 @@ export class JobRecords implements KnownRecords {
     for (const offset of this.#ahead.offsets()) {
       if (offset >= next) break;
       const record = this.#ahead.take(offset) as LogRecord;
-      // Of the jobs that wait for their keys, the oldest are needed first.
+      // Keep the records of running jobs, and of the oldest due jobs while there is room.
       if (jobs.held.has(offset) || (!this.#open.isHalfFull && jobs.get(offset)?.delayMs === 0))
         this.#open.add(record);
     }
     for (const offset of this.compacted) if (!jobs.has(offset)) this.compacted.delete(offset);
   }
 
-  /** Takes new frames of the source if the queue waits for just these. Returns whether it does. */
+  /**
+   * Takes entries that the leader has just appended, which saves reading them back. Returns false
+   * unless they begin with the queue's next job, are small and are not encrypted.
+   */
   offer(block: FrameBlock): boolean {
     const isAwaited = this.readTo === this.#queue.next && this.readTo === block.baseOffset(0);
     if (!isAwaited || block.bytes.length > OPEN_READ_BYTES) return false;
@@ -108,30 +115,30 @@ export class JobRecords implements KnownRecords {
     return this.readTo > this.#queue.next;
   }
 
-  /** Returns the record of an open job and forgets it, or returns undefined if it must be read. */
+  /** Removes an open job's record from the cache and returns it. Undefined if it is not cached. */
   take(offset: number): LogRecord | undefined {
     return this.#open.take(offset);
   }
 
   /**
-   * Starts the reads that are needed.
-   * @param wanted the open jobs whose records should be sent
+   * Starts reading ahead, and reading the records and keys of open jobs, where that is needed.
+   * @param wanted the offsets of the jobs whose records must be sent to workers
    */
   read(wanted: readonly number[], schedule: JobSchedule): void {
     this.#open.shrink();
-    // Reading whenever there is any room would read the same bytes many times.
+    // Refill only below half, because each small refill would read the same batch again.
     if (this.#aheadLoop.isIdle && !this.#ahead.isHalfFull && this.readTo >= this.logStartOffset)
       this.#aheadLoop.run(this.#readAhead());
     if (!this.#openLoop.isIdle) return;
     const needed = [...new Set([...wanted, ...schedule.unknownKeys(KEYS_AT_ONCE)])];
-    const offsets = needed.length > 0 ? needed : schedule.keys.takeUnshown(KEYS_AT_ONCE);
+    const offsets = needed.length > 0 ? needed : schedule.keys.takeKeysToRead(KEYS_AT_ONCE);
     const missing = offsets.filter((offset) => !this.isGone(offset));
     if (missing.length === 0) return;
     missing.sort((one, other) => one - other);
     this.#openLoop.run(this.#readOpen(missing, new Set(wanted), schedule.keys));
   }
 
-  /** Repeats what has failed, even after `close`. Rejects if it fails again. */
+  /** Repeats the failed read, even after `close`. Rejects if it fails again. */
   async retry(): Promise<void> {
     using scope = new Scope().limit(this.#scheduler, QUIET_MS);
     const reader = this.#reader();
@@ -146,13 +153,13 @@ export class JobRecords implements KnownRecords {
 
   async #readAhead(): Promise<void> {
     const from = this.readTo;
-    // The records may have been offered meanwhile, or the queue may have skipped lost jobs.
+    // `readTo` moves during the wait if `offer` takes the records, or the queue skips lost jobs.
     if (!(await this.#waitFor(Offset(from))) || this.readTo !== from) return;
     const { end, frames } = await this.#framesFrom(from, AHEAD_READ_BYTES);
     if (this.readTo === from && this.#keepAhead(frames, from)) this.readTo = end;
   }
 
-  /** Keeps the records from the offset `from` on. Returns whether there is room for more. */
+  /** Adds the records from offset `from` on to the read-ahead buffer. Returns false if it fills. */
   #keepAhead(frames: readonly Frame[], from: number): boolean {
     for (const record of recordsOf(frames, from)) {
       this.#ahead.add(copyOf(record));
@@ -162,7 +169,7 @@ export class JobRecords implements KnownRecords {
     return true;
   }
 
-  /** Reads the keys of the `missing` jobs, and keeps the `wanted` records as far as they fit. */
+  /** Reads the records at the `missing` offsets, notes their keys, and caches the `wanted` ones. */
   async #readOpen(
     missing: readonly number[],
     wanted: ReadonlySet<number>,
@@ -178,7 +185,7 @@ export class JobRecords implements KnownRecords {
         const read = this.#usefulPart(await this.#framesFrom(offset, OPEN_READ_BYTES), offset);
         byOffset = new Map([...recordsOf(read.frames, offset)].map((one) => [one.offset, one]));
         end = read.end;
-        if (wanted.has(offset)) this.#keepWaiting(byOffset.values(), found);
+        if (wanted.has(offset)) this.#cacheWaitingJobs(byOffset.values(), found);
       }
       const record = byOffset.get(offset);
       if (record === undefined) this.compacted.add(offset);
@@ -188,7 +195,10 @@ export class JobRecords implements KnownRecords {
     for (const offset of found.offsets()) this.#open.add(found.take(offset) as LogRecord);
   }
 
-  /** Jitter and delays shuffle the jobs, and each of them would then decode its whole batch. */
+  /**
+   * Cuts a large batch down to the record at `offset`, unless the previous read was nearby. Delayed
+   * jobs become due in random order, and each would otherwise decode its whole batch.
+   */
   #usefulPart(page: Page, offset: number): Page {
     const distance = Math.abs(offset - this.#lastReadAt);
     this.#lastReadAt = offset;
@@ -201,8 +211,8 @@ export class JobRecords implements KnownRecords {
     return page;
   }
 
-  /** Neighbours tend to fall due together, and should not cost a read each. */
-  #keepWaiting(records: Iterable<LogRecord>, kept: KeptRecords): void {
+  /** Also caches the waiting jobs of a read, because neighbours often become due together. */
+  #cacheWaitingJobs(records: Iterable<LogRecord>, kept: KeptRecords): void {
     for (const record of records) {
       if (kept.isHalfFull) return;
       const job = this.#queue.jobs.get(record.offset);
@@ -220,9 +230,9 @@ export class JobRecords implements KnownRecords {
   }
 
   /**
-   * Waits a while for the record at `offset`, and returns whether it has come. A replica that has
-   * fallen behind looks like a log without new records, so a wait in vain asks the source's leader.
-   * @throws LogError if that leader does not confirm that this node has all committed records
+   * Waits a limited time for the record at `offset`, and returns whether it has arrived. A lagging
+   * replica looks like an idle log, so a timeout is followed by a linearizable read of the offsets.
+   * @throws LogError if this node cannot confirm that it has all committed records
    */
   async #waitFor(offset: Offset): Promise<boolean> {
     try {
@@ -321,7 +331,7 @@ function copyOf(record: LogRecord): LogRecord {
   };
 }
 
-/** Returns the frames with all records from `from` up to `end`, which is higher. */
+/** Reads frames that hold all records from offset `from` up to the returned `end` (> `from`). */
 export async function readPage(
   reader: ReadApi,
   from: number,

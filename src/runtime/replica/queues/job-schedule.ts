@@ -3,33 +3,36 @@ import { isScheduled, type Queue, trimmedCount } from "../../../statemachine/que
 import { isSuspect } from "./attempts.ts";
 import { type Due, DueHeap } from "./due-heap.ts";
 import type { JobKeys } from "./job-keys.ts";
-import { KeyLines } from "./key-lines.ts";
+import { JobsByKey } from "./jobs-by-key.ts";
 
 /**
- * Where a job waits for a worker. Most wait in `any`. Those that need a particular worker have
- * lanes of their own, so that they do not hold up the others.
+ * A heap of jobs that wait for a worker. Most jobs wait in `any`. Jobs that only some workers may
+ * take have lanes of their own, so that they do not block the rest.
  */
 export type Lane = "any" | "dead" | "lastAttempt" | "retry" | "suspect";
 
-/** One moment on the leader's monotonic clock, and in the time of the log. */
+/** The same instant on the leader's monotonic clock, and on the clock that stamps log entries. */
 export interface Moment {
   readonly nowMs: number;
   readonly logMs: number;
 }
 
-/** A schedule may have this many stale entries, and three more for each job. */
+/** The schedule is rebuilt when it has more entries than this plus four for each open job. */
 const STALE_ENTRIES = 4096;
-/** A step adds many more jobs to lines than to lanes, because new jobs wait for the lines. */
-const LINED_PER_PLACED = 32;
+/**
+ * One step indexes this many times more jobs by key than it puts into lanes. Keys are more urgent,
+ * because no new job can be opened until all open jobs are indexed by key.
+ */
+const KEYED_PER_SCHEDULED = 32;
 
 /**
- * The leader's index of the open jobs: which may run, and when. It is derived from the rows and
- * follows their changes, so a round does not look at jobs that merely wait. An entry of a lane may
- * be stale or double, and is checked when it is taken.
+ * The leader's in-memory index of the open jobs: which of them may run, and when. It is derived
+ * from the replicated state and kept up to date, so that a round need not scan all waiting jobs. A
+ * lane may hold stale or duplicate entries, so each entry is checked when it is taken out.
  */
 export class JobSchedule {
   readonly keys: JobKeys;
-  /** Their times are monotonic, so the delay after a failure ignores a jump of the log's time. */
+  /** The lanes use monotonic times, so that a jump of the log's clock changes no retry delay. */
   readonly lanes: Readonly<Record<Lane, DueHeap>> = {
     any: new DueHeap(),
     dead: new DueHeap(),
@@ -37,18 +40,18 @@ export class JobSchedule {
     retry: new DueHeap(),
     suspect: new DueHeap(),
   };
-  /** How many open jobs were dealt since the last new one. */
-  dealtInRow = 0;
+  /** How many already open jobs were dealt since a new job was last dealt. */
+  dealtSinceNewJob = 0;
   readonly #queue: Queue;
-  /** The jobs for later, by the time of the log. */
-  readonly #scheduled = new DueHeap();
-  readonly #lines = new KeyLines();
-  /** The jobs that the entries under way may change, with the hashes of their keys. */
+  /** The jobs whose producers set a start time that has not come, ordered on the log's clock. */
+  readonly #futureJobs = new DueHeap();
+  readonly #byKey = new JobsByKey();
+  /** The key hashes of the jobs that the entries in flight may change, by offset. */
   readonly #changing = new Map<number, number>();
-  /** The jobs from this offset on are not in the lines of their keys yet. */
-  #linedTo = 0;
-  /** Those from this offset on are not in lanes yet. New jobs need not wait for that. */
-  #placedTo = 0;
+  /** The open jobs below this offset are indexed in `#byKey`. */
+  #keyedTo = 0;
+  /** The open jobs below this offset were put into lanes, as far as they can run. */
+  #scheduledTo = 0;
   #lacksKey = false;
   #trimmed: { readonly logStartOffset: number; readonly count: number } | undefined;
 
@@ -57,19 +60,19 @@ export class JobSchedule {
     this.keys = keys;
   }
 
-  /** Whether it is known which keys have open jobs. Until then, no new job may be opened. */
+  /** Whether all open jobs are indexed by key. Until then, no new job may be opened. */
   get knowsAllKeys(): boolean {
-    return this.#linedTo >= this.#queue.next;
+    return this.#keyedTo >= this.#queue.next;
   }
 
   /** Whether a new schedule would be much smaller, as after an operator has dropped many jobs. */
   get isStale(): boolean {
-    let entries = this.#scheduled.size + this.#lines.size;
+    let entries = this.#futureJobs.size + this.#byKey.size;
     for (const { size } of Object.values(this.lanes)) entries += size;
     return entries > STALE_ENTRIES + 4 * this.#queue.jobs.size;
   }
 
-  /** Must be called before entries that may change these jobs are appended. */
+  /** Notes the jobs that the next entries may change. Call it before they are appended. */
   expect(offsets: Iterable<number>): void {
     const { definition, jobs } = this.#queue;
     for (const offset of offsets) {
@@ -78,30 +81,33 @@ export class JobSchedule {
     }
   }
 
-  /** Follows the applied entries. It places at most `maxJobs`, so that the node stays alert. */
+  /**
+   * Updates the schedule from the applied state. `maxJobs` limits the work of one call, so that a
+   * large queue does not block the event loop.
+   */
   follow(moment: Moment, maxJobs: number): void {
     for (const [offset, keyHash] of this.#changing) this.#changed(offset, keyHash, moment);
     this.#changing.clear();
-    if (!this.#queue.definition.byKey) this.#linedTo = this.#queue.next;
-    if (!this.knowsAllKeys) this.#extendLines(LINED_PER_PLACED * maxJobs);
-    if (this.#placedTo < this.#linedTo) this.#extendLanes(moment, maxJobs);
+    if (!this.#queue.definition.byKey) this.#keyedTo = this.#queue.next;
+    if (!this.knowsAllKeys) this.#indexKeys(KEYED_PER_SCHEDULED * maxJobs);
+    if (this.#scheduledTo < this.#keyedTo) this.#fillLanes(moment, maxJobs);
     for (let moved = 0; moved < maxJobs; moved++) {
-      const due = this.#scheduled.pop(moment.logMs);
+      const due = this.#futureJobs.pop(moment.logMs);
       if (due === undefined) break;
       this.lanes.any.push({ ...due, dueMs: Math.min(moment.nowMs, monotonic(due.dueMs, moment)) });
     }
   }
 
-  /** Returns the monotonic time at which the schedule has something new. */
+  /** Returns the monotonic time at which a job becomes due, or now if indexing is unfinished. */
   nextLookMs(moment: Moment): number {
-    if (this.#placedTo < (this.#lacksKey ? this.#linedTo : this.#queue.next)) return moment.nowMs;
-    let lookMs = monotonic(this.#scheduled.dueMs, moment);
+    if (this.#scheduledTo < (this.#lacksKey ? this.#keyedTo : this.#queue.next)) return moment.nowMs;
+    let lookMs = monotonic(this.#futureJobs.dueMs, moment);
     for (const { dueMs } of Object.values(this.lanes))
       if (dueMs > moment.nowMs) lookMs = Math.min(lookMs, dueMs);
     return lookMs;
   }
 
-  /** Returns the job of an entry, if it can run once the `closed` jobs are closed. */
+  /** Returns the job that a lane entry names, if it can run after the `closed` jobs are gone. */
   jobOf({ attempt, offset }: Due, closed: ReadonlySet<number>): OpenJob | undefined {
     const job = this.#queue.jobs.get(offset);
     if (job?.attempt !== attempt || !isWaiting(job)) return undefined;
@@ -110,28 +116,31 @@ export class JobSchedule {
 
   /** Returns the oldest job of a key that is open, and not among the `closed` ones. */
   firstOf(keyHash: number, closed?: ReadonlySet<number>): number | undefined {
-    return this.#lines.first(keyHash, (offset) => this.#isOpen(offset) && !closed?.has(offset));
+    return this.#byKey.first(keyHash, (offset) => this.#isOpen(offset) && !closed?.has(offset));
   }
 
-  /** Lets the next job of a key run. It goes to the back, so that the keys take turns. */
-  continueKey(keyHash: number, moment: Moment, closed?: ReadonlySet<number>): void {
+  /** Schedules the next job of a key. It is due no earlier than now, so that keys take turns. */
+  scheduleNextOfKey(keyHash: number, moment: Moment, closed?: ReadonlySet<number>): void {
     const offset = this.firstOf(keyHash, closed);
     if (offset !== undefined)
-      this.#place(this.#queue.jobs.get(offset) as OpenJob, moment, moment.nowMs);
+      this.#schedule(this.#queue.jobs.get(offset) as OpenJob, moment, moment.nowMs);
   }
 
-  /** Returns jobs whose keys must be read before the index can grow. */
+  /** Returns the offsets of jobs whose keys must be read before `#byKey` can be extended. */
   unknownKeys(count: number): number[] {
     const offsets: number[] = [];
     if (!this.#lacksKey) return offsets;
-    for (const job of this.#queue.jobs.values(this.#linedTo)) {
+    for (const job of this.#queue.jobs.values(this.#keyedTo)) {
       if (offsets.length === count || this.keys.hashOf(job) !== UNKNOWN_KEY) break;
       offsets.push(job.offset);
     }
     return offsets;
   }
 
-  /** Returns `trimmedCount`. A zero is remembered, because many parked jobs may lie below. */
+  /**
+   * Returns how many unfinished jobs retention has deleted. A result of zero is cached, because
+   * counting may have to walk over many parked jobs.
+   */
   trimmed(logStartOffset: number): number {
     if (this.#trimmed?.logStartOffset !== logStartOffset || this.#trimmed.count > 0)
       this.#trimmed = { logStartOffset, count: trimmedCount(this.#queue, logStartOffset) };
@@ -142,58 +151,61 @@ export class JobSchedule {
     const job = this.#queue.jobs.get(offset);
     this.keys.changed(offset, job);
     if (offset < (this.#trimmed?.logStartOffset ?? 0)) this.#trimmed = undefined;
-    if (offset >= this.#linedTo) return;
+    if (offset >= this.#keyedTo) return;
     if (job !== undefined) {
-      if (this.#isFirst(job)) this.#place(job, moment);
-    } else if (this.#lines.advance(keyHash, this.#isOpen)) {
+      if (this.#isFirst(job)) this.#schedule(job, moment);
+    } else if (this.#byKey.advance(keyHash, this.#isOpen)) {
       if (this.firstOf(keyHash) === undefined) this.keys.ended(keyHash);
-      this.continueKey(keyHash, moment);
+      this.scheduleNextOfKey(keyHash, moment);
     }
   }
 
-  /** Stops at an unknown key, because any later job may have the same one. */
-  #extendLines(maxJobs: number): void {
+  /**
+   * Adds more open jobs to `#byKey`. It stops at a job whose key is unknown, because any later job
+   * may have the same key and would have to wait for that job.
+   */
+  #indexKeys(maxJobs: number): void {
     let added = 0;
     this.#lacksKey = false;
-    for (const page of this.#queue.jobs.keyPages(this.#linedTo)) {
+    for (const page of this.#queue.jobs.keyPages(this.#keyedTo)) {
       if (added >= maxJobs) return;
       added += page.length;
-      this.#lacksKey = !page.every(this.#addToLine);
+      this.#lacksKey = !page.every(this.#indexKey);
       if (this.#lacksKey) return;
     }
-    this.#linedTo = this.#queue.next;
+    this.#keyedTo = this.#queue.next;
   }
 
-  /** Returns false if the key of the job is not known. */
-  readonly #addToLine = (job: JobKey): boolean => {
+  /** Adds one job to `#byKey`. Returns false if the job's key is not known. */
+  readonly #indexKey = (job: JobKey): boolean => {
     const { offset } = job;
     const keyHash = this.keys.hashOf(job);
     if (keyHash === UNKNOWN_KEY) return false;
-    if (keyHash !== NO_KEY && this.#lines.add(keyHash, offset)) this.keys.began(keyHash, offset);
-    this.#linedTo = offset + 1;
+    if (keyHash !== NO_KEY && this.#byKey.add(keyHash, offset)) this.keys.began(keyHash, offset);
+    this.#keyedTo = offset + 1;
     return true;
   };
 
-  #extendLanes(moment: Moment, maxJobs: number): void {
+  #fillLanes(moment: Moment, maxJobs: number): void {
     let added = 0;
-    for (const job of this.#queue.jobs.values(this.#placedTo)) {
-      if (job.offset >= this.#linedTo) break;
-      this.#placedTo = job.offset;
+    for (const job of this.#queue.jobs.values(this.#scheduledTo)) {
+      if (job.offset >= this.#keyedTo) break;
+      this.#scheduledTo = job.offset;
       if (added++ === maxJobs) return;
-      if (isWaiting(job) && this.#isFirst(job)) this.#place(job, moment);
+      if (isWaiting(job) && this.#isFirst(job)) this.#schedule(job, moment);
     }
-    this.#placedTo = this.#linedTo;
+    this.#scheduledTo = this.#keyedTo;
   }
 
   #isFirst(job: OpenJob, closed?: ReadonlySet<number>): boolean {
     return (this.firstOf(this.keys.hashOf(job), closed) ?? job.offset) === job.offset;
   }
 
-  #place(job: OpenJob, moment: Moment, earliestMs = Number.NEGATIVE_INFINITY): void {
+  #schedule(job: OpenJob, moment: Moment, earliestMs = Number.NEGATIVE_INFINITY): void {
     if (!isWaiting(job)) return;
     const { attempt, delayMs, offset, sinceMs } = job;
     if (isScheduled(job) && sinceMs + delayMs > moment.logMs)
-      return this.#scheduled.push({ dueMs: sinceMs + delayMs, offset, attempt });
+      return this.#futureJobs.push({ dueMs: sinceMs + delayMs, offset, attempt });
     const dueMs = monotonic(Math.min(sinceMs, moment.logMs) + delayMs, moment);
     this.lanes[laneOf(job)].push({ dueMs: Math.max(dueMs, earliestMs), offset, attempt });
   }

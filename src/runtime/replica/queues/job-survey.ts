@@ -1,19 +1,22 @@
 import { NO_KEY } from "../../../statemachine/open-jobs.ts";
 import { isDelayed, type Queue, stateOf } from "../../../statemachine/queues.ts";
 
-/** A survey walks over all jobs. That of a large queue is used again, 1 ms for this many jobs. */
+/**
+ * A survey walks over all open jobs. So the survey of a large queue is cached, for 1 ms per
+ * `JOBS_PER_MS` jobs.
+ */
 const JOBS_PER_MS = 100;
 const LARGE_QUEUE_JOBS = 16_384;
 
-/** What the waiting jobs of a queue wait for. Times are in milliseconds since 1970. */
+/** A summary of a queue's waiting jobs, for metrics. Times are in milliseconds since 1970. */
 export interface JobSurvey {
-  /** The jobs whose time has not come, and those that wait behind such a job of their key. */
+  /** The number of jobs that are not due yet, or wait behind such a job with the same key. */
   readonly delayed: number;
-  /** The earliest time since which another waiting job is due. */
+  /** The earliest due time among the waiting jobs that are not delayed. */
   readonly oldestDueMs: number | undefined;
 }
 
-/** Surveys the queues of one log. */
+/** Computes and caches the {@link JobSurvey} of each queue of one log. */
 export class JobSurveys {
   readonly #latest = new WeakMap<Queue, { readonly survey: JobSurvey; readonly atMs: number }>();
 
@@ -32,16 +35,16 @@ function surveyOf({ jobs }: Queue, nowMs: number): JobSurvey {
   let delayed = 0;
   let oldestDueMs: number | undefined;
   const delayedKeys = new Set<number>();
-  // The set is filled only when it is needed, because often all waiting jobs are delayed.
-  const furtherKeys: number[] = [];
+  // Keys move from this array into the set only when a due job is found. Often there is none.
+  const pendingKeys: number[] = [];
   for (const job of jobs.values()) {
     if (stateOf(job) !== "waiting") continue;
     if (isDelayed(job, nowMs)) {
       delayed++;
-      if (job.keyHash > NO_KEY) furtherKeys.push(job.keyHash);
+      if (job.keyHash > NO_KEY) pendingKeys.push(job.keyHash);
       continue;
     }
-    while (furtherKeys.length > 0) delayedKeys.add(furtherKeys.pop() as number);
+    while (pendingKeys.length > 0) delayedKeys.add(pendingKeys.pop() as number);
     if (delayedKeys.has(job.keyHash)) delayed++;
     else oldestDueMs = Math.min(oldestDueMs ?? nowMs, job.sinceMs + job.delayMs);
   }

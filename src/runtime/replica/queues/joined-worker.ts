@@ -13,30 +13,30 @@ import type { Outcome, WorkerOptions, WorkerStream } from "./queues-api.ts";
 const RECONNECT_MS = 250;
 /** The memory counted for an outcome besides its results. */
 export const OUTCOME_OVERHEAD_BYTES = 256;
-/** JSON needs at most this many bytes for one character of an error. */
+/** The most bytes that one character of an error message takes in JSON. */
 const ESCAPED_BYTES = 6;
 
-/** A job that a worker has received, with the time at which it did. */
+/** A job that was sent to a worker, and the time at which it was sent. */
 export interface Delivery {
   readonly id: JobId;
   readonly sinceMs: number;
-  /** Whether it came on an earlier stream, on which the worker may have reported the job. */
+  /** Whether the job was sent on an earlier stream, where the worker may have reported it. */
   readonly isEarlier?: boolean;
 }
 
-/** What the leader knows about one worker of a queue. None of it is replicated. */
+/** The leader's in-memory state of one worker of a queue. It is not replicated. */
 export class JoinedWorker {
   readonly holder: Holder;
   readonly options: WorkerOptions;
-  /** The jobs that the worker has received and that are not answered yet, by offset. */
+  /** The jobs that were sent to the worker, by offset, until it is told that they have ended. */
   readonly delivered: Map<number, Delivery>;
-  /** The outcomes that are not answered yet, oldest first. */
+  /** The outcomes that the worker has reported and the leader has not answered, oldest first. */
   outcomes: Outcome[] = [];
   /** Undefined while the worker is not connected. */
   stream: WorkerStream | undefined;
-  /** Set once the worker should get no more jobs. Its stream ends when it has reported the rest. */
+  /** Set once the worker should get no more jobs. Its stream ends when its jobs have ended. */
   stopping: { readonly reason: LogError | undefined } | undefined;
-  /** Whether its lease was over at the latest call of `checkLease`. */
+  /** Whether the worker's lease had expired at the latest call of `checkLease`. */
   isLost = false;
   readonly #maxOutcomeBytes: number;
   #lease: Lease;
@@ -74,14 +74,17 @@ export class JoinedWorker {
   }
 
   /**
-   * Returns whether a job has run out of time. That needs a message from after the time limit,
-   * because a silent worker may be blocked by another job, and its lease decides that case.
+   * Returns whether a job has timed out. That counts only once the worker has sent a message after
+   * the time limit. A silent worker may be blocked by another job, and loses its lease instead.
    */
   isOverdue({ id, sinceMs }: Delivery): boolean {
     return !id.dead && this.#heardMs >= sinceMs + this.options.jobTimeoutMs;
   }
 
-  /** Ends the time limits of the reported jobs, whose outcomes may wait beyond this stream. */
+  /**
+   * Lifts the time limits of the jobs whose outcomes have arrived. An outcome may wait for disk
+   * space until after a reconnect, and its job must not time out because of that.
+   */
   endTimeLimits(): void {
     for (const { id } of this.outcomes) {
       const delivery = this.delivered.get(id.offset);
@@ -90,7 +93,7 @@ export class JoinedWorker {
     }
   }
 
-  /** Whether the stream is far from being paused because of unanswered outcomes. */
+  /** Whether the unanswered outcomes are below half of the size at which the stream is paused. */
   get hasFewOutcomes(): boolean {
     return 2 * this.#outcomeBytes < this.#maxOutcomeBytes;
   }
@@ -114,7 +117,7 @@ export class JoinedWorker {
     this.#lease = new Lease(Math.max(leastMs, this.#lease.leftAfterBreakMs(nowMs)), nowMs);
   }
 
-  /** Updates `isLost`, and returns the time at which it may change by itself. */
+  /** Updates `isLost`, and returns the time at which the lease must be checked again. */
   checkLease(nowMs: number): number {
     // The heartbeats of a paused stream are not read, which is not the worker's fault.
     if (this.stream !== undefined && this.#outcomeBytes >= this.#maxOutcomeBytes)
@@ -131,8 +134,8 @@ export class JoinedWorker {
   }
 
   /**
-   * Tells the worker about every job that it does not hold any more.
-   * @param committed the outcomes that the latest deal has recorded
+   * Tells the worker which of its jobs are now closed, and which were taken away from it.
+   * @param committed the outcomes that the latest round has committed
    */
   answer(queue: Queue, committed: ReadonlySet<Outcome>): void {
     const closed: JobId[] = [];
@@ -157,10 +160,10 @@ export class JoinedWorker {
 }
 
 /**
- * Returns the deliveries of jobs that came on an earlier stream. Their time limits continue, but
- * the limit of a job from an earlier leader begins again. That leader's clock may have been behind
+ * Returns the deliveries of the jobs that a worker got on an earlier stream. Their time limits keep
+ * running, but restart for jobs from an earlier leader. That leader's clock may have been behind
  * this one, and a limit that ends too early would count as a failure of the job.
- * @param before what this leader has known about the same worker, if anything
+ * @param before this leader's previous state of the same worker, if there is one
  */
 export function earlierDeliveries(
   ids: readonly JobId[],
@@ -182,7 +185,7 @@ function isSame(one: JobId | undefined, other: JobId): boolean {
   return one?.attempt === other.attempt && one.dead === other.dead;
 }
 
-/** Returns at least the bytes that an outcome adds to the entries of a round. */
+/** Returns an upper bound of the bytes that an outcome adds to the log. */
 export function bytesOf({ error = "", results }: Outcome): number {
   return OUTCOME_OVERHEAD_BYTES + ESCAPED_BYTES * error.length + (results?.payload.length ?? 0);
 }

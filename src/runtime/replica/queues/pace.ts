@@ -1,12 +1,15 @@
 import type { Queue } from "../../../statemachine/queues.ts";
 
-/** A round may catch up on this much time, or on this share of the period if that is less. */
+/**
+ * A late round may start the jobs that the rate limit allowed during the last `CATCH_UP_MS`, or
+ * during `CATCH_UP_SHARE` of the limit's period if that is shorter.
+ */
 const CATCH_UP_MS = 100;
 const CATCH_UP_SHARE = 1 / 20;
 
 /**
- * Decides how many jobs a round may start, under a pause or a rate limit. Starts are spread evenly
- * over the period and the time to catch up, so that no period has more than the limit.
+ * Enforces a queue's pause and rate limit within one round. Job starts are spaced evenly. The
+ * spacing includes the catch-up time, so that no period exceeds the limit even after a late round.
  */
 export class Pace {
   readonly #logMs: number;
@@ -28,12 +31,12 @@ export class Pace {
     return this.#nextStartMs <= this.#logMs;
   }
 
-  /** The time of the log at which `mayStart` turns true by itself. */
+  /** The time on the log's clock at which the next job may start. Infinite if one may start now. */
   get nextLookMs(): number {
     return this.mayStart ? Number.POSITIVE_INFINITY : Math.ceil(this.#nextStartMs);
   }
 
-  /** The time that the deal must record, so that the limit also holds across an election. */
+  /** The earliest time of the next start. The deal stores it, so that a new leader obeys it. */
   get nextStartMs(): number | undefined {
     return this.#hasStarted && this.#intervalMs > 0 ? this.#nextStartMs : undefined;
   }

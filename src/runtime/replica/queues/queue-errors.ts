@@ -23,7 +23,7 @@ export function replacedQueue(name: string): LogError {
   });
 }
 
-/** Returns the error for a worker that describes an existing queue wrongly, if it does. */
+/** Returns an error if a worker's options differ from those of the existing queue. */
 export function otherOptions(wanted: WantedQueue, queue: Queue): LogError | undefined {
   const has = difference(wanted, queue);
   if (has === undefined) return undefined;
@@ -43,7 +43,8 @@ function difference(
   if (wanted.byKey !== queue.byKey) return queue.byKey ? "is ordered by key" : "has no order";
   const { window = queue.window } = wanted;
   if (wanted.id !== undefined) return undefined;
-  // Workers keep running when an operator changes the window, and some name the earlier default.
+  // Also accept the queue's original window, because running workers still send it after an
+  // operator has changed the window, and the smaller default of earlier releases.
   const isDefault = window === SMALL_QUEUE_WINDOW && queue.window === DEFAULT_QUEUE_WINDOW;
   if (isDefault || window === queue.window || window === settings.window) return undefined;
   return `has a window of ${settings.window}, not ${window}`;

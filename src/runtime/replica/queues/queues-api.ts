@@ -18,7 +18,7 @@ export interface QueuesApi {
    * Adds a worker to a queue, and creates the queue if its name is new.
    * @throws LogError INVALID_ARGUMENT if the queue has other options, was deleted or does not fit
    */
-  join(queue: WantedQueue, worker: JoiningWorker): Promise<WorkerPlace>;
+  join(queue: WantedQueue, worker: JoiningWorker): Promise<WorkerSession>;
   /**
    * Carries out the command of an operator, and returns how many jobs it has changed.
    * @throws LogError INVALID_ARGUMENT if there is no such queue or job
@@ -39,9 +39,9 @@ export interface WantedQueue {
   /** The log that has the jobs. Undefined if that is the log which stores the queue. */
   readonly source: LogId | undefined;
   readonly byKey: boolean;
-  /** If omitted, any window will do. */
+  /** The most jobs that may be open at once. If undefined, the worker accepts any window. */
   readonly window: number | undefined;
-  /** Where a new queue begins. If omitted, it begins at the oldest record. */
+  /** The offset at which a new queue begins. If undefined, it begins at the oldest record. */
   readonly first: number | undefined;
   readonly reader: SourceReader;
 }
@@ -56,28 +56,31 @@ export interface WorkerOptions extends Omit<Holder, "id"> {
   readonly name: string;
   readonly places: number;
   readonly retryDelayMs: number;
-  /** The largest share by which chance lengthens a delay. */
+  /** A retry delay is lengthened by a random share of at most this value. */
   readonly retryJitter?: number | undefined;
   readonly jobTimeoutMs: number;
   readonly skipTrimmed: boolean;
 }
 
 export interface JoiningWorker {
-  /** Undefined unless the worker has lost an earlier stream. */
+  /** The id that the worker had on an earlier stream. Undefined for a new worker. */
   readonly id: number | undefined;
-  /** The jobs that it still has from that stream. */
+  /** The jobs that the worker still has from its earlier stream. */
   readonly held: readonly JobId[];
   readonly options: WorkerOptions;
   readonly stream: WorkerStream;
 }
 
-/** The way to a worker. The leader calls nothing of it before `join` has resolved. */
+/** The leader's connection to a worker. It is not used before `join` has resolved. */
 export interface WorkerStream {
-  /** Whether so much is unsent that the worker should get no more jobs. */
+  /** Whether the send buffer is so full that the worker should get no more jobs. */
   readonly isCongested: boolean;
   answer(closed: readonly JobId[], taken: readonly JobId[]): void;
   send(job: Job): void;
-  /** Tells the worker what waits for disk space, unless it knows. Undefined means nothing. */
+  /**
+   * Tells the worker why the queue waits for disk space, or with undefined that it does not. An
+   * unchanged reason is not sent again.
+   */
   waitsForSpace(reason: string | undefined): void;
   /** Stops or continues reading what the worker sends. */
   pause(): void;
@@ -85,13 +88,13 @@ export interface WorkerStream {
   end(reason: LogError | undefined): void;
 }
 
-/** The calls with which a worker's stream reports to the leader. */
-export interface WorkerPlace {
+/** A worker's session with the leader. The worker's stream reports its events here. */
+export interface WorkerSession {
   readonly queueId: number;
   readonly workerId: number;
   readonly term: number;
   /**
-   * Renews the lease and takes the outcomes. The worker gets nothing before the first call.
+   * Renews the worker's lease and takes its outcomes. It gets no job before the first call.
    * @param stops whether the worker wants no more jobs
    */
   heard(outcomes: readonly Outcome[], stops: boolean): void;
@@ -99,7 +102,7 @@ export interface WorkerPlace {
   drained(): void;
   /**
    * Called when the stream has ended.
-   * @param mayReturn whether the node itself has ended it, so that the worker is probably alive
+   * @param mayReturn whether this node has ended the stream, so the worker is probably alive
    */
   leave(mayReturn: boolean): void;
 }
@@ -109,24 +112,26 @@ export interface Outcome {
   readonly id: JobId;
   readonly error: string | undefined;
   readonly results: Pick<AppendBatch, "payload" | "recordCount"> | undefined;
-  /** The offset of the dead letter, if the job is dead and its letter is written. */
+  /** The offset at which the worker has written this job to the dead-letter log, if it has. */
   readonly letterOffset?: number | undefined;
-  /** With `error`: the job should run again after this delay, and has not failed. */
+  /**
+   * Set together with `error` to run the job again after this delay, without counting a failure.
+   */
   readonly retryAfterMs?: number | undefined;
-  /** With `error`: the job should get no further attempt. */
+  /** Set together with `error` if the job should get no further attempt. */
   readonly givesUp?: boolean | undefined;
 }
 
 interface JobSelection {
   readonly offsets: readonly number[];
-  /** Whether all parked jobs are meant, too. */
+  /** Whether the command also applies to all parked jobs. */
   readonly parked: boolean;
-  /** The oldest offset of the source. */
+  /** The offset of the oldest record in the log that has the jobs. */
   readonly logStartOffset: number;
 }
 
 export type QueueCommand =
-  /** `delayed` means all jobs whose time has not come, and `failed` those of them that have run. */
+  /** `delayed` selects all jobs that are not due yet. `failed` selects only those that have run. */
   | ({ readonly kind: "retry"; readonly delayed: boolean; readonly failed: boolean } & JobSelection)
   /** With `lost`, the queue gives up the jobs whose records are deleted, and continues. */
   | ({ readonly kind: "drop"; readonly lost: boolean } & JobSelection)
@@ -139,14 +144,18 @@ export interface SourceLog {
   readonly segments: () => readonly SegmentStatus[];
 }
 
-/** Returns this node's replica of a source, or else of the queue's own log. @throws LogError */
+/**
+ * Returns this node's replica of the log that has a queue's jobs. Undefined as `source` means the
+ * log that stores the queue.
+ * @throws LogError
+ */
 export type SourceOf = (source: LogId | undefined) => SourceLog;
 
-/** What the source of a queue tells about its jobs. */
+/** What a scan of a queue's source log has found about jobs, including those not opened yet. */
 export interface SourceSurvey {
   /**
-   * The earliest time at which a job is due that is not open yet. It is infinite without such a
-   * job, and undefined if there are too many jobs for later to tell.
+   * The earliest due time among the jobs that the queue has not opened yet. It is infinite if there
+   * are none, and undefined if the scan gave up among too many jobs with future start times.
    */
   readonly unopenedDueMs: number | undefined;
   /** Counts the delayed jobs whose records `retention.ms` may delete before they are due. */
@@ -155,18 +164,18 @@ export interface SourceSurvey {
 
 export interface QueueStatus {
   readonly queue: Queue;
-  /** Undefined if this node lacks the key to decrypt it. */
+  /** The name of the queue. Undefined if this node lacks the key to decrypt it. */
   readonly name: string | undefined;
   /** The connected workers. Only the leader has any. */
   readonly workers: readonly WorkerStatus[];
   /** Returns how many jobs retention has deleted before they were done, which stops the queue. */
   trimmed(logStartOffset: number): number;
   survey(): JobSurvey;
-  /** Undefined unless this node leads, and has read the source. */
+  /** Undefined unless this node is the leader and has scanned the log that has the jobs. */
   readonly sourceSurvey: SourceSurvey | undefined;
-  /** Returns the earliest time since which a job is due, whether it is open or not. */
+  /** Returns the due time of the job that has waited longest, whether it is opened or not. */
   oldestDueMs(): number | undefined;
-  /** Whether the node's budget, and not the window, keeps the queue from opening a further job. */
+  /** Whether the node's limit of open jobs is reached while the queue's own window has room. */
   isOverBudget(): boolean;
   stateOf(job: OpenJob): JobState;
   isDelayed(job: OpenJob): boolean;
@@ -182,6 +191,6 @@ export interface WorkerStatus {
   readonly name: string;
   readonly places: number;
   readonly running: number;
-  /** Set if it fails jobs that others finish. */
+  /** Set if the worker keeps failing jobs while other workers succeed. */
   readonly failing?: true;
 }

@@ -25,20 +25,20 @@ import type {
   QueueStatus,
   SourceOf,
   WantedQueue,
-  WorkerPlace,
+  WorkerSession,
 } from "./queues-api.ts";
 import { SourceSurveys } from "./source-survey.ts";
 
 const RETRY_STALLED_MS = 1000;
 
-/** Creates the queues of a log, and runs a dealer for each while this node leads. */
+/** Creates the queues of a log, and runs a {@link Dealer} for each while this node leads. */
 export class Queues implements QueuesApi {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
   readonly #gate: ReadGate;
   readonly #consumers: StoredConsumers;
   readonly #dealers = new Map<number, Dealer>();
-  /** The errors of the queues whose jobs this node cannot read. */
+  /** The read error of each queue whose jobs this node cannot read, by queue id. */
   readonly #stalls = new Map<number, LogError>();
   readonly #surveys = new JobSurveys();
   readonly #sources: SourceSurveys;
@@ -59,7 +59,7 @@ export class Queues implements QueuesApi {
     context.budgets.jobs.states.add(context.state);
   }
 
-  async join(wanted: WantedQueue, worker: JoiningWorker): Promise<WorkerPlace> {
+  async join(wanted: WantedQueue, worker: JoiningWorker): Promise<WorkerSession> {
     const { id, name } = wanted;
     const known = await this.#confirmed(name);
     if (id !== undefined && known?.id !== id)
@@ -79,12 +79,12 @@ export class Queues implements QueuesApi {
     return this.#dealerOf(queue).command(command);
   }
 
-  /** Says what a queue of this leader cannot store, if nearly full disks hold one up. */
+  /** Describes the first queue that waits for disk space on this leader, if there is one. */
   get spaceProblem(): string | undefined {
     for (const { definition, id } of this.#context.state.queues.all()) {
       const dealer = this.#dealers.get(id);
       if (dealer?.space.reason === undefined || dealer.hasEnded) continue;
-      // The names of an encrypted log stay out of the status.
+      // An encrypted queue name must not appear in the status, so the id stands for it.
       const { name } = definition;
       const which = typeof name === "string" ? JSON.stringify(name) : `with id ${id}`;
       return `in the queue ${which}, ${dealer.space.reason}`;
@@ -120,7 +120,7 @@ export class Queues implements QueuesApi {
       if (this.#dealers.size > 0) this.#endDealers(this.#context.leader.refusal());
       return;
     }
-    // The leases of the workers that hold jobs begin now, even if no worker comes.
+    // Start all dealers now, so that the leases of workers that never reconnect can expire.
     for (const queue of this.#context.state.queues.all()) this.#dealerOf(queue);
   }
 
@@ -167,7 +167,7 @@ export class Queues implements QueuesApi {
     const offsets = await wanted.reader().offsets("linearizable");
     const offset = firstOffset(wanted, offsets, skipTrimmed);
     const hash = hashOf(name);
-    // The entry has no effect if another worker is faster, or if the log is full by then.
+    // The entry is ignored if another worker creates the queue first, or the limits are reached.
     if (state.queues.find(hash) === undefined && window <= state.queues.room(isLarge)) {
       const storedName = new QueueTexts(this.#context, hash).seal(name);
       const queue = { hash, name: storedName, source, byKey, window };
@@ -198,7 +198,10 @@ export class Queues implements QueuesApi {
     return dealer;
   }
 
-  /** Repeats a read that keeps failing, also as a follower, to learn when this node is fit. */
+  /**
+   * Marks this node as unfit to lead, because it cannot read a queue's jobs. Repeats the read, even
+   * after losing the leadership, and removes the mark when the read succeeds.
+   */
   async #stalled({ id }: Queue, error: LogError, retry: () => Promise<void>): Promise<void> {
     const { scheduler, state, tracer } = this.#context;
     if (this.#stalls.has(id)) return;
@@ -212,7 +215,7 @@ export class Queues implements QueuesApi {
         break;
       } catch (thrown) {
         const { code } = LogError.from(thrown);
-        // No node can read these records any more.
+        // The records are deleted on every node, so another leader would do no better.
         if (code === "OFFSET_TRIMMED" || code === "LOG_NOT_FOUND") break;
         this.#context.unexpected(thrown);
       }
@@ -233,7 +236,7 @@ export class Queues implements QueuesApi {
       queue,
       name: texts.open(queue.definition.name),
       workers: present.map(({ delivered, holder, options: { name, places } }) => {
-        const failing = dealer?.pool.blame.isSurelyFailing(holder.id) === true;
+        const failing = dealer?.pool.health.isReportedFailing(holder.id) === true;
         return {
           id: holder.id,
           name,

@@ -22,9 +22,9 @@ export class ReadLoop {
   isIdle = true;
   readonly #ports: ReadLoopPorts;
   readonly #closed: AbortSignal;
-  /** Cancels the report that follows a failure unless a later read succeeds in time. */
+  /** Cancels the timer that reports a stall. A failed read starts it, and a success cancels it. */
   #cancelReport: Cancel | undefined;
-  /** True if the report fell due between two reads. The next failure then brings it. */
+  /** Whether the stall timer expired between two reads. The next failure then reports the stall. */
   #isOverdue = false;
 
   constructor(ports: ReadLoopPorts, closed: AbortSignal) {
@@ -55,7 +55,7 @@ export class ReadLoop {
   }
 
   #failed(error: LogError): void {
-    // After a trim, the next round stops the queue or skips the jobs.
+    // Trimmed records are no fault of this node. The next round stops the queue or skips them.
     if (this.#closed.aborted || error.code === "OFFSET_TRIMMED") return;
     this.#ports.unexpected(error);
     if (this.#isOverdue) return this.#report(error);

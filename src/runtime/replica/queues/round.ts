@@ -20,9 +20,12 @@ import type { KnownRecords } from "./job-records.ts";
 import { JobAssigner } from "./job-assigner.ts";
 import type { Outcome } from "./queues-api.ts";
 import { bytesOf, type JoinedWorker } from "./joined-worker.ts";
-import type { Situation } from "./situation.ts";
+import type { RoundInput } from "./round-input.ts";
 
-/** A new error is kept while the queue has fewer than these. That of a dead job matters most. */
+/**
+ * A new error text is stored only while the queue has fewer distinct texts than this, by the job's
+ * next step. The limits favour parked and dead jobs, whose errors an operator will need.
+ */
 const KEPT_ERRORS: Readonly<Record<NextStep, number>> = {
   run: MAX_DETAILED_JOBS / 2,
   runAlone: MAX_DETAILED_JOBS / 2,
@@ -30,26 +33,26 @@ const KEPT_ERRORS: Readonly<Record<NextStep, number>> = {
   bury: Number.POSITIVE_INFINITY,
 };
 const UNKEPT_ERROR = "its error is not kept, because too many jobs wait with different errors";
-/** With more results that wait for disk space, their workers get no further jobs. */
+/** Once this many results wait for disk space, their jobs count against their workers' capacity. */
 const MAX_UNSTORED_RESULTS = 1000;
 
 /** The entries that the leader appends together for a queue: the results, and then the deal. */
 export interface Round {
   readonly results: readonly AppendBatch[];
-  /** Undefined if nothing but the results changes the queue. */
+  /** The `deal` entry. Undefined if the round has no change besides the results. */
   readonly deal: Deal | undefined;
-  /** The outcomes that these entries record. */
+  /** The workers' outcomes that this round commits. */
   readonly outcomes: ReadonlySet<Outcome>;
   /** The time at which another round may find something to do. */
   readonly dueMs: number;
 }
 
-export function planRound(situation: Situation): Round {
-  return new RoundPlanner(situation).plan();
+export function planRound(input: RoundInput): Round {
+  return new RoundPlanner(input).plan();
 }
 
 class RoundPlanner {
-  readonly #situation: Situation;
+  readonly #input: RoundInput;
   readonly #queue: Queue;
   readonly #results: AppendBatch[] = [];
   readonly #outcomes = new Set<Outcome>();
@@ -57,22 +60,22 @@ class RoundPlanner {
   readonly #closed = new Set<number>();
   readonly #letterEnds = new Map<LogId, number>();
   readonly #released = new Map<number, Release>();
-  /** The jobs whose results wait for disk space. They stay with their workers, even lost ones. */
+  /** The jobs whose results wait for disk space. They are not taken even from a lost worker. */
   readonly #unstored = new Set<number>();
   #outcomeBytes = 0;
   #opening: Opening;
   #nextStartMs: number | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
 
-  constructor(situation: Situation) {
-    this.#situation = situation;
-    this.#queue = situation.queue;
-    this.#opening = { open: [], next: situation.queue.next };
+  constructor(input: RoundInput) {
+    this.#input = input;
+    this.#queue = input.queue;
+    this.#opening = { open: [], next: input.queue.next };
   }
 
   plan(): Round {
-    const { blame, nowMs, records, workers } = this.#situation;
-    // A job whose outcome has arrived must not be taken away, so a worker's outcomes come first.
+    const { health, nowMs, records, workers } = this.#input;
+    // Record the outcomes first, so that no job is taken from a worker that has finished it.
     const upToDate = workers.filter((worker) => this.#takeOutcomes(worker));
     const held = jobsByWorker(this.#queue);
     const jobsOf = ({ holder }: JoinedWorker): OpenJob[] =>
@@ -83,8 +86,8 @@ class RoundPlanner {
         jobsOf(worker).filter(({ offset }) => !this.#unstored.has(offset)),
       );
     const runningOn = (worker: JoinedWorker): OpenJob[] =>
-      jobsOf(worker).filter((job) => this.#takesPlace(job, worker));
-    const assigner = new JobAssigner(workers, runningOn, blame, nowMs);
+      jobsOf(worker).filter((job) => this.#usesCapacity(job, worker));
+    const assigner = new JobAssigner(workers, runningOn, health, nowMs);
     if (records !== undefined && !this.#queue.stopped) this.#dealFrom(records, assigner);
     const outcomes = this.#outcomes;
     return { results: this.#results, deal: this.#deal(assigner), outcomes, dueMs: this.#dueMs };
@@ -95,20 +98,23 @@ class RoundPlanner {
     for (const outcome of worker.outcomes) {
       const job = worker.held(this.#queue, outcome.id);
       if (job === undefined || this.#isChanged(job)) continue;
-      if (outcome.results !== undefined && this.#situation.space.holdsBack("results")) {
+      if (outcome.results !== undefined && this.#input.space.holdsBack("results")) {
         this.#unstored.add(job.offset);
         continue;
       }
-      if (this.#outcomeBytes >= this.#situation.roundBytes) return false;
+      if (this.#outcomeBytes >= this.#input.roundBytes) return false;
       this.#outcomeBytes += bytesOf(outcome);
       this.#record(outcome, job, worker);
     }
     return true;
   }
 
-  /** A job that only waits for disk space leaves its place to jobs that may need none. */
-  #takesPlace({ offset, step }: OpenJob, worker: JoinedWorker): boolean {
-    if (step === "bury") return !this.#situation.space.holdsBack("dead letters");
+  /**
+   * Whether a job counts against its worker's capacity. A job that only waits for disk space
+   * usually does not, so that jobs which store nothing can still run.
+   */
+  #usesCapacity({ offset, step }: OpenJob, worker: JoinedWorker): boolean {
+    if (step === "bury") return !this.#input.space.holdsBack("dead letters");
     if (!this.#unstored.has(offset)) return true;
     return this.#unstored.size >= MAX_UNSTORED_RESULTS || !worker.hasFewOutcomes;
   }
@@ -116,9 +122,9 @@ class RoundPlanner {
   #record(outcome: Outcome, job: OpenJob, worker: JoinedWorker): void {
     const { error, results } = outcome;
     this.#outcomes.add(outcome);
-    if (error !== undefined) return this.#fail(job, this.#situation.seal(error), worker, outcome);
+    if (error !== undefined) return this.#fail(job, this.#input.seal(error), worker, outcome);
     if (job.step === "bury") return this.#bury(job, outcome, worker);
-    this.#situation.blame.finished(worker.holder.id, job);
+    this.#input.health.finished(worker.holder.id, job);
     if (results === undefined) this.#closeAs("finished", job);
     else {
       const id = QUEUE_ID_BASE + this.#queue.id;
@@ -131,11 +137,11 @@ class RoundPlanner {
   }
 
   #fail(job: OpenJob, error: StoredText, worker: JoinedWorker, outcome?: Outcome): void {
-    const { blame, random } = this.#situation;
+    const { health, random } = this.#input;
     const { holder, options } = worker;
     const release = withJitter(afterFailure(job, error, options, outcome), options, random);
-    // A handler that gives up blames the job.
-    if (release.failures > job.failures && !outcome?.givesUp) blame.failed(holder.id, job);
+    // If the handler gives up, the job is at fault, so the worker's health is not affected.
+    if (release.failures > job.failures && !outcome?.givesUp) health.failed(holder.id, job);
     const { errors } = this.#queue.jobs;
     const isKept = errors.size < KEPT_ERRORS[release.step] || errors.usesOf(error) > 0;
     this.#release(isKept ? release : { ...release, error: UNKEPT_ERROR });
@@ -143,21 +149,24 @@ class RoundPlanner {
 
   #bury(job: OpenJob, { letterOffset = 0 }: Outcome, { holder }: JoinedWorker): void {
     this.#closeAs("deadLetters", job);
-    // The worker may have joined with a new log since it got the job.
+    // Use the dead-letter log of the worker's current options, which a reconnect may change.
     const log = holder.deadLetters;
     if (log !== undefined)
       this.#letterEnds.set(log, Math.max(this.#letterEnds.get(log) ?? 0, letterOffset + 1));
   }
 
-  /** Takes away the jobs of a lost worker, those that ran too long, and those it cannot get. */
+  /**
+   * Takes jobs back from a worker: all of them if its lease has expired, and otherwise those that
+   * have timed out or cannot be sent to it.
+   */
   #takeBack(worker: JoinedWorker, jobs: readonly OpenJob[]): void {
-    const { records } = this.#situation;
+    const { records } = this.#input;
     const { delivered, holder, isLost, options } = worker;
     const ranAlone = jobs.filter(({ offset }) => delivered.has(offset)).length === 1;
     for (const job of jobs) {
       const delivery = delivered.get(job.offset);
       if (delivery === undefined) {
-        const isStuck = worker.isStuck(this.#situation.sinceMs(job));
+        const isStuck = worker.isStuck(this.#input.sinceMs(job));
         if (isLost || isStuck || records?.isGone(job.offset) === true)
           this.#release(unchanged(job));
       } else if (isLost) this.#release(afterCrash(job, holder, ranAlone));
@@ -166,35 +175,35 @@ class RoundPlanner {
   }
 
   #dealFrom(records: KnownRecords, assigner: JobAssigner): void {
-    const situation = this.#situation;
+    const input = this.#input;
     const { logStartOffset } = records;
-    if (situation.schedule.trimmed(logStartOffset) > 0) return this.#skipTrimmed(logStartOffset);
+    if (input.schedule.trimmed(logStartOffset) > 0) return this.#skipTrimmed(logStartOffset);
     for (const offset of records.compacted) {
       const job = this.#queue.jobs.get(offset);
       if (job !== undefined && job.holder === undefined) this.#closeAs("compacted", job);
     }
-    if (this.#queue.definition.byKey) this.#continueKeys();
-    const opener = new JobOpener(situation, records, this.#closed);
-    const picker = new JobPicker(situation, assigner, this.#closed);
+    if (this.#queue.definition.byKey) this.#scheduleSuccessors();
+    const opener = new JobOpener(input, records, this.#closed);
+    const picker = new JobPicker(input, assigner, this.#closed);
     picker.pick(opener);
-    for (const job of picker.unburied) this.#release({ ...unchanged(job), step: "park" });
+    for (const job of picker.deadJobsToPark) this.#release({ ...unchanged(job), step: "park" });
     this.#opening = opener.opening;
     this.#nextStartMs = picker.pace.nextStartMs;
     this.#dueMs = picker.nextLookMs;
   }
 
-  /** The next job of a key can be dealt in the round that closes the previous one. */
-  #continueKeys(): void {
-    const { schedule } = this.#situation;
+  /** Schedules the successor of each job that this round closes, so the same round can deal it. */
+  #scheduleSuccessors(): void {
+    const { schedule } = this.#input;
     for (const offset of this.#closed) {
       const keyHash = schedule.keys.hashOf(this.#queue.jobs.get(offset) as OpenJob);
       if (schedule.firstOf(keyHash) === offset)
-        schedule.continueKey(keyHash, this.#situation, this.#closed);
+        schedule.scheduleNextOfKey(keyHash, this.#input, this.#closed);
     }
   }
 
   #skipTrimmed(logStartOffset: number): void {
-    const { roundJobs, workers } = this.#situation;
+    const { roundJobs, workers } = this.#input;
     if (!skipsTrimmed(workers)) return;
     for (const job of trimmedJobs(this.#queue, logStartOffset)) {
       if (this.#close.lost?.length === roundJobs) break;

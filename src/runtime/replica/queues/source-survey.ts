@@ -9,14 +9,14 @@ import { runAtIn } from "./job-opener.ts";
 import { readPage } from "./job-records.ts";
 import type { SourceLog, SourceOf, SourceSurvey } from "./queues-api.ts";
 
-const STRETCH_BYTES = 64 << 10;
-/** A survey gives up after this many stretches without a job that is due. */
-const MAX_STRETCHES = 4096;
-/** A count walks over all open jobs, so it is used again for 1 ms per this many jobs. */
+const RANGE_BYTES = 64 << 10;
+/** A survey gives up after reading this many ranges without finding a job that is due. */
+const MAX_RANGES = 4096;
+/** Counting the expiring jobs walks over all open jobs, so it is cached for 1 ms per this many. */
 const JOBS_PER_MS = 20;
 
-/** What one read has shown about the records from `from` up to `end`. */
-interface Stretch {
+/** A summary of the records from offset `from` up to `end`, which were fetched by one read. */
+interface RangeSummary {
   readonly from: number;
   readonly end: number;
   readonly lastTimestamp: number;
@@ -24,24 +24,24 @@ interface Stretch {
   readonly expiring: number;
 }
 
-/** What is remembered about one queue, as long as the retention of its source stays the same. */
-interface Memory {
+/** The cached survey of one queue. It is discarded when the retention of the source changes. */
+interface SurveyCache {
   readonly keptMs: number;
-  stretches: readonly Stretch[];
+  ranges: readonly RangeSummary[];
   highWatermark?: number;
   open?: { readonly expiring: number; readonly atMs: number };
   latest?: { readonly survey: SourceSurvey; readonly next: number; readonly atMs: number };
 }
 
 /**
- * Looks into the sources of a log's queues, when somebody asks. A queue opens no job without a free
- * worker, so only its source tells how long a backlog has waited, and whether it is due at all.
+ * Scans the source logs of queues on demand, for metrics and descriptions. A queue opens a job only
+ * when a worker has room, so only the source shows how long a backlog has waited, if it is due.
  */
 export class SourceSurveys {
   readonly #context: ReplicaContext;
   readonly #signal: AbortSignal;
   readonly #lookups: Lookups;
-  readonly #memories = new WeakMap<Queue, Memory>();
+  readonly #caches = new WeakMap<Queue, SurveyCache>();
 
   constructor(context: ReplicaContext, signal: AbortSignal) {
     this.#context = context;
@@ -51,7 +51,7 @@ export class SourceSurveys {
 
   /** Returns what `refresh` has found, unless that is out of date. */
   of(queue: Queue): SourceSurvey | undefined {
-    const { latest } = this.#memories.get(queue) ?? {};
+    const { latest } = this.#caches.get(queue) ?? {};
     if (latest === undefined) return undefined;
     const isFresh = this.#context.clock.nowMs() - latest.atMs < FRESH_MS;
     return latest.next === queue.next || isFresh ? latest.survey : undefined;
@@ -62,7 +62,7 @@ export class SourceSurveys {
       this.#lookups.start(
         queue.id,
         () => this.#survey(queue, sourceOf),
-        () => this.#memories.delete(queue),
+        () => this.#caches.delete(queue),
       );
     return this.#lookups.waitBriefly();
   }
@@ -70,49 +70,52 @@ export class SourceSurveys {
   async #survey(queue: Queue, sourceOf: SourceOf): Promise<void> {
     const source = sourceOf(queue.definition.source);
     const keptMs = keptMsOf(source);
-    const known = this.#memories.get(queue);
-    const memory: Memory = known?.keptMs === keptMs ? known : { keptMs, stretches: [] };
-    this.#memories.set(queue, memory);
+    const known = this.#caches.get(queue);
+    const cache: SurveyCache = known?.keptMs === keptMs ? known : { keptMs, ranges: [] };
+    this.#caches.set(queue, cache);
     const { next } = queue;
-    const unopenedDueMs = await this.#earliestDue(source.reader, next, memory);
-    const unopened = memory.stretches.reduce((sum, stretch) => sum + stretch.expiring, 0);
-    const expiring = (): number => unopened + this.#expiringOpenJobs(queue, source, memory);
-    memory.latest = {
+    const unopenedDueMs = await this.#earliestDue(source.reader, next, cache);
+    const unopened = cache.ranges.reduce((sum, range) => sum + range.expiring, 0);
+    const expiring = (): number => unopened + this.#expiringOpenJobs(queue, source, cache);
+    cache.latest = {
       survey: { unopenedDueMs, expiring },
       next,
       atMs: this.#context.clock.nowMs(),
     };
   }
 
-  /** Usually the first record is due. Jobs for later are passed over, and are read only once. */
-  async #earliestDue(reader: ReadApi, next: number, memory: Memory): Promise<number | undefined> {
+  /**
+   * Returns the earliest due time of the records from offset `next` on. Usually that is the time of
+   * the first record. Ranges of jobs with future start times are cached, and read only once.
+   */
+  async #earliestDue(reader: ReadApi, next: number, cache: SurveyCache): Promise<number | undefined> {
     const { highWatermark, logStartOffset } = await reader.offsets("local");
     let from = Math.max(next, logStartOffset);
-    const known = memory.stretches.filter((one) => one.from >= from);
-    // The last stretch is read again when the log has grown, or slow appends would make many.
-    if (highWatermark !== memory.highWatermark) known.pop();
-    memory.highWatermark = highWatermark;
-    const stretches: Stretch[] = [];
-    memory.stretches = stretches;
+    const known = cache.ranges.filter((one) => one.from >= from);
+    // If the log has grown, read the last range again. Slow appends would create many tiny ones.
+    if (highWatermark !== cache.highWatermark) known.pop();
+    cache.highWatermark = highWatermark;
+    const ranges: RangeSummary[] = [];
+    cache.ranges = ranges;
     let dueMs = Number.POSITIVE_INFINITY;
-    // Timestamps never fall, and no job is due before it is appended.
-    while (from < highWatermark && (stretches.at(-1)?.lastTimestamp ?? -1) < dueMs) {
-      if (stretches.length === MAX_STRETCHES) return undefined;
-      let stretch = known[0]?.from === from ? known.shift() : undefined;
-      if (stretch === undefined) {
-        if (stretches.length > 0) await sleep(this.#context.scheduler, 0, this.#signal);
-        stretch = await this.#read(reader, from, known[0]?.from ?? highWatermark, memory.keptMs);
+    // No job is due before its timestamp, and timestamps ascend, so the scan can stop at `dueMs`.
+    while (from < highWatermark && (ranges.at(-1)?.lastTimestamp ?? -1) < dueMs) {
+      if (ranges.length === MAX_RANGES) return undefined;
+      let range = known[0]?.from === from ? known.shift() : undefined;
+      if (range === undefined) {
+        if (ranges.length > 0) await sleep(this.#context.scheduler, 0, this.#signal);
+        range = await this.#read(reader, from, known[0]?.from ?? highWatermark, cache.keptMs);
       }
-      stretches.push(stretch);
-      dueMs = Math.min(dueMs, stretch.dueMs);
-      from = stretch.end;
+      ranges.push(range);
+      dueMs = Math.min(dueMs, range.dueMs);
+      from = range.end;
     }
     return dueMs;
   }
 
-  async #read(reader: ReadApi, from: number, to: number, keptMs: number): Promise<Stretch> {
+  async #read(reader: ReadApi, from: number, to: number, keptMs: number): Promise<RangeSummary> {
     const page = await this.#lookups.turns.run(() =>
-      readPage(reader, from, STRETCH_BYTES, this.#signal),
+      readPage(reader, from, RANGE_BYTES, this.#signal),
     );
     const end = Math.min(page.end, to);
     let dueMs = Number.POSITIVE_INFINITY;
@@ -129,15 +132,15 @@ export class SourceSurveys {
     return { from, end, lastTimestamp, dueMs, expiring };
   }
 
-  #expiringOpenJobs(queue: Queue, source: SourceLog, memory: Memory): number {
-    const { keptMs, open } = memory;
+  #expiringOpenJobs(queue: Queue, source: SourceLog, cache: SurveyCache): number {
+    const { keptMs, open } = cache;
     if (keptMs === Number.POSITIVE_INFINITY) return 0;
     const { clock } = this.#context;
     const atMs = clock.nowMs();
     if (open !== undefined && atMs - open.atMs < Math.floor(queue.jobs.size / JOBS_PER_MS))
       return open.expiring;
-    memory.open = { expiring: countExpiring(queue, source, keptMs, clock.wallMs()), atMs };
-    return memory.open.expiring;
+    cache.open = { expiring: countExpiring(queue, source, keptMs, clock.wallMs()), atMs };
+    return cache.open.expiring;
   }
 }
 
@@ -154,7 +157,7 @@ function countExpiring({ jobs }: Queue, source: SourceLog, keptMs: number, nowMs
   for (const job of jobs.values()) {
     if (!isDelayed(job, nowMs)) continue;
     while ((segments[at]?.nextOffset ?? Number.POSITIVE_INFINITY) <= job.offset) at++;
-    // A row lacks the time of its record. The record is at least as old as these two times.
+    // An open job does not store its record's timestamp. Both of these times are upper bounds.
     const appendedMs = Math.min(job.sinceMs, segments[at]?.lastTimestamp ?? job.sinceMs);
     if (job.sinceMs + job.delayMs > appendedMs + keptMs) count++;
   }

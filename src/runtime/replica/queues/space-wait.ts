@@ -1,24 +1,24 @@
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { JoinedWorker } from "./joined-worker.ts";
 
-/** How often a queue looks whether the disks have room again. */
+/** How often a queue checks whether the disks have free space again. */
 const LOOK_EVERY_MS = 1000;
 
-/** Knows what a queue cannot store on nearly full disks, and tells its workers. */
+/** Tracks which writes of a queue wait because disks are nearly full, and tells the workers. */
 export class SpaceWait {
-  /** What waits and why. It is undefined while the disks hold up nothing. */
+  /** A message that says what waits for disk space and why. Undefined if nothing waits. */
   reason: string | undefined;
-  /** Whether the log refuses records. The log of dead letters is on the same disks. */
+  /** Whether the log refuses records for lack of space. Dead letters would be refused too. */
   refusesRecords = false;
   readonly #proposals: Pick<ProposalQueue, "lackOfSpace">;
-  /** The kinds of records that have had to wait since the disks became low. */
+  /** The kinds of records that have had to wait since the disks became nearly full. */
   readonly #waiting = new Set<"results" | "dead letters">();
 
   constructor(proposals: Pick<ProposalQueue, "lackOfSpace">) {
     this.#proposals = proposals;
   }
 
-  /** Looks at the disks before a round, and returns when that must be done again. */
+  /** Checks the disk space before a round, and returns the time of the next check. */
   look(workers: readonly JoinedWorker[], nowMs: number): number {
     const lack = this.#proposals.lackOfSpace("ordinary");
     if (lack === undefined && !this.refusesRecords) return Number.POSITIVE_INFINITY;
@@ -35,7 +35,7 @@ export class SpaceWait {
       : Number.POSITIVE_INFINITY;
   }
 
-  /** Returns whether a round must leave out records of this kind, and remembers it if so. */
+  /** Returns whether records of this kind must wait for disk space, and notes that they do. */
   holdsBack(kind: "results" | "dead letters"): boolean {
     if (this.refusesRecords) this.#waiting.add(kind);
     return this.refusesRecords;

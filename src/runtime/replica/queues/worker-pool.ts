@@ -5,16 +5,16 @@ import type { OpenJob } from "../../../statemachine/open-jobs.ts";
 import type { Deal } from "../../../statemachine/queue-controls.ts";
 import type { Queue } from "../../../statemachine/queues.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { Blame } from "./blame.ts";
+import { WorkerHealth } from "./worker-health.ts";
 import type { JobRecords } from "./job-records.ts";
 import type { JobSchedule } from "./job-schedule.ts";
 import { cutBackQueue, tooManyWorkers, trimmedQueue } from "./queue-errors.ts";
 import { QueueTexts } from "../stored-texts.ts";
-import type { JoiningWorker, Outcome, WorkerPlace } from "./queues-api.ts";
+import type { JoiningWorker, Outcome, WorkerSession } from "./queues-api.ts";
 import { jobsByWorker, skipsTrimmed } from "./round.ts";
 import { earlierDeliveries, idOf, JoinedWorker } from "./joined-worker.ts";
 
-/** The options of a worker that has not come back after an election. It gets no new jobs. */
+/** Placeholder options for a worker that holds jobs but has not reconnected after an election. */
 const ABSENT = {
   ...WORKER_DEFAULTS,
   name: "",
@@ -22,9 +22,9 @@ const ABSENT = {
   jobTimeoutMs: Number.POSITIVE_INFINITY,
 };
 
-/** The workers of one queue on the leader. It tells them what the applied entries say. */
+/** The workers of one queue on the leader. Sends them jobs and answers once those are committed. */
 export class WorkerPool {
-  readonly blame = new Blame();
+  readonly health = new WorkerHealth();
   readonly #context: ReplicaContext;
   readonly #queue: Queue;
   readonly #name: string;
@@ -44,7 +44,7 @@ export class WorkerPool {
     this.#changed = changed;
   }
 
-  /** Gives each worker that holds jobs and has not joined here one lease to come back. */
+  /** Starts a lease for each worker that holds jobs but has not connected to this leader yet. */
   awaitHolders(nowMs: number): void {
     const { outcomeBytes } = this.#context.budgets.limits;
     for (const [id, jobs] of jobsByWorker(this.#queue)) {
@@ -64,7 +64,7 @@ export class WorkerPool {
   }
 
   /** @throws LogError INVALID_ARGUMENT if the queue has too many workers */
-  join(joining: JoiningWorker): WorkerPlace {
+  join(joining: JoiningWorker): WorkerSession {
     const { clock, random } = this.#context;
     const { id = randomInteger(random, 1, 2 ** 48), stream } = joining;
     if (!this.#workers.has(id) && this.connected().length >= MAX_QUEUE_WORKERS)
@@ -90,7 +90,7 @@ export class WorkerPool {
     };
   }
 
-  /** Replaces all that was known about the worker. It repeats the outcomes that are unanswered. */
+  /** Replaces the leader's state of the worker, which will resend its unanswered outcomes. */
   #connect(id: number, { held, options, stream }: JoiningWorker): JoinedWorker {
     const nowMs = this.#context.clock.nowMs();
     const before = this.#workers.get(id);
@@ -118,12 +118,15 @@ export class WorkerPool {
     return sinceMs;
   }
 
-  /** Finds the workers whose lease is over, and returns when that must be done again. */
+  /** Marks the workers whose leases have expired, and returns the time of the next check. */
   checkLeases(nowMs: number): number {
     return Math.min(...this.all().map((worker) => worker.checkLease(nowMs)));
   }
 
-  /** @param committed the outcomes that the latest round has recorded */
+  /**
+   * Tells each worker which of its jobs have ended.
+   * @param committed the outcomes that the latest round has committed
+   */
   answer(committed: ReadonlySet<Outcome>): void {
     for (const worker of this.all()) worker.answer(this.#queue, committed);
   }
@@ -156,7 +159,7 @@ export class WorkerPool {
     return trimmedQueue(this.#name, count, logStartOffset);
   }
 
-  /** Lets the workers finish the jobs that they have received, and then ends them with `reason`. */
+  /** Lets the workers finish the jobs that they have received, and then ends their streams. */
   stopAll(reason: LogError): void {
     for (const worker of this.connected()) worker.stopping = { reason };
   }
@@ -167,19 +170,19 @@ export class WorkerPool {
     if (leaving.length === 0) return;
     const held = jobsByWorker(this.#queue);
     for (const { delivered, holder, stopping, stream } of leaving) {
-      // After an error, the records of the jobs that are not sent yet may never be readable.
+      // After an error, do not wait for unsent jobs, because their records may never be readable.
       const isDone = stopping?.reason === undefined ? !held.has(holder.id) : delivered.size === 0;
       if (isDone) stream?.end(stopping?.reason);
       if (held.has(holder.id)) continue;
       this.#workers.delete(holder.id);
-      this.blame.forget(holder.id);
+      this.health.forget(holder.id);
     }
   }
 
-  /** Moves the workers that get jobs to the end of the line, so that all take turns. */
+  /** Moves the workers that got jobs to the end of `#workers`, so that all workers take turns. */
   served(give: Deal["give"], nowMs: number): void {
     for (const { holder } of give) {
-      this.blame.served(holder.id, nowMs);
+      this.health.served(holder.id, nowMs);
       const worker = this.#workers.get(holder.id);
       this.#workers.delete(holder.id);
       if (worker !== undefined) this.#workers.set(holder.id, worker);

@@ -3,7 +3,7 @@ import { WORKER_DEFAULTS } from "../../../../src/common/limits.ts";
 import {
   afterCrash,
   afterFailure,
-  placesBeside,
+  capacityWith,
 } from "../../../../src/runtime/replica/queues/attempts.ts";
 
 const JOB = { offset: 7, step: "run", delayMs: 0, attempt: 1, sinceMs: 0, keyHash: 0 } as const;
@@ -45,7 +45,7 @@ describe("A job whose worker disappears", () => {
 
   it("has half as much company after each crash but the first", () => {
     const places = [1, 2, 3, 6, 7, 5000].map((crashes) =>
-      placesBeside({ ...JOB, failures: 0, crashes }, { ...WORKER, places: 50 }),
+      capacityWith({ ...JOB, failures: 0, crashes }, { ...WORKER, places: 50 }),
     );
     expect(places).toEqual([50, 25, 13, 2, 1, 1]);
   });

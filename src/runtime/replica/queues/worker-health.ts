@@ -1,0 +1,150 @@
+import type { OpenJob } from "../../../statemachine/open-jobs.ts";
+import type { JoinedWorker } from "./joined-worker.ts";
+
+/** After failing this many different jobs in a row, a worker is avoided for retries. */
+const REPEATED_FAILURES = 3;
+/** A worker counts as failing once other workers have finished this many jobs that it failed. */
+const FINISHED_BY_OTHERS = 3;
+/**
+ * A worker also counts as failing after more than `MANY_FAILURES` failures in a row, if other
+ * workers have finished `MANY_SUCCESSES` jobs meanwhile. This rule covers jobs without retries.
+ */
+const MANY_FAILURES = 20;
+const MANY_SUCCESSES = 10;
+/** A failing worker gets one job per this interval, to test whether it has recovered. */
+const PROBE_EVERY_MS = 1000;
+/** A worker that has run a job for this long is not one that fails every job immediately. */
+const QUICK_FAILURE_MS = 500;
+/** The leader remembers which worker has failed a job for at most this many jobs. */
+const REMEMBERED_JOBS = 16_384;
+
+/** The failures of a worker since its last success. */
+interface Streak {
+  readonly workerId: number;
+  /** The offsets of the first `MANY_FAILURES` jobs that the worker has failed. */
+  readonly offsets: Set<number>;
+  finishedByOthers: number;
+  isFailing: boolean;
+  nextProbeMs: number;
+  /** The start time of the worker's latest failed attempt. */
+  lastFailureMs: number;
+  /** The earliest start time of an attempt that another worker has finished during this streak. */
+  firstSuccessMs: number;
+}
+
+/**
+ * Distinguishes a broken worker from bad jobs, by comparing the results of the workers. This state
+ * is only in the leader's memory, so a new leader starts without it.
+ *
+ * | state | a worker enters it when | effect |
+ * |---|---|---|
+ * | unproven | it joins this leader | last attempts avoid it |
+ * | healthy | it finishes a job, in any state | none |
+ * | failed repeatedly | it fails 3 different jobs in a row | all retries avoid it |
+ * | failing | others finish 3 jobs that it failed, or it | it gets one job a second, |
+ * | | fails over 20 in a row while they finish 10 | unless all are failing |
+ * | reported failing | it is failing, and has failed an attempt that | the status of the queue |
+ * | | began no earlier than another's success | names it |
+ */
+export class WorkerHealth {
+  readonly #streaks = new Map<number, Streak>();
+  /** For each recently failed job, by offset, the streak of the worker that failed it last. */
+  #failedIn = new Map<number, Streak>();
+  #failedEarlierIn = new Map<number, Streak>();
+  /** The number of jobs that were finished since any worker last began a streak. */
+  #successes = 0;
+  /** The workers that have finished a job under this leader. */
+  readonly #workersWithSuccess = new Set<number>();
+
+  failed(workerId: number, { offset, sinceMs }: OpenJob): void {
+    const streak = this.#streaks.get(workerId) ?? this.#beginStreak(workerId);
+    streak.lastFailureMs = Math.max(streak.lastFailureMs, sinceMs);
+    if (streak.offsets.size < MANY_FAILURES) streak.offsets.add(offset);
+    else if (this.#successes >= MANY_SUCCESSES) streak.isFailing = true;
+    this.#failedIn.set(offset, streak);
+    if (2 * this.#failedIn.size < REMEMBERED_JOBS) return;
+    this.#failedEarlierIn = this.#failedIn;
+    this.#failedIn = new Map();
+  }
+
+  finished(workerId: number, { offset, sinceMs }: OpenJob): void {
+    this.#streaks.delete(workerId);
+    this.#workersWithSuccess.add(workerId);
+    this.#successes++;
+    for (const other of this.#streaks.values())
+      other.firstSuccessMs = Math.min(other.firstSuccessMs, sinceMs);
+    const streak = this.#streakOf(offset);
+    if (streak === undefined) return;
+    this.#failedIn.delete(offset);
+    this.#failedEarlierIn.delete(offset);
+    if (++streak.finishedByOthers >= FINISHED_BY_OTHERS) streak.isFailing = true;
+  }
+
+  forget(workerId: number): void {
+    this.#workersWithSuccess.delete(workerId);
+    this.#streaks.delete(workerId);
+  }
+
+  /** Whether the last failure of the job was on this worker. */
+  hasFailed(workerId: number, offset: number): boolean {
+    return this.#streakOf(offset)?.workerId === workerId;
+  }
+
+  /** Whether the worker has failed several jobs in a row. The jobs may still be the cause. */
+  hasFailedRepeatedly(workerId: number): boolean {
+    return (this.#streaks.get(workerId)?.offsets.size ?? 0) >= REPEATED_FAILURES;
+  }
+
+  /**
+   * Whether the worker could be a broken one that failed this job before an election or under
+   * another id. That is ruled out if the worker has finished a job, or has been running one for a
+   * while and has failed none. It is also ruled out if a working worker has failed this job.
+   */
+  isUnproven({ delivered, holder }: JoinedWorker, offset: number, nowMs: number): boolean {
+    const streak = this.#streakOf(offset);
+    if (this.#workersWithSuccess.has(holder.id) || (streak && this.#workersWithSuccess.has(streak.workerId))) return false;
+    const [oldest] = delivered.values();
+    const isBusy =
+      oldest !== undefined && (oldest.isEarlier ?? nowMs - oldest.sinceMs >= QUICK_FAILURE_MS);
+    return !isBusy || this.#streaks.has(holder.id);
+  }
+
+  /** Whether the worker counts as broken, because it keeps failing while other workers succeed. */
+  isFailing(workerId: number): boolean {
+    return this.#streaks.get(workerId)?.isFailing === true;
+  }
+
+  /**
+   * Whether operators are told that the worker is failing. That also requires a failure at a time
+   * when another worker succeeded. After an outage that hit all workers, the first one to recover
+   * gets all retries, and the other workers must not be reported because of that.
+   */
+  isReportedFailing(workerId: number): boolean {
+    const streak = this.#streaks.get(workerId);
+    return streak?.isFailing === true && streak.firstSuccessMs <= streak.lastFailureMs;
+  }
+
+  /** Returns the time from which a failing worker may get its next job. */
+  nextProbeMs(workerId: number): number {
+    return this.#streaks.get(workerId)?.nextProbeMs ?? Number.NEGATIVE_INFINITY;
+  }
+
+  /** Notes that a worker was given jobs, which postpones the next test of a failing worker. */
+  served(workerId: number, nowMs: number): void {
+    const streak = this.#streaks.get(workerId);
+    if (streak !== undefined) streak.nextProbeMs = nowMs + PROBE_EVERY_MS;
+  }
+
+  #streakOf(offset: number): Streak | undefined {
+    return this.#failedIn.get(offset) ?? this.#failedEarlierIn.get(offset);
+  }
+
+  #beginStreak(workerId: number): Streak {
+    const offsets = new Set<number>();
+    const times = { nextProbeMs: 0, lastFailureMs: 0, firstSuccessMs: Number.POSITIVE_INFINITY };
+    const streak = { workerId, offsets, finishedByOthers: 0, isFailing: false, ...times };
+    this.#streaks.set(workerId, streak);
+    this.#successes = 0;
+    return streak;
+  }
+}

@@ -37,7 +37,7 @@ export interface BudgetOptions {
   readonly namedLogFiles?: number | undefined;
   /** The limits for low disk space, and the size of `RESERVE`. If omitted, the defaults apply. */
   readonly space?: SpaceMarks | undefined;
-  /** Only the simulator sets these. */
+  /** Overrides the node's internal limits. Only the simulator sets them. */
   readonly limits?: NodeLimits | undefined;
 }
 

@@ -142,7 +142,9 @@ export interface LogContext extends Surroundings {
   readonly neighbour: (id: LogId) => Neighbour | undefined;
   /** Halts the node because of a fatal error. */
   readonly fail: (thrown: unknown) => void;
-  /** Reports an exception that the node survives. It ignores errors that are thrown on purpose. */
+  /**
+   * Reports an exception that the node survives. Errors that Balsa throws on purpose are ignored.
+   */
   readonly unexpected: (thrown: unknown) => undefined;
 }
 
@@ -164,7 +166,7 @@ export interface LogPolicy {
   timeouts(context: TimeoutsContext, isReady: () => boolean): Timeouts;
   /** Runs a transfer of the leadership to a preferred leader. It may delay or skip the transfer. */
   handOver(transfer: () => Promise<unknown>): void;
-  /** Runs a transfer away from an unfit leader. That is as urgent as an election. */
+  /** Runs a leadership transfer away from an unfit leader, as urgently as an election. */
   handOverUnfit(transfer: () => Promise<unknown>): void;
 }
 

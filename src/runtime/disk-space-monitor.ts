@@ -29,7 +29,10 @@ export class DiskSpaceMonitor {
   /** Cancels the timer of the next check. It is undefined while a check runs. */
   #cancel: Cancel | undefined;
 
-  /** @param changed also called when the allowance of a low disk ends or returns */
+  /**
+   * @param changed called when the disk becomes low or recovers, and when the space that a low disk
+   *   allows for consumers' progress runs out or returns
+   */
   constructor(
     context: LogContext,
     space: Pick<DirectorySpace, "check" | "claimedBytes">,

@@ -196,7 +196,7 @@ export class LocalLog implements LogApi {
   }
 
   readonly unexpected = (thrown: unknown): undefined => {
-    // The work in progress of a stopped log finds its files closed or gone.
+    // Work that was in progress when the log stopped may fail on closed files, which is no bug.
     if (!this.context.stopped.aborted) this.#unexpectedErrors.report(thrown);
   };
 
@@ -339,7 +339,7 @@ export class LocalLog implements LogApi {
     if (stoppedBy !== undefined) return `${stoppedBy.message}; ${stoppedBy.hint}`;
     if (members.voters.includes(this.nodeId) && !this.validation.marks.ownDiskIsVoter) {
       const reason = forgot ?? "its disk is not the one that the cluster knows";
-      // A replacement needs a leader, which fewer than two other voters cannot elect.
+      // Replacing this node needs a leader, and only two or more other voters can elect one.
       const step =
         members.voters.length > 2
           ? `\`balsa members replace ${this.nodeId}\` changes that`

@@ -49,8 +49,8 @@ export interface LogApi extends LogRef {
   /** Returns the problems that need an operator. The default log also reports those of the node. */
   problems(): readonly Problem[];
   /**
-   * Logs and counts an exception that has failed a call. It ignores the LogErrors that are thrown
-   * on purpose, so every `catch` that answers a caller passes on what it has caught.
+   * Logs and counts an exception that has failed a call. LogErrors that are thrown on purpose are
+   * ignored, so a `catch` block can pass in whatever it has caught.
    */
   readonly unexpected: (thrown: unknown) => undefined;
   /** Returns the recent trace events of this process after `afterSeq`, oldest first. */
@@ -59,7 +59,7 @@ export interface LogApi extends LogRef {
   readonly healthy: boolean;
   /** The reason why this replica does not keep up with the others, if any. */
   readonly behind?: string | undefined;
-  /** The time for which this replica has lacked an entry that it knows to be committed. */
+  /** How long this replica has been missing an entry that it knows to be committed. */
   readonly lagMs?: number | undefined;
   /**
    * Calls `listener` at every change of role, leader or readiness. Returns a function that removes
@@ -80,14 +80,14 @@ export interface NodeApi {
    * @throws LogError LOG_NOT_FOUND if it is deleted, UNAVAILABLE while it is not open on this node
    */
   of(id: LogId): LogApi;
-  /** Returns the log that has this name, as far as this node knows, if it has tried to open it. */
+  /** Returns the log with this name, or undefined if this node has not tried to open it yet. */
   named(name: string): LogApi | undefined;
   /** Returns the logs of this node, the default log first. Some may be closed. */
   logs(): readonly LogApi[];
   readonly catalogue: CatalogueApi;
   readonly limits: NodeLimits;
   readonly processor: ProcessorLoad;
-  /** Returns the problems of another member that this node has heard of on the port for peers. */
+  /** Returns the problems that another member has reported to this node in its handshakes. */
   problemsOfPeer(nodeId: NodeId): readonly Problem[];
   /** Returns why the cluster cannot rely on this node in every log, or undefined if it can. */
   whyNotReady(): string | undefined;
@@ -123,7 +123,9 @@ export interface Extension extends Creation {
 /** The deletions of topics that a node has applied, from cluster version 10 on. */
 export interface KnownDeletions {
   readonly count: number;
-  /** Returns how many have followed the last one of this topic, or infinity if none is known. */
+  /**
+   * Returns how many topics were deleted after this one, or infinity if it has no known deletion.
+   */
   since(topic: string): number;
 }
 
@@ -139,7 +141,7 @@ export interface CatalogueApi {
   /** Returns the settings that this node gives a new log by default. */
   defaultSettings(): LogSettings;
   deletions(): KnownDeletions;
-  /** Throws what {@link create} would throw, or returns the settings. It creates nothing. */
+  /** A dry run of {@link create}: throws the same errors, or returns the new log's settings. */
   check(name: string, settings: Partial<LogSettings>, options?: Creation): Promise<LogSettings>;
   /**
    * Asks the leader of the default log once to create a log with its configured settings. Any node

@@ -231,7 +231,7 @@ export class LogNode implements NodeApi {
     return this.#context.budgets.limits;
   }
 
-  /** Calls `listener` when many logs begin, and cease, to wait for their first leader. */
+  /** Calls `listener` when many logs are waiting for their first leader, and when that ends. */
   onManyStarting(listener: (areMany: boolean) => void): void {
     const { starting } = this.#context.budgets;
     starting.onChange(listener);
@@ -294,18 +294,21 @@ export class LogNode implements NodeApi {
     if (why === undefined) return undefined;
     const { logs = [] } = this.#default.recoveredReplica?.state.catalogue ?? {};
     const log = [DEFAULT_LOG, ...logs].find((one) => one.id === id);
-    // A caller who sees this text may have no right to the name of that log.
+    // The text has the log's id, because the caller may have no right to see its name.
     return log && `it needs the log with the id ${id}, but ${why}`;
   }
 
   #whyStuck({ leaderId, stoppedBy }: Leadership): string | undefined {
     if (stoppedBy !== undefined || leaderId !== undefined) return stoppedBy?.message;
-    // The other nodes may well hear a leader that this node is cut off from.
+    // The log may have a leader that this node cannot reach, so another node could do better.
     const unreached = this.#context.members.voters.find((one) => this.#isCutOffFrom(one));
     return unreached && `this node knows no leader of it, and does not reach ${unreached}`;
   }
 
-  /** The leader of the default log knows that much sooner than the handshakes do. */
+  /**
+   * Whether this node cannot reach another member. While it leads the default log, missing
+   * heartbeat answers show that much sooner than failed handshakes.
+   */
   #isCutOffFrom(nodeId: NodeId): boolean {
     if (nodeId === this.nodeId) return false;
     const { clock, options } = this.#context;
@@ -482,7 +485,10 @@ export class LogNode implements NodeApi {
     this.#default.wait(reason);
   }
 
-  /** Until the log is recovered, only the disk marks show the voters that were added later. */
+  /**
+   * Whether this is a one-node cluster. Before the log is recovered, voters that were added later
+   * are known only from the marks that this node keeps of their disks.
+   */
   get #isAlone(): boolean {
     const { marks } = this.#directory.disks.current;
     return this.#context.members.peers.length === 0 && marks.size === 0;

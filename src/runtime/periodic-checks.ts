@@ -1,22 +1,22 @@
 import type { Cancel, Scheduler } from "../common/ports.ts";
 
 export const CHECK_EVERY_MS = 1000;
-/** A quiet log is checked in one of this many rounds. */
+/** A quiet log, which is idle and has no pending work, is checked once in this many rounds. */
 const ROUNDS_PER_QUIET_CHECK = 10;
-/** A log counts as quiet after this many checks in a row that left it with nothing to wait for. */
+/** An idle log counts as quiet after this many checks in a row have found no pending work. */
 const QUIET_AFTER_CHECKS = 3;
 /** This many logs are checked in one turn of the event loop, so that appends do not wait long. */
 const CHECKS_PER_TURN = 8;
 
-/** A log with work that no event starts, such as retention by age. */
+/** A log with periodic work, such as retention by age. */
 export interface CheckedLog {
   readonly isResting: boolean;
-  /** Does the work that is due. Returns false if the next check may come some seconds late. */
+  /** Does the work that is due. Returns whether work is pending, so the next check is urgent. */
   check(): boolean;
 }
 
 interface Schedule {
-  /** Spreads the checks of quiet logs over the rounds. */
+  /** The round in which this log is checked while it is quiet. It spreads logs over the rounds. */
   readonly phase: number;
   idleChecks: number;
 }
@@ -47,7 +47,7 @@ export class PeriodicChecks {
     this.#cancel = undefined;
   }
 
-  /** Lets no log count as quiet, because something has changed that they may have to follow. */
+  /** Checks all logs every second again, after a change in the cluster that may give them work. */
   alert(): void {
     for (const schedule of this.#logs.values()) schedule.idleChecks = 0;
   }

@@ -1,19 +1,22 @@
 import type { Cancel, Clock, Scheduler } from "../common/ports.ts";
 
-/** A node that is merely busy handles its events this late. Only the rest counts as a delay. */
+/** A node that is merely busy runs its timers this late. Only lateness beyond it is a delay. */
 const USUAL_DELAY_MS = 25;
-/** Each delay of this length makes a node wait one more timeout for others, up to the limit. */
+/**
+ * Each `DELAY_MS_PER_TIMEOUT` of recent delay lengthens the node's timeouts by their normal length,
+ * up to `MAX_PATIENCE` times that length.
+ */
 const DELAY_MS_PER_TIMEOUT = 50;
 const MAX_PATIENCE = 4;
-/** A longer delay is remembered as this one, so that a long pause is forgotten as soon. */
+/** The remembered delay is capped at this value, so that the effect of a long pause fades soon. */
 const MAX_REMEMBERED_MS = 400;
 const DELAY_HALF_LIFE_MS = 1500;
 
 /** The share of time lost to delays is averaged over about this long. */
 const AVERAGE_MS = 20_000;
-/** One pause counts as at most this long in that average, because it says little about the next. */
+/** One pause counts as at most this long in the average, so that it cannot dominate it. */
 const MAX_SAMPLE_MS = 1000;
-/** A shortage begins and ends at these shares. They differ, so that its report does not flicker. */
+/** A shortage of processor time begins and ends at these shares of lost time (hysteresis). */
 const SHORT_SHARE = { begins: 0.3, ends: 0.15 };
 
 /** The probes of about the last half minute are kept. No timeout looks back further. */
@@ -21,7 +24,7 @@ const KEPT_PROBES = 200;
 
 interface Probe {
   readonly atMs: number;
-  /** All time that was excused until then. */
+  /** The total of {@link ProcessorWatch.excusedUntil} at `atMs`. */
   readonly excusedMs: number;
   /** The factor by which timeouts are stretched until the next probe. */
   readonly patience: number;
@@ -31,7 +34,7 @@ interface Probe {
 export interface ProcessorLoad {
   /** The longest recent delay of the node's events. It fades within a few seconds. */
   readonly delayMs: number;
-  /** True if the node has lost much of the last half minute to such delays. */
+  /** Whether the node is short of processor time: it has recently lost much time to delays. */
   readonly isShort: boolean;
   /** Works like {@link Scheduler.after}, but the node's own delays do not count. */
   after(timeoutMs: number, run: () => void): Cancel;
@@ -45,7 +48,7 @@ export interface ProcessorLoad {
 export class ProcessorWatch implements ProcessorLoad {
   delayMs = 0;
   isShort = false;
-  /** The sum of all delays. */
+  /** The total time by which the node's events have been delayed since its start. */
   lostMs = 0;
   /** The share of the recent time that was lost to delays. */
   lostShare = 0;
@@ -62,7 +65,7 @@ export class ProcessorWatch implements ProcessorLoad {
     this.#everyMs = everyMs;
   }
 
-  /** @param onShort is called when a shortage begins */
+  /** @param onShort called when the node becomes short of processor time */
   start(onShort: () => void): void {
     this.#onShort = onShort;
     this.#continueFrom({ atMs: this.#clock.nowMs(), excusedMs: 0, patience: 1 });
@@ -79,8 +82,9 @@ export class ProcessorWatch implements ProcessorLoad {
   }
 
   /**
-   * Returns the sum of all times before `atMs` that do not count as anybody's silence. These are
-   * the node's delays, including one that has not ended yet, and the time that its patience adds.
+   * Returns the total *excused* time before `atMs`, which does not count towards timeouts for
+   * peers. It consists of the node's own delays, including one still going on, and the time by
+   * which `patience` has stretched the timeouts.
    */
   excusedUntil(atMs: number): number {
     const probe = this.#probes.findLast((one) => one.atMs <= atMs);
@@ -90,7 +94,7 @@ export class ProcessorWatch implements ProcessorLoad {
     return probe.excusedMs + (sinceMs - listenedMs / probe.patience);
   }
 
-  /** Returns a clock that stands still while time is excused. */
+  /** Returns the monotonic time minus all excused time (see {@link excusedUntil}). */
   listenedMs(): number {
     const nowMs = this.#clock.nowMs();
     return nowMs - this.excusedUntil(nowMs);
@@ -100,7 +104,7 @@ export class ProcessorWatch implements ProcessorLoad {
     return this.excusedUntil(this.#clock.nowMs()) - this.excusedUntil(fromMs);
   }
 
-  /** Returns what is left of a timeout that began at `fromMs`. Excused time does not count. */
+  /** Returns what is left of a timeout that began at `fromMs`, not counting this node's delays. */
   leftOf(timeoutMs: number, fromMs: number): number {
     return fromMs + timeoutMs + this.excusedSince(fromMs) - this.#clock.nowMs();
   }
@@ -118,7 +122,7 @@ export class ProcessorWatch implements ProcessorLoad {
 
   #continueFrom(last: Probe): void {
     if (this.#probes.push(last) > KEPT_PROBES) this.#probes.shift();
-    // The probe is deferred, so that a delay lasts until the messages that waited have been read.
+    // Defer the probe, so that the delay includes the time to read the messages that queued up.
     const cancel = this.#scheduler.after(this.#everyMs, () =>
       this.#scheduler.defer(() => this.#cancel === cancel && this.#probe(last)),
     );

@@ -1,4 +1,4 @@
-/** The rules of a log's settings that the ports need. None of them touches a log's state. */
+/** This file exports the rules for log settings that the network ports need. They have no state. */
 export {
   areSameSettings,
   compacts,

@@ -1,17 +1,20 @@
 import type { LogId } from "../common/log-id.ts";
 
-/** With fewer logs than this, the attempts of clients cost little, and a pause would delay them. */
+/** Clients are asked to wait only if at least this many logs are starting. */
 const MANY_LOGS = 12;
-/** About half of the time that opening a log and electing its leader takes a busy node. */
+/** The wait for each starting log: about half of what a busy node needs to open one and elect. */
 const WAIT_MS_PER_LOG = 10;
 const MAX_WAIT_MS = 500;
 
 /**
- * The named logs that a node has begun to open, and whose first leader it does not know yet. While
- * there are many, the node asks clients to stay away, because their attempts would delay that work.
+ * Tracks the named logs that this node is opening, until it knows their first leader. While there
+ * are many, clients are asked to retry later, because their attempts would slow the start.
  */
 export class StartingLogs {
-  /** When the preferred leader of such a log was last elected. More of them may be in its line. */
+  /**
+   * When a starting log last elected its preferred leader. Elections take turns, so the other logs
+   * keep waiting for their preferred leaders while such elections go on.
+   */
   preferredWonMs = Number.NEGATIVE_INFINITY;
   readonly #logs = new Set<LogId>();
   #onMany: ((areMany: boolean) => void) | undefined;
@@ -20,7 +23,7 @@ export class StartingLogs {
     return this.#logs.size >= MANY_LOGS;
   }
 
-  /** How long a client should wait before it asks for such a log again. */
+  /** How long a client should wait before it asks for a starting log again, if at all. */
   get retryAfterMs(): number | undefined {
     return this.areMany ? Math.min(MAX_WAIT_MS, WAIT_MS_PER_LOG * this.#logs.size) : undefined;
   }

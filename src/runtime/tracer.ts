@@ -59,17 +59,19 @@ export class Tracer {
     this.#record(event, facts);
   }
 
-  /** Traces an event that comes as one value, like those of the core. */
+  /** Traces an event whose name and facts are in one object, as the Raft core reports them. */
   add({ event, facts }: EventWithFacts): void {
     this.#record(event, facts);
   }
 
-  /** Traces an exception. Its stack may quote a record or a secret, so callers cannot read it. */
+  /** Traces an exception. The stack may quote secrets, so it goes only to the node's own output. */
   exception(error: string, stack: string): void {
     this.#record("error.unexpected", { error }, { stack });
   }
 
-  /** @param privateFacts go to the node's own output, but are not recorded */
+  /**
+   * @param privateFacts facts for the node's own output, left out of the trace that clients read
+   */
   #record(event: TraceEventName, facts: TraceFacts, privateFacts?: TraceFacts): void {
     const time = this.#clock.nowMs();
     const traced = {

@@ -5,7 +5,7 @@ import type { NodeMetrics, Series } from "./metrics/metrics.ts";
 import { type Problem, problemsOf } from "./problems.ts";
 import type { Tracer } from "./tracer.ts";
 
-/** Clients repeat a failed call, so each period logs only a few stacks, and each of them once. */
+/** Clients retry failed calls, so only a few distinct stack traces are logged in each period. */
 const LOG_PERIOD_MS = 60_000;
 const STACKS_IN_PERIOD = 5;
 /** How long an exception shows as a problem. That is enough for an alert to fire. */
@@ -19,7 +19,7 @@ export class UnexpectedErrors {
   readonly #clock: Clock;
   readonly #tracer: Tracer;
   readonly #count: Series;
-  /** Several layers may report the same exception on its way to the caller. */
+  /** The exceptions already counted, because several layers may report the same one. */
   readonly #counted = new WeakSet<Error>();
   readonly #loggedStacks = new Set<string>();
   #periodEndMs = Number.NEGATIVE_INFINITY;

@@ -124,8 +124,8 @@ export function deletes({ cleanupPolicy }: Pick<LogSettings, "cleanupPolicy">): 
 export const MIN_FITTED_SEGMENT_BYTES = 1 << 20;
 
 /**
- * Returns the size at which a segment ends. Retention deletes whole segments, so they are not
- * larger than what it keeps.
+ * Returns the size at which a segment ends. Retention deletes only whole segments, so a segment
+ * must not be larger than `retention.bytes`.
  */
 export function segmentLimit({ retentionBytes, segmentBytes }: LogSettings): number {
   return Math.min(segmentBytes, retentionBytes ?? segmentBytes);
@@ -135,7 +135,7 @@ export function segmentLimit({ retentionBytes, segmentBytes }: LogSettings): num
 export const MAX_SETTING_MS = 3650 * 86_400_000;
 export const MIN_SNAPSHOT_RECORD_BYTES = 1024;
 export const MIN_SNAPSHOT_INTERVAL_MS = 100;
-/** The nodes need at least this time to remove a value from all their files. */
+/** The smallest `max.compaction.lag.ms` that the nodes can meet. */
 export const MIN_PURGE_MS = 10_000;
 
 type Key = keyof LogSettings;
@@ -176,7 +176,7 @@ const OPTIONAL: ReadonlySet<Key> = new Set([
   "maxMessageBytes",
 ]);
 
-/** These values are not written, so that checkpoints have the same bytes in older versions. */
+/** Settings with these values are omitted, so that checkpoints match those of older releases. */
 const UNWRITTEN: ReadonlySet<unknown> = new Set([undefined, false, "LogAppendTime"]);
 
 /** Returns the settings as JSON fields with sorted keys. */

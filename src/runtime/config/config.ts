@@ -330,7 +330,7 @@ function addressesOf(settings: Settings) {
   };
 }
 
-/** A port that listens everywhere is reached at the same host as the client port. */
+/** A Kafka port that listens on all interfaces is advertised at the host of the client port. */
 function kafkaAddressesOf(settings: Settings, client: string): KafkaAddresses | undefined {
   const listen = settings["listen.kafka"];
   if (listen === undefined) return undefined;

@@ -40,7 +40,7 @@ export function settingValueOf(name: SettingName, text: string): LogSettings[Set
   return parseChoice(choices, text) as LogSettings[SettingName];
 }
 
-/** Whether a setting has the value that it gets from a configuration which does not name it. */
+/** Whether a setting has its default value. */
 export function isDefaultSetting(settings: LogSettings, name: SettingName): boolean {
   const { fallback = UNLIMITED } = definitionOf(name);
   return settings[name] === settingValueOf(name, fallback);

@@ -31,7 +31,7 @@ import { logAsLastWord } from "../../common/log-hints.ts";
 import { leaderInTurn } from "./log-founding.ts";
 import { askForTopic } from "./wanted-topics.ts";
 
-/** A call of `create` that waits for its turn. */
+/** A call of `create` that waits for earlier changes of the catalogue. */
 interface WaitingCreation extends Creation {
   readonly name: string;
   readonly changes: Partial<LogSettings>;
@@ -43,7 +43,7 @@ interface NewLog {
   readonly name: string;
   readonly settings: LogSettings;
   readonly token: string | undefined;
-  /** The call that is answered with this log. */
+  /** Settles the call of `create` that returns this log. Only partition 0 has one. */
   readonly done?: Deferred<NamedLog> | undefined;
 }
 
@@ -52,7 +52,9 @@ export class CatalogueChanges implements CatalogueApi {
   readonly #defaultLog: LocalLog;
   /** Runs one change at a time, so that each change sees the result of all earlier ones. */
   readonly #turns = new Sequencer();
-  /** Each of these has a turn in line, but an earlier turn may take it along. */
+  /**
+   * The waiting calls of `create`. Each has queued a turn, but one turn may serve several calls.
+   */
   readonly #creations: WaitingCreation[] = [];
 
   constructor(defaultLog: LocalLog) {
@@ -123,7 +125,10 @@ export class CatalogueChanges implements CatalogueApi {
     return { count, since };
   }
 
-  /** Waits for earlier creations, so that a log is either listed afterwards or begins raised. */
+  /**
+   * Raises the cluster version after all earlier creations. So each log is either in the catalogue
+   * by then, or is created with the new version.
+   */
   upgrade(): Promise<number> {
     return this.#change(({ maintenance }) => maintenance.upgrade());
   }
@@ -138,7 +143,10 @@ export class CatalogueChanges implements CatalogueApi {
     return this.#turns.run(async () => decide(await this.#confirmedLeader()));
   }
 
-  /** A deposed leader must not even refuse a change, because its catalogue may be stale. */
+  /**
+   * Returns the default log's replica once a majority has confirmed that this node leads. A deposed
+   * leader must not even refuse a change, because its catalogue may be stale.
+   */
   async #confirmedLeader(): Promise<Replica> {
     const replica = this.#defaultLog.replica();
     const { leader, proposals, reader } = replica;
@@ -156,7 +164,7 @@ export class CatalogueChanges implements CatalogueApi {
       const planned: NewLog[] = [];
       const later: WaitingCreation[] = [];
       for (const call of calls)
-        if (later.length > 0 || !fitsBeside(planned, call, replica)) later.push(call);
+        if (later.length > 0 || !canShareEntry(planned, call, replica)) later.push(call);
         else planned.push(...this.#plan(call, replica));
       calls = calls.filter((call) => !later.includes(call));
       this.#creations.unshift(...later);
@@ -166,7 +174,7 @@ export class CatalogueChanges implements CatalogueApi {
     }
   }
 
-  /** Returns the logs that a call creates. If there are none, the call has got its answer. */
+  /** Returns the logs that a call creates, or none after resolving or rejecting the call. */
   #plan(call: WaitingCreation, replica: Replica): readonly NewLog[] {
     const { changes, done, name, partitions = 1, token } = call;
     try {
@@ -185,7 +193,7 @@ export class CatalogueChanges implements CatalogueApi {
     return [];
   }
 
-  /** Creates logs with one entry. The voters lead them in turn. */
+  /** Creates logs with one entry. Their preferred leaders are assigned round robin. */
   async #add(added: readonly NewLog[], { members, proposals, state }: Replica): Promise<void> {
     const { catalogue, clusterVersion } = state;
     const voters = members.votersWithDisks();
@@ -248,8 +256,11 @@ export class CatalogueChanges implements CatalogueApi {
   }
 }
 
-/** Whether a call can be judged without knowing if the entry with `planned` will be committed. */
-function fitsBeside(
+/**
+ * Whether a call can share the entry that creates the `planned` logs. It cannot if its answer
+ * depends on whether that entry commits, as with the same name or too many logs.
+ */
+function canShareEntry(
   planned: readonly NewLog[],
   { name, partitions = 1 }: WaitingCreation,
   { state }: Replica,

@@ -16,13 +16,15 @@ import { addClosedGauge } from "../replica/gauges.ts";
 import type { CorruptionStatus } from "../replica/replica-api.ts";
 import type { Tracer } from "../tracer.ts";
 
-/** A leader that was not heard for this many election timeouts is no longer named to clients. */
+/**
+ * After this many election timeouts without a message from a leader, clients are not sent to it.
+ */
 const SILENT_TIMEOUTS = 4;
 
 /**
- * Stands in for a named log whose files on this node cannot be used (docs/internals/repair.md). It
- * sends nothing to the other nodes, so it votes for nobody. It tells clients where the leader is,
- * and the operator what to do.
+ * Stands in for a named log whose files on this node are corrupt (docs/internals/repair.md). It
+ * sends nothing to the other nodes, so it never votes. Its errors tell clients where the leader is,
+ * and tell the operator how to repair the copy.
  */
 export class ClosedLog implements LogApi {
   readonly nodeId: NodeId;
@@ -59,7 +61,9 @@ export class ClosedLog implements LogApi {
     return this.#deletion.signal;
   }
 
-  /** The handler through which this node learns who leads the log. It answers nothing. */
+  /**
+   * A handler that only notes the sender of each AppendEntries as the leader, and never answers.
+   */
   get peerHandler(): LogPeerHandler {
     const refuse = (): Promise<never> => Promise.reject(this.unavailable());
     return {
@@ -151,7 +155,10 @@ export class ClosedLog implements LogApi {
     };
   }
 
-  /** The copy may be given up only while the others have a leader, which proves them complete. */
+  /**
+   * Returns the repair advice for the operator. It suggests discarding this copy only while the
+   * other nodes have a leader, because that proves that they have all committed entries.
+   */
   #fix(): string {
     const { id, name, nodeId } = this;
     const folder = `${LOGS_DIRECTORY}/${id}`;
@@ -176,7 +183,10 @@ export class ClosedLog implements LogApi {
   }
 }
 
-/** Whether the other voters are a majority, so that they can give this node a lost vote back. */
+/**
+ * Whether this node can afford to lose its vote: the other voters are a majority that can make it a
+ * voter again, or it has no vote anyway.
+ */
 export function maySpareVote({ context, nodeId, validation }: LocalLog): boolean {
   const { voters } = context.members;
   return voters.length > 2 || !voters.includes(nodeId) || !validation.marks.ownDiskIsVoter;

@@ -1,5 +1,6 @@
-// A Kafka client may use a new topic at any node, but only the leader of the default log creates
-// logs. A node asks it on the peer port, because it has no right to that on the client port.
+// This file creates topics on first use. A Kafka client may use a new topic at any node, but only
+// the leader of the default log creates logs. A node sends that leader its request on the peer
+// port, because nodes do not have the right to create logs on the client port.
 import { LogError } from "../../common/errors.ts";
 import type { Handshake, WantedTopic } from "../../transport/peer-transport.ts";
 import type { LocalLog } from "../local-log.ts";
@@ -8,7 +9,7 @@ import { kafkaTopicChanges } from "../replica/features.ts";
 
 const ASK_TIMEOUT_MS = 2000;
 
-/** Does the work of {@link CatalogueApi.want}. */
+/** Asks the leader of the default log to create a topic. Implements {@link CatalogueApi.want}. */
 export async function askForTopic(
   defaultLog: LocalLog,
   catalogue: CatalogueApi,
@@ -24,7 +25,7 @@ export async function askForTopic(
   return answer?.topicRefusal;
 }
 
-/** Answers a request for a topic. Anybody may send a handshake, but only a member is obeyed. */
+/** Answers a peer's request to create a topic. Only requests from members are carried out. */
 export async function answerWantedTopic(
   defaultLog: LocalLog,
   catalogue: CatalogueApi,
@@ -38,7 +39,7 @@ export async function answerWantedTopic(
   return { ...validation.handshake(identity.nodeId), topicRefusal };
 }
 
-/** Returns the reason for a refusal that would be repeated. */
+/** Creates the topic. Returns the reason if that is refused and a retry would be refused too. */
 async function tryToCreate(
   defaultLog: LocalLog,
   catalogue: CatalogueApi,

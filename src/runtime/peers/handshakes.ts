@@ -15,13 +15,13 @@ interface Validation {
 const HANDSHAKE_EVERY_MS = 10_000;
 /**
  * The retry delay while two nodes have not finished comparing their disks. It doubles from the
- * minimum to the maximum. A named log needs it only for lost messages, because a peer calls when it
- * has opened the log, and the default log notices when a node can be reached.
+ * minimum to the maximum. A named log retries slowly, because it needs retries only for lost
+ * messages: a peer calls when it has opened the log, and the default log detects reconnections.
  */
 const RETRY_MS = { defaultLog: { min: 50, max: 1000 }, namedLog: { min: 1000, max: 4000 } };
 /** The minimum interval between handshakes that hints cause, because anybody can send a hint. */
 const HINT_MS = 10;
-/** The time limit of a handshake doubles after each timeout, or a busy peer would never answer. */
+/** The handshake timeout doubles after each expiry, so that a busy peer gets enough time. */
 const ASK_TIMEOUT_MS = { min: 1000, max: 8000 };
 /** A peer is unreachable only after two misses, because a busy node may answer late once. */
 const MISSES_OF_UNREACHABLE = 2;
@@ -34,7 +34,7 @@ interface PeerSchedule {
   readonly isPeer: boolean;
   cancel: Cancel | undefined;
   isAsking: boolean;
-  /** True while no handshake is planned, because the log rests. */
+  /** True while no handshake is scheduled, because the log is idle and has stopped heartbeats. */
   isSuspended: boolean;
   /** True if a hint arrived during a handshake, so that another handshake must follow it. */
   again: boolean;
@@ -118,16 +118,16 @@ export class Handshakes {
     }
   }
 
-  /** Plans the routine handshakes again that a rest has suspended, if they are needed now. */
+  /** Restarts the routine handshakes that were suspended while the log was idle. */
   resume(): void {
     for (const [peer, schedule] of this.#peers) {
-      if (!schedule.isSuspended || this.#isNeedless(peer)) continue;
+      if (!schedule.isSuspended || this.#canSkipHandshake(peer)) continue;
       schedule.isSuspended = false;
       this.#askRoutinely(peer, schedule);
     }
   }
 
-  /** Asks the peer soon if the last handshake failed, because it may succeed now. */
+  /** Schedules an early handshake if the last one failed and the disks are not compared yet. */
   retryNow(peer: NodeId): void {
     const { misses = 0 } = this.#peers.get(peer) ?? {};
     if (misses > 0 && !this.#marks.isSettled(peer)) this.soon(peer);
@@ -158,13 +158,16 @@ export class Handshakes {
   #askRoutinely(peer: NodeId, schedule: PeerSchedule): void {
     schedule.cancel?.();
     schedule.cancel = this.#context.scheduler.after(HANDSHAKE_EVERY_MS, () => {
-      if (this.#isNeedless(peer)) schedule.isSuspended = true;
+      if (this.#canSkipHandshake(peer)) schedule.isSuspended = true;
       else this.#ask(peer, schedule);
     });
   }
 
-  /** A resting log skips routine handshakes. A new process of the peer asks for one by calling. */
-  #isNeedless(peer: NodeId): boolean {
+  /**
+   * Whether a routine handshake can be skipped, because the log is idle and the disks are compared.
+   * If the peer restarts, it calls this node, which causes a new handshake.
+   */
+  #canSkipHandshake(peer: NodeId): boolean {
     return this.#context.transport.isResting?.() === true && this.#marks.isSettled(peer);
   }
 

@@ -15,19 +15,28 @@ import type { Tracer } from "../tracer.ts";
 /** A link is fast if it carries this many bytes, and their answer, within `FAST_MS`. */
 const PADDING_BYTES = 256 << 10;
 const FAST_MS = 250;
-/** A round trip to a majority is slow from this time on. A survey may use `FAST_MS` of it. */
+/**
+ * A round trip to a majority is slow if it takes this long. For a survey, that includes the
+ * `FAST_MS` during which the peer tests its own links.
+ */
 const SLOW_MS = 500;
 /** Round trips must be slow for this long, so that a burst or a pause does not move a leader. */
 const LASTING_MS = 3000;
-/** A later report would say too little about the present. */
+/** How long this node waits for a survey's report. A later one would be out of date. */
 const REPORT_TIMEOUT_MS = 20_000;
-/** Surveys load the links, so the pause between them doubles until no log stalls for `CALM_MS`. */
+/**
+ * Surveys load the links, so the pause between them doubles up to the maximum. It is reset when no
+ * log has stalled for `CALM_MS`.
+ */
 const PAUSE_MS_MIN = 2000;
 const PAUSE_MS_MAX = 60_000;
 const CALM_MS = 10_000;
-/** An idle link looks fast, so a finding is kept. The time doubles whenever the fault returns. */
-const KEPT_MS_MIN = 600_000;
-const KEPT_MS_MAX = 16 * KEPT_MS_MIN;
+/**
+ * How long the link counts as slow once it was found so. It cannot simply be tested again, because
+ * an idle link looks fast. The time doubles whenever the fault returns.
+ */
+const SLOW_DURATION_MS_MIN = 600_000;
+const SLOW_DURATION_MS_MAX = 16 * SLOW_DURATION_MS_MIN;
 
 const PING: LinkProbe = { survey: false, paddingBytes: 0 };
 const SURVEY: LinkProbe = { survey: true, paddingBytes: 0 };
@@ -46,24 +55,25 @@ interface Context {
 }
 
 /**
- * Tells a slow link of this node from links that are slow everywhere, and from a load that would
- * fill the link of any leader (docs/internals/raft.md#a-slow-link). All logs of a node share one
- * watch, which sends nothing until one of them stalls.
+ * Finds out whether this node's network link is what slows down the logs that it leads
+ * (docs/internals/raft.md#a-slow-link). It asks the other voters for a *survey*, in which they test
+ * the links among themselves. The link is not blamed if those links are slow too, or if the load
+ * would saturate any leader's link. All logs share one watch, which is silent until a log stalls.
  */
 export class LinkWatch {
   readonly #context: Context;
   readonly #handshake: (peer: NodeId) => Handshake;
   readonly #pause = new DoublingDelay(PAUSE_MS_MIN, PAUSE_MS_MAX);
-  readonly #kept = new DoublingDelay(KEPT_MS_MIN, KEPT_MS_MAX);
+  readonly #slowDuration = new DoublingDelay(SLOW_DURATION_MS_MIN, SLOW_DURATION_MS_MAX);
   #stalledMs = Number.NEGATIVE_INFINITY;
   #nextSurveyMs = Number.NEGATIVE_INFINITY;
   #foundMs = Number.NEGATIVE_INFINITY;
   #slowUntilMs = Number.NEGATIVE_INFINITY;
-  /** Until this time stalls are put down to the load, because another leader had them too. */
-  #sharedUntilMs = Number.NEGATIVE_INFINITY;
-  /** The latest survey for each member. It is reused, because anybody can ask in that name. */
+  /** Until this time, stalls are blamed on the load, because another leader stalled as well. */
+  #blameLoadUntilMs = Number.NEGATIVE_INFINITY;
+  /** The latest survey for each asking member, cached so that requests cannot flood the links. */
   readonly #surveys = new Map<NodeId, { atMs: number; report: Promise<LinkReport> }>();
-  /** The voters that the latest finding names as fast, and when its survey began. */
+  /** The voters that were fast in the survey that last found this link slow, and its start time. */
   #fast: { readonly peers: readonly NodeId[]; readonly sinceMs: number } = {
     peers: [],
     sinceMs: 0,
@@ -79,34 +89,35 @@ export class LinkWatch {
     return this.#context.clock.nowMs() < this.#slowUntilMs;
   }
 
-  /** When the link was last found slow while the links of a majority were fast. */
+  /** The time at which this node's link was last found slow while those of a majority were fast. */
   get foundMs(): number {
     return this.#foundMs;
   }
 
   /**
-   * The voters that others reach, but whose answers do not pass this node's link. A voter that does
-   * answer here, and is silent in one log, may have closed that log, and so cannot vote there.
+   * The voters that the survey has reached, but from which no answer has reached this node since.
+   * They are presumed alive behind the slow link. A voter that answers probes but is silent in one
+   * log is not included, because it may have closed that log and be unable to vote there.
    */
   get unheard(): readonly NodeId[] {
     const { peers, sinceMs } = this.#fast;
     return peers.filter((peer) => (this.#answeredMs.get(peer) ?? -Infinity) < sinceMs);
   }
 
-  /** Called while a log that this node leads waits long for its followers. */
+  /** Called while a log that this node leads waits too long for followers. May start a survey. */
   stalled(): void {
     const { clock, unexpected } = this.#context;
     const nowMs = clock.nowMs();
     if (nowMs - this.#stalledMs > CALM_MS) this.#pause.reset();
     this.#stalledMs = nowMs;
-    if (nowMs < this.#sharedUntilMs) this.#sharedUntilMs = nowMs + KEPT_MS_MIN;
+    if (nowMs < this.#blameLoadUntilMs) this.#blameLoadUntilMs = nowMs + SLOW_DURATION_MS_MIN;
     else if (nowMs >= this.#nextSurveyMs && this.#others.length >= this.#majority) {
       this.#nextSurveyMs = nowMs + this.#pause.next();
       this.#examine().catch(unexpected);
     }
   }
 
-  /** Answers the probe of another node. */
+  /** Answers another node's probe. If it asks for a survey, tests the links to the other voters. */
   async report(asker: NodeId, { survey }: LinkProbe): Promise<LinkReport> {
     if (!survey || !this.#others.includes(asker)) return { fastPeers: [], wasSlow: this.#wasSlow };
     const atMs = this.#context.clock.nowMs();
@@ -127,7 +138,7 @@ export class LinkWatch {
   }
 
   get #wasSlow(): boolean {
-    return this.isSlow || this.#context.clock.nowMs() < this.#sharedUntilMs;
+    return this.isSlow || this.#context.clock.nowMs() < this.#blameLoadUntilMs;
   }
 
   async #survey(peers: readonly NodeId[]): Promise<LinkReport> {
@@ -153,23 +164,23 @@ export class LinkWatch {
     const isFast = (peer: NodeId): boolean => reports.some((one) => one?.fastPeers.includes(peer));
     this.#fast = { peers: peers.filter(isFast), sinceMs: startMs };
     if (reports.some((report) => report?.wasSlow))
-      this.#sharedUntilMs = clock.nowMs() + KEPT_MS_MIN;
-    else this.#found();
+      this.#blameLoadUntilMs = clock.nowMs() + SLOW_DURATION_MS_MIN;
+    else this.#markSlow();
   }
 
-  #found(): void {
+  #markSlow(): void {
     const { budgets, clock, tracer } = this.#context;
     this.#foundMs = clock.nowMs();
     budgets.checks.alert();
     if (this.isSlow) return;
-    if (this.#foundMs - this.#slowUntilMs > KEPT_MS_MAX) this.#kept.reset();
-    this.#slowUntilMs = this.#foundMs + this.#kept.next();
+    if (this.#foundMs - this.#slowUntilMs > SLOW_DURATION_MS_MAX) this.#slowDuration.reset();
+    this.#slowUntilMs = this.#foundMs + this.#slowDuration.next();
     tracer.trace("link.slow");
   }
 
   /**
-   * Resolves with the first `needed` answers, or with those that came in time. A node of an earlier
-   * release answers without a report.
+   * Probes the peers, and resolves with the first `needed` answers, or with all that came in time.
+   * A node of an earlier release answers without a report.
    */
   #ask(
     peers: readonly NodeId[],
@@ -187,7 +198,7 @@ export class LinkWatch {
         resolve(new Map(reports));
       };
       stopped.addEventListener("abort", end);
-      // The timeout of the transport is not enough, because it waits for as long as bytes move.
+      // A timer of its own is needed, because the transport does not time out while bytes move.
       const cancel = budgets.processor.after(timeoutMs, end);
       for (const peer of peers) {
         const ours = { ...this.#handshake(peer), linkProbe };

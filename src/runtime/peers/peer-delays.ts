@@ -1,12 +1,12 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { Clock } from "../../common/ports.ts";
 
-/** A node that loses less than this share of its time to delays can take more work. */
-const CALM_SHARE = 0.1;
-/** Routine handshakes renew a report more often, so an older one is from a node that is away. */
+/** A node whose event loop is delayed for less than this share of the time can take more work. */
+const LATE_SHARE = 0.1;
+/** A report expires after this time. Handshakes renew it sooner, unless the peer is down. */
 const REPORT_LASTS_MS = 30_000;
 
-/** What the other nodes report of their own delays (docs/internals/raft.md#a-slow-processor). */
+/** The event-loop delays that the other nodes report (docs/internals/raft.md#a-slow-processor). */
 export class PeerDelays {
   readonly #clock: Clock;
   readonly #reports = new Map<NodeId, { readonly atMs: number; readonly lostShare: number }>();
@@ -26,22 +26,22 @@ export class PeerDelays {
   }
 
   /**
-   * Returns those of `voters` that can take work from a node that is short of processor time. If
-   * one of them runs late too, the load is the likely cause, and moving it would only add work.
+   * Returns the `voters` that can take over logs from a node that is short of processor time. If
+   * any voter is delayed too, returns none: the load is then the likely cause, and would only move.
    */
   relievers(voters: readonly NodeId[]): readonly NodeId[] {
     if (voters.some((voter) => this.isLate(voter))) return [];
     return voters.filter((voter) => this.lostShare(voter) !== undefined);
   }
 
-  /** Returns the share of its time that the peer loses, if it has reported that lately. */
+  /** Returns the share of time for which the peer's event loop is delayed, if recently reported. */
   lostShare(peer: NodeId): number | undefined {
     const { atMs = Number.NEGATIVE_INFINITY, lostShare } = this.#reports.get(peer) ?? {};
     return this.#clock.nowMs() - atMs < REPORT_LASTS_MS ? lostShare : undefined;
   }
 }
 
-/** Whether a node with this share of lost time should put off work that can wait. */
+/** Whether a node whose event loop is delayed for this share of time should postpone work. */
 export function runsLate(lostShare: number): boolean {
-  return lostShare >= CALM_SHARE;
+  return lostShare >= LATE_SHARE;
 }

@@ -169,7 +169,7 @@ export class PeerValidation {
       this.#answering.set(nodeId, peer);
       this.marks.processChanged(nodeId);
     }
-    // A new process calls for each named log when it has opened that log.
+    // A named log needs no handshake yet: the restarted peer calls once it has opened the log.
     if (!this.#context.policy.managesCluster) return;
     // A new process may have another client address, and it waits to hear that it was reached.
     if (!answered || !this.#hasAnswered(peer) || !this.marks.isSettled(nodeId))
@@ -207,7 +207,7 @@ export class PeerValidation {
     return this.marks.compare(theirs);
   }
 
-  /** Whether this process of the peer has answered a handshake of this log. */
+  /** Whether the peer has answered a handshake of this log since the peer last started. */
   #hasAnswered({ bootId, nodeId }: PeerIdentity): boolean {
     return this.#answers.get(nodeId)?.identity.bootId === bootId;
   }

@@ -77,7 +77,8 @@ export class LogRescue {
     const others = rest.map((one) => one.place);
     const opened = await openOnOverlay(ports, place);
     try {
-      // A named log in this state is only closed, and the node runs.
+      // Only the default log's compacted files must be intact. A node can run with a named log
+      // closed.
       if (place.identity.log === undefined) await requireCompactedLog(opened);
       const repaired = await repairFromCopies(ports, others, opened, best);
       const survivors = trials.map(({ survivor }) => survivor);

@@ -29,7 +29,7 @@ export interface LeftOutLog extends NamedLog {
 
 /** A lost partition of a topic that the new cluster keeps. It begins again without records. */
 export interface EmptiedLog extends LeftOutLog {
-  /** A surviving partition, which has the settings of the topic. */
+  /** A surviving partition of the same topic, from which the settings are taken. */
   readonly sibling: KeptLog;
 }
 
@@ -129,7 +129,7 @@ export function descriptorOf({ id, name, rescue }: KeptLog, node: Voter): LogDes
   return { id, name, voters, preferred: [], settings, clusterVersion, firstChain };
 }
 
-/** Returns the descriptor of a partition that `node` founds again. */
+/** Returns the descriptor of a lost partition, which begins again empty with `node` as voter. */
 export function emptiedDescriptor(
   { id, name, sibling }: EmptiedLog,
   node: Voter,

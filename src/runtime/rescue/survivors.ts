@@ -78,7 +78,7 @@ export async function tryStart(ports: RescuePorts, place: LogPlace, root?: Trial
   } catch (thrown) {
     const isCorrupt = thrown instanceof LogError || thrown instanceof FatalError;
     if (!isCorrupt || (thrown instanceof FatalError && thrown.kind !== "corruption")) throw thrown;
-    // The advice of the error is for a node that halts, and does not apply to a rescue.
+    // Drop the error's advice, which is meant for a halted node and not for a rescue.
     const note = corruptionIn(thrown) ?? thrown.message;
     return { survivor: { path, nodeId, log: undefined, note }, place };
   } finally {

@@ -6,8 +6,9 @@ import { byCreation, topicOf, topicsOverTime } from "../../common/topics.ts";
 import type { EmptiedLog, KeptLog, LeftOutLog, NamedPlan } from "./named-copies.ts";
 
 /**
- * Gives every topic that has a surviving log all its partitions, and a name of its own. A lost
- * partition begins again empty, because another number would send the keys to other partitions.
+ * Completes the partitions of every topic that has a surviving log, and makes the topics' names
+ * unique. A lost partition is created empty, because a different partition count would send keys to
+ * different partitions.
  * @param created the highest sequence number that the rescued catalogue knows
  */
 export function wholeTopics(
@@ -57,8 +58,8 @@ function nameOfOlder({ id, name }: NamedLog): string {
 }
 
 /**
- * Makes up the id of a partition that left no trace. It was created before the log `next`. A
- * sequence number that the catalogue has passed would count as deleted.
+ * Returns an id for a lost partition whose id is unknown. It takes a free sequence number before
+ * that of the log `next`, but never one up to `created`, which the catalogue treats as deleted.
  */
 function takeIdBefore(next: LogId, taken: Set<number>, created: number): LogId {
   let sequence = sequenceOf(next);

@@ -33,7 +33,7 @@ export interface RestoreRequest extends BackupPlace {
 export interface PlannedLog extends NamedLog, BestCopy {
   /** True if the log was created after the restore time. It is then restored empty. */
   readonly isYounger: boolean;
-  /** The settings of its topic, with which the log begins if it has no entries. */
+  /** The settings of the log's topic. A log that is restored empty begins with them. */
   readonly settings: LogSettings;
 }
 
@@ -68,7 +68,10 @@ export function namedLogsOf(backups: readonly Backup[]): readonly NamedLog[] {
   return [...byId.values()].sort(byCreation);
 }
 
-/** Returns the version of the new cluster. A node that was behind may have named too old a one. */
+/**
+ * Returns the cluster version of the new cluster. A backup from a lagging node may state too low a
+ * version for its logs, so the version that their names need counts too.
+ */
 export function clusterVersionOf(backups: readonly Backup[]): number {
   const versions = backups.map((backup) => {
     const names = namedLogsOf([backup]).map(({ name }) => name);
@@ -135,8 +138,8 @@ class Planner {
     return named.at(-1) ?? { ...DEFAULT_LOG, ofTopic: [DEFAULT_LOG.id] };
   }
 
-  /** Whether the point applies to this log. An offset means something in one partition only. */
-  #isAsked(id: LogId, chosen: Chosen | undefined): boolean {
+  /** Whether the restore point applies to this log. An offset applies to one partition only. */
+  #endsAtPoint(id: LogId, chosen: Chosen | undefined): boolean {
     const { to } = this.#request;
     if (to === undefined || chosen === undefined) return true;
     return "offset" in to ? id === chosen.id : chosen.ofTopic.includes(id);
@@ -175,7 +178,11 @@ class Planner {
       if (isCurrent || isChosen) this.#leaveOut(log, "it was deleted during the backup");
       return undefined;
     }
-    const found = await this.#find(backups, log, this.#isAsked(log.id, chosen) ? to : undefined);
+    const found = await this.#find(
+      backups,
+      log,
+      this.#endsAtPoint(log.id, chosen) ? to : undefined,
+    );
     const isListed = catalogue.logs.some(({ id }) => id === log.id);
     const isUnborn = this.#time !== undefined && main.endsAtPoint && !isListed;
     if (typeof found === "string") {
@@ -225,7 +232,8 @@ class Planner {
   ): readonly PlannedLog[] {
     const found = topic.flatMap(({ id }) => planned.get(id) ?? []);
     if (found.every(({ id, isYounger }) => isYounger && !this.#current.has(id))) return [];
-    // All partitions follow partition 0, whose older retention must not reach a later copy.
+    // Give all partitions the newest settings. Otherwise they would take those of partition 0,
+    // whose copy may be older, and its outdated retention could delete their records.
     const { settings } = found.reduce((latest, one) =>
       one.contents.end.timestamp > latest.contents.end.timestamp ? one : latest,
     );
@@ -272,7 +280,7 @@ class Planner {
 
   /** @throws FatalError if the result would contain nothing of what was requested */
   #refuseUnlessUseful(logs: RestorePlan["logs"], chosen: Chosen | undefined): void {
-    const asked = logs.filter(({ id }) => this.#isAsked(id, chosen));
+    const asked = logs.filter(({ id }) => this.#endsAtPoint(id, chosen));
     // A named log may be restored to a point before its first record.
     const isBeforeRecords = (log: PlannedLog) => !log.isLater && log.backups.length > 0;
     if (asked.some((log) => reachesPoint(log) || (chosen?.id && isBeforeRecords(log)))) return;

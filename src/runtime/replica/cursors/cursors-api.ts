@@ -36,18 +36,20 @@ export interface CursorsApi {
    */
   all(): readonly CursorStatus[];
   find(kind: CursorKind, name: string): CursorStatus | undefined;
-  /** Whether a further name of this kind would have to replace another one. */
+  /** Whether the log has the maximum number of cursors of this kind. */
   isFull(kind: CursorKind): boolean;
-  /** Looks up the age of each group's oldest unread record. It waits briefly, and never rejects. */
+  /**
+   * Looks up the age of each group's oldest unread record. Waits only briefly, and never rejects.
+   */
   measureLags(readerOf: ReaderOf): Promise<void>;
   /**
-   * Returns the members of a group and the age of its lag, or undefined unless this node leads.
+   * Returns a group's members and the age of its oldest unread record, if this node leads.
    * @param range the offsets of the log that the group reads
    */
   activityOf(id: number, range: ReadRange): GroupActivity | undefined;
 }
 
-/** Returns the reader of a group's source, or throws if that log is not open. */
+/** Returns the reader of the log that a group reads. Throws if that log is not open. */
 export type ReaderOf = (source: SourceId | undefined) => Pick<ReadApi, "locate" | "offsets">;
 
 /** A named producer or a group that was just opened. All its earlier epochs are fenced. */
@@ -77,7 +79,7 @@ export interface CursorOpening {
   readonly resumes?: boolean | undefined;
   /** The position at which a new name begins. */
   readonly first?: number | undefined;
-  /** If true, a new group begins at the start of its source if retention has passed `first`. */
+  /** If true and the record at `first` is deleted, a new group begins at the oldest record. */
   readonly firstMayRise?: boolean | undefined;
   /** The position at which the name continues, whether it is new or not. */
   readonly next?: number | undefined;
@@ -100,7 +102,7 @@ export interface GroupMember {
   readonly epoch: number;
   /** The offset at which the group begins if it is new. */
   readonly first: Offset;
-  /** If true, a new group begins at the start of its source if retention has passed `first`. */
+  /** If true and the record at `first` is deleted, a new group begins at the oldest record. */
   readonly firstMayRise?: boolean | undefined;
   /** The log that the member reads. If omitted, it reads this log. */
   readonly source?: SourceId | undefined;
@@ -113,10 +115,13 @@ export interface GroupMember {
   ended(reason: LogError): void;
 }
 
-/** The calls with which a member keeps or gives up its place in the group. */
+/** A member's session with the leader, through which it sends heartbeats and leaves the group. */
 export interface GroupPlace {
   /** Records a heartbeat of the member. */
   heard(): void;
-  /** @param isBroken whether the connection has ended, so that the member may want to come back */
+  /**
+   * Leaves the group.
+   * @param isBroken whether the connection broke, so that the member may reconnect
+   */
   leave(isBroken?: boolean): void;
 }

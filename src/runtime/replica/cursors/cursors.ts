@@ -37,7 +37,10 @@ import { KafkaGroups } from "./kafka-groups.ts";
 import { UnreadTimes } from "./unread-times.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 
-/** A consumer that is only restarting, or looking for a new leader, is back within this time. */
+/**
+ * A group with unread records is reported as unattended after this long without a member. A
+ * consumer that is only restarting, or looking for a new leader, is back sooner.
+ */
 const UNATTENDED_AFTER_MS = 60_000;
 
 /**
@@ -52,7 +55,7 @@ export class Cursors implements CursorsApi {
   readonly #consumers: StoredConsumers;
   readonly #groups = new Map<string, GroupCoordinator>();
   readonly #unread: UnreadTimes;
-  /** Lists and metrics would otherwise decrypt thousands of names each time. */
+  /** A cache of decrypted names. Lists and metrics would otherwise decrypt thousands each time. */
   readonly #plainNames = new WeakMap<Cursor, string | undefined>();
   #ledSinceMs = 0;
   /** The first epoch that this node has assigned since it became the leader. */
@@ -84,7 +87,7 @@ export class Cursors implements CursorsApi {
     const held = kind === "group" && needsHold(position, offset) ? [{ source, offset }] : [];
     return this.#consumers.whileHeld(held, ([start = 0]) => {
       if (next !== undefined) checkKept(name, next, start);
-      // A member that has left during the wait must not fence the one that came after it.
+      // Another member has created the group during the wait. This older call must not fence it.
       else if (this.#proposals.stampedCursors.find(kind, hash) !== position)
         throw new LogError("UNAVAILABLE", `the group ${name} was created meanwhile`, {
           hint: "join again",
@@ -211,19 +214,19 @@ export class Cursors implements CursorsApi {
     const group = this.#context.state.cursors.get(id);
     if (!this.#proposals.open || group === undefined || !isGroup(group)) return undefined;
     const { isPresent, members } = this.#membersOf(group);
-    // The position of a stopped group means nothing, and a finding of its own says so.
+    // A stopped group has no valid position, and so no lag. It is reported as stopped instead.
     if (group.stopped === true) return { members, unattended: false };
     const { lag, lost } = backlogOf(group.next, range);
     if (lag === 0) return { members, lagMs: 0, unattended: false };
     const nowMs = this.#context.clock.wallMs();
     const timestamp = this.#unread.timestampOf(id, group.next + lost);
     const lagMs = timestamp === undefined ? undefined : Math.max(0, Math.round(nowMs - timestamp));
-    // A Kafka consumer that assigns itself its topics commits, but is never a member.
+    // A recent commit counts too, because a Kafka consumer can read without joining the group.
     const idleMs = Math.min(nowMs - group.usedMs, lagMs ?? Number.POSITIVE_INFINITY);
     return { members, lagMs, unattended: !isPresent && idleMs >= UNATTENDED_AFTER_MS };
   }
 
-  /** Returns the members that read at a position, and whether its group has any live member. */
+  /** Returns the members that read the cursor's log, and whether the group has any live member. */
   #membersOf(group: Cursor): { members: readonly GroupMemberInfo[]; isPresent: boolean } {
     const groupName = this.#nameOf(group) ?? "";
     if (group.kind === "group") {
@@ -237,7 +240,7 @@ export class Cursors implements CursorsApi {
     const members = all
       .filter(({ topics }) => topics.includes(topic))
       .map(({ name }): GroupMemberInfo => ({ name, state: "subscribed" }));
-    // A running group keeps its position in a topic that it has given up, which is not a fault.
+    // A running group counts as present even if it no longer subscribes to this topic.
     return { members, isPresent: true };
   }
 

@@ -9,8 +9,8 @@ import type { CursorOpened, CursorsApi, GroupMember, GroupPlace } from "./cursor
 interface MemberLease {
   readonly member: GroupMember;
   time: Lease;
-  /** True if the member has lost its connection, and keeps its turn while `time` lasts. */
-  isAway?: boolean;
+  /** Whether the member has lost its connection. It stays the active one until `time` expires. */
+  isDisconnected?: boolean;
 }
 
 /**
@@ -64,10 +64,12 @@ export class GroupCoordinator {
     return this.#leases[0]?.member;
   }
 
-  /** A silent member keeps its place until another one wants it. */
+  /** Lists the members. An active member with an expired lease stays until another replaces it. */
   members(): readonly GroupMemberInfo[] {
     const nowMs = this.#context.clock.nowMs();
-    const present = this.#leases.filter(({ isAway, time }) => !(isAway && time.isSilent(nowMs)));
+    const present = this.#leases.filter(
+      ({ isDisconnected, time }) => !(isDisconnected && time.isSilent(nowMs)),
+    );
     return present.map((lease) => {
       const { name = "" } = lease.member;
       if (lease !== this.#active) return { name, state: "waiting" };
@@ -91,8 +93,8 @@ export class GroupCoordinator {
       leave: (isBroken = false) => {
         const nowMs = this.#context.clock.nowMs();
         const leftMs = isBroken && lease === this.#active ? lease.time.leftAfterBreakMs(nowMs) : 0;
-        lease.isAway = leftMs > 0;
-        if (lease.isAway) lease.time = new Lease(leftMs, nowMs);
+        lease.isDisconnected = leftMs > 0;
+        if (lease.isDisconnected) lease.time = new Lease(leftMs, nowMs);
         else this.#remove(lease);
         this.#assignPlace();
       },
@@ -133,7 +135,7 @@ export class GroupCoordinator {
     if (this.#next !== undefined) return;
     const { epoch } = this.#cursors.find("group", this.#name) ?? {};
     const waiting = this.#leases.filter((lease) => lease !== this.#active);
-    // The member that was active on an earlier stream continues, if it comes back in time.
+    // Prefer the member that was active before it reconnected, and else the shortest lease.
     const shortestLease = waiting.toSorted((a, b) => a.member.leaseMs - b.member.leaseMs)[0];
     const next = waiting.find(({ member }) => member.epoch === epoch) ?? shortestLease;
     if (next === undefined) return;

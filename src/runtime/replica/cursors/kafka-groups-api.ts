@@ -12,7 +12,7 @@ export interface KafkaPosition {
   readonly next: number;
   /** Whether a restore or a rescue has lost records that the group had read. */
   readonly stopped: boolean;
-  /** What the consumer has committed with the offset, unless that is empty. */
+  /** The metadata that the consumer has committed with the offset. Omitted if it is empty. */
   readonly metadata?: string;
 }
 
@@ -20,15 +20,15 @@ export interface KafkaPosition {
 export type CommitRefusal = "stopped" | "full" | "metadataFull";
 
 export interface CommitOptions {
-  /** The text to keep with each offset. It is dropped before cluster version 9. */
+  /** The metadata to store with each offset. It is dropped before cluster version 9. */
   readonly metadata?: ReadonlyMap<LogId, string>;
-  /** Called if the commit had to wait for a topic. It throws to refuse the commit. */
+  /** Checks the commit again after it has waited for a retention hold. Throws to refuse it. */
   readonly confirm?: () => void;
 }
 
-/** The members of a group, in the form in which the next coordinator gets them. */
+/** The serialized members of a Kafka group, from which the next coordinator continues. */
 export interface Roster {
-  /** It changes whenever the roster has to be stored again, and never comes back. */
+  /** Identifies this version of the members. A revision is never used again after a change. */
   readonly revision: string;
   text(): string;
 }
@@ -44,19 +44,22 @@ export interface KafkaGroupsApi {
   /** Returns the positions of all groups without their metadata, by the name of the group. */
   all(): Promise<ReadonlyMap<string, readonly KafkaPosition[]>>;
   /**
-   * Moves the positions of a group, also backward. An undefined offset deletes the position.
-   * A change of the members is stored first.
+   * Moves the positions of a group, also backward. An undefined offset deletes the position. If the
+   * group's members have changed, they are stored first.
    */
   commit(
     group: string,
     offsets: ReadonlyMap<LogId, number | undefined>,
     options?: CommitOptions,
   ): Promise<ReadonlyMap<LogId, CommitRefusal>>;
-  /** Returns a function that says for one log after another whether a new position would fit. */
+  /**
+   * Returns a function that tells whether the group has room for a position in one more log. Each
+   * successful call counts against the room of later calls.
+   */
   roomFor(group: string): (source: LogId) => boolean;
-  /** Resolves when no later coordinator can begin with an earlier roster than the present one. */
+  /** Stores the group's members. Afterwards no new coordinator can start from older ones. */
   storeMembers(group: string): Promise<void>;
-  /** Returns the rosters with which a new coordinator begins. */
+  /** Returns the stored members of all groups, with which a new coordinator begins. */
   rosters(): readonly Roster[];
   /** Sets a position, also a stopped one. The group's members have to join again. */
   seek(group: string, source: LogId, next: number): Promise<void>;
@@ -83,8 +86,8 @@ export interface KafkaMember {
 
 export interface KafkaMemberships {
   membersOf(group: string): readonly KafkaMember[];
-  /** Returns undefined if the group has nothing to store. */
+  /** Returns the group's members for storing, or undefined if there is nothing to store. */
   rosterOf(group: string): Roster | undefined;
-  /** Called for `seek` and `forget`, before they take effect. */
+  /** Removes the group's members. Called before a `seek` or `forget` takes effect. */
   reset(group: string): void;
 }

@@ -32,10 +32,10 @@ const KIND = "kafkaGroup";
 
 /** A position that is in use but does not move is written this often, or it would expire. */
 const RENEWAL_MS = 86_400_000;
-/** The metadata of all positions together. Every checkpoint of the default log contains it. */
+/** The limit on the metadata of all positions together, which every checkpoint must store. */
 const MAX_KAFKA_METADATA_BYTES = 8 << 20;
-/** An expiry proposes the entries for this many positions together. */
-const SWEPT_AT_ONCE = 256;
+/** `expire` examines this many positions for each proposal, to keep proposals small. */
+const EXPIRY_BATCH = 256;
 
 /**
  * Keeps the positions of Kafka's groups. A group has one cursor for each log that it reads. These
@@ -68,7 +68,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     await this.#proposals.changeCursors(() => []);
     const { cursors } = this.#context.state;
     const groups = new Map<string, KafkaPosition[]>();
-    // The newest position of a group has its name under the newest key.
+    // Decrypt each group's name from its newest position, which uses the newest encryption key.
     for (const [hash, newest] of new Map(cursorsOf(cursors).map((one) => [one.hash, one]))) {
       const name = plainName(this.#context, newest);
       if (name !== undefined) groups.set(name, cursors.withHash(hash).map(positionOf));
@@ -91,9 +91,9 @@ export class KafkaGroups implements KafkaGroupsApi {
       ]);
       return refusals;
     };
-    const held = this.#toHold(group, offsets);
+    const held = this.#positionsToHold(group, offsets);
     if (held.length === 0) return commit(offsets);
-    // A topic that cannot confirm its hold must not stop the positions that need none.
+    // Commit the positions that need no hold first, so that an unavailable topic cannot block them.
     const others = new Map(offsets);
     for (const { source } of held) others.delete(source);
     const refusals = others.size > 0 ? await commit(others) : [];
@@ -113,8 +113,11 @@ export class KafkaGroups implements KafkaGroupsApi {
     return this.#consumers.whileTopicsHeld(held, own, change);
   }
 
-  /** Returns the positions that are new or move back. */
-  #toHold(group: string, offsets: ReadonlyMap<LogId, number | undefined>): readonly WantedHold[] {
+  /** Returns the positions that need a retention hold, because they are new or move back. */
+  #positionsToHold(
+    group: string,
+    offsets: ReadonlyMap<LogId, number | undefined>,
+  ): readonly WantedHold[] {
     const own = cursorsOf(this.#proposals.stampedCursors, group);
     return [...offsets].flatMap(([source, offset]) => {
       const known = own.find((one) => one.source === source);
@@ -122,7 +125,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     });
   }
 
-  /** Returns the entries of a commit, and adds the positions that do not move to `refusals`. */
+  /** Returns the entries of an offset commit, and adds each refused position to `refusals`. */
   #commitChanges(
     cursors: CursorTable,
     group: string,
@@ -153,7 +156,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     return changes;
   }
 
-  /** Returns the very object that the position has if the text is the same. */
+  /** Returns the metadata to store. Unchanged text gives the same object, which `#move` detects. */
   #storedMetadata(hash: string, known: Cursor | undefined, text = ""): StoredText | undefined {
     if (text === "" || !this.#isUpgraded) return undefined;
     if (known !== undefined && this.#metadataOf(known) === text) return known.metadata;
@@ -169,7 +172,7 @@ export class KafkaGroups implements KafkaGroupsApi {
   }
 
   roomFor(group: string): (source: LogId) => boolean {
-    // Until the upgrade, a group may read without room, as it may at a node of the old program.
+    // Before cluster version 9, a group may read even without room, as older releases allow.
     return this.#isUpgraded ? this.#roomIn(this.#context.state.cursors, group) : () => true;
   }
 
@@ -191,7 +194,10 @@ export class KafkaGroups implements KafkaGroupsApi {
     return storedRosters(this.#context, this.#proposals.stampedCursors);
   }
 
-  /** @param coordinator the one that accepted the call, because the port may have closed since */
+  /**
+   * Returns the entry that stores the group's current members, if they have changed.
+   * @param coordinator the coordinator at the time of the call, which may be detached by now
+   */
   #rosterChanges(
     cursors: CursorTable,
     group: string,
@@ -203,9 +209,9 @@ export class KafkaGroups implements KafkaGroupsApi {
     return rosterChanges(this.#context, cursors, hashOf(KIND, group), roster, hasSpace);
   }
 
-  /** Returns the entry that removes all members, which a node without a Kafka port needs too. */
-  #removal(cursors: CursorTable, group: string): readonly CursorControl[] {
-    // A coordinator may have begun with the stored members since the call was accepted.
+  /** Returns the entry that deletes a group's stored members. It works without a coordinator. */
+  #membersRemoval(cursors: CursorTable, group: string): readonly CursorControl[] {
+    // A new coordinator may have loaded the stored members since the call was accepted.
     this.#coordinator?.reset(group);
     return rosterChanges(this.#context, cursors, hashOf(KIND, group), undefined);
   }
@@ -221,7 +227,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     };
     // A seek that is refused must not disturb the members.
     if (this.#proposals.open) checkRoom(this.#context.state.cursors);
-    const held = this.#toHold(group, new Map([[source, next]]));
+    const held = this.#positionsToHold(group, new Map([[source, next]]));
     await this.#whileHeld(group, held, ([start = 0]) => {
       checkKept(group, next, start);
       this.#coordinator?.reset(group);
@@ -229,7 +235,7 @@ export class KafkaGroups implements KafkaGroupsApi {
         checkRoom(cursors);
         const known = knownIn(cursors);
         const opening = this.#open(group, { source, next }, cursors.lastEpoch, known);
-        return [...this.#removal(cursors, group), opening];
+        return [...this.#membersRemoval(cursors, group), opening];
       });
     });
   }
@@ -240,7 +246,7 @@ export class KafkaGroups implements KafkaGroupsApi {
       const own = cursorsOf(cursors, group);
       if (own.length === 0) throw unknownGroup(group);
       const deletions = own.flatMap((known) => this.#move(known, undefined));
-      return [...this.#removal(cursors, group), ...deletions];
+      return [...this.#membersRemoval(cursors, group), ...deletions];
     });
   }
 
@@ -249,23 +255,27 @@ export class KafkaGroups implements KafkaGroupsApi {
     const used = new Set([...this.#read, ...attended]);
     this.#read.clear();
     const { stampedCursors } = this.#proposals;
-    // These are left over from a failed write, or this coordinator could not read them.
+    // Delete stored members that the coordinator does not have, such as after a failed write.
     const leftOver = generationsOf(stampedCursors).filter(({ hash }) => !attended.has(hash));
     const ids = cursorsOf(stampedCursors).map(({ id }) => id);
     do {
       await this.#proposals.changeCursors((cursors) => {
         const ended = leftOver.filter((one) => cursors.generations.get(one.hash) === one);
-        const part = ids.splice(0, SWEPT_AT_ONCE).flatMap((id) => cursors.get(id) ?? []);
+        const part = ids.splice(0, EXPIRY_BATCH).flatMap((id) => cursors.get(id) ?? []);
         return [
           ...ended.map(endOfGeneration),
-          ...part.flatMap((one) => this.#sweep(one, used, byAge)),
+          ...part.flatMap((one) => this.#renewOrExpire(one, used, byAge)),
         ];
       });
     } while (ids.length > 0);
   }
 
   /** Returns the entry that renews or deletes a position, if that is due. */
-  #sweep(known: Cursor, used: ReadonlySet<string>, byAge: boolean): readonly CursorControl[] {
+  #renewOrExpire(
+    known: Cursor,
+    used: ReadonlySet<string>,
+    byAge: boolean,
+  ): readonly CursorControl[] {
     const { log, state, time } = this.#context;
     const { source } = positionOf(known);
     if (source !== DEFAULT_LOG.id && hasDeleted(state.catalogue, source))
@@ -288,7 +298,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     return this.#coordinator?.membersOf(group) ?? [];
   }
 
-  /** Whether retention may wait for the positions in this topic, so that they must not expire. */
+  /** Whether the log may keep unprocessed records for its groups, so positions must not expire. */
   #mayHoldRecords(source: LogId): boolean {
     const { neighbour, whyUnreadable } = this.#context;
     const keeps = neighbour(source)?.state.settings?.retentionKeepUnprocessed === true;

@@ -3,14 +3,14 @@ import type { LogId } from "../../../common/log-id.ts";
 import { type CursorTable, MAX_NAMES } from "../../../statemachine/cursors.ts";
 import type { LogState } from "../../../statemachine/log-state.ts";
 
-/** The positions of all Kafka groups. Before cluster version 9, the limit is `MAX_NAMES`. */
+/** The most committed offsets (*positions*) of all Kafka groups. Before version 9: `MAX_NAMES`. */
 export const MAX_KAFKA_POSITIONS = 16_384;
-/** Each position counts its group's name and its log's name, so that all fit into one message. */
+/** The limit on the group and log names of all positions, so that a list fits into one message. */
 const MAX_POSITION_NAME_BYTES = 2 << 20;
-/** New groups stop at this part of the room, so that they cannot starve the existing ones. */
+/** New groups may fill only this share of the limits, so that existing groups can still grow. */
 export const NEW_GROUPS_SHARE = 7 / 8;
 
-/** The room for the positions of Kafka's groups. */
+/** Counts the committed offsets (*positions*) of Kafka groups against their limits. */
 export class PositionRoom {
   readonly #logNames: ReadonlyMap<LogId, string>;
   readonly #isLarge: boolean;
@@ -24,7 +24,7 @@ export class PositionRoom {
       this.#add(source, positions, nameBytes);
   }
 
-  /** The used part of the room that new groups may take. Existing groups take it beyond 1. */
+  /** The used share of the limit for new groups. Existing groups can push it above 1. */
   get useRatio(): number {
     return this.#usedShare / (this.#isLarge ? NEW_GROUPS_SHARE : 1);
   }

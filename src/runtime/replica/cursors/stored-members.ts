@@ -1,4 +1,4 @@
-// This file keeps the members that the log stores in step with those of the coordinator.
+// This file stores the members of Kafka groups in the log, so that they survive an election.
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import type { CursorTable } from "../../../statemachine/cursors.ts";
 import {
@@ -9,11 +9,14 @@ import type { ReplicaContext } from "../replica-context.ts";
 import { plainText, storedText } from "../stored-texts.ts";
 import type { Roster } from "./kafka-groups-api.ts";
 
-/** The stored members of one group, and of all. Others join again after an election. */
+/**
+ * The size limits for the stored members of one group, and of all groups. The members of a group
+ * that does not fit must join again after an election.
+ */
 const MAX_GENERATION_BYTES = 1 << 20;
 const MAX_GENERATIONS_BYTES = 8 << 20;
 
-/** Returns the rosters that the table has, and that this node can decrypt. */
+/** Returns the stored members of each Kafka group, as far as this node can decrypt them. */
 export function storedRosters(context: ReplicaContext, cursors: CursorTable): readonly Roster[] {
   return [...cursors.generations.values()].flatMap(({ hash, revision, ...stored }) => {
     const text = plainText(context, stored, hash);
@@ -22,9 +25,9 @@ export function storedRosters(context: ReplicaContext, cursors: CursorTable): re
 }
 
 /**
- * Returns the entry, if one is needed, after which the log has either this roster or no members of
- * the group. Both are safe, because a member that the next coordinator does not know is fenced.
- * @param hasSpace false if the disks take only entries that make room
+ * Returns the entry, if one is needed, that stores a group's members, or deletes the stored ones if
+ * these cannot be stored. Deleting is safe, because the next coordinator fences unknown members.
+ * @param hasSpace false if the disks are so full that they take only entries which free space
  */
 export function rosterChanges(
   context: ReplicaContext,

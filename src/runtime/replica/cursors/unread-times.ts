@@ -13,8 +13,8 @@ interface Found {
 type Context = Pick<ReplicaContext, "clock" | "scheduler" | "state" | "unexpected">;
 
 /**
- * Finds the timestamp of each group's oldest unread record. It works only when somebody asks, and
- * looks up a record again only after its group has moved.
+ * Finds the timestamp of each group's oldest unread record, for the lag in lists and metrics. It
+ * reads only on demand, and caches the result until the group moves.
  */
 export class UnreadTimes {
   readonly #context: Context;
@@ -34,7 +34,7 @@ export class UnreadTimes {
     return found.offset === offset || isFresh ? found.timestamp : undefined;
   }
 
-  /** Never rejects. Slow lookups go on afterwards, and serve the next caller. */
+  /** Updates the timestamps, waiting only briefly. Slow lookups finish in the background. */
   async refresh(readerOf: ReaderOf): Promise<void> {
     const { state } = this.#context;
     for (const id of this.#found.keys())

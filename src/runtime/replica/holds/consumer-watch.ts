@@ -10,20 +10,24 @@ import type { ConsumerLog, ConsumerLogs, HoldControl } from "../../../statemachi
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Consumer, Unprocessed } from "./consumers.ts";
 
-/** Without a new hold, the list of consumer logs is corrected only this often. */
+/** The list of logs that store consumers is updated this often, or at once for a new hold. */
 const REVIEW_EVERY_MS = 10_000;
-/** Without the list, retention waits at most this long after a start for the other logs. */
+/**
+ * Without `retention.keep.unprocessed`, all records count as unprocessed after a start until the
+ * other logs are replayed, but at most for this long.
+ */
 const REPLAY_MS = 30_000;
 
 /**
- * Finds the consumers of this log in this node's copies of all logs. A copy may be behind, but a
- * consumer begins or moves back only after this log has noted how far its log must be applied
+ * Finds the queues and groups that read this log, in this node's replicas of all logs. A replica
+ * may lag, which is safe: before a consumer is created or moved back, this log records the index up
+ * to which the consumer's log must be applied
  * (docs/internals/log-maintenance.md#unprocessed-records).
  */
 export class ConsumerWatch {
   readonly #context: ReplicaContext;
   readonly #startedMs: number;
-  /** How far all logs were committed at some time after the list `after` was applied. */
+  /** The result of `#searchLogs`: each log's commit index, read after the list `after` applied. */
   #search: { readonly after: ConsumerLogs; readonly logs: readonly ConsumerLog[] } | undefined;
   #isSearching = false;
   #reviewAtMs = 0;
@@ -33,7 +37,7 @@ export class ConsumerWatch {
     this.#startedMs = context.clock.nowMs();
   }
 
-  /** Returns the oldest unprocessed record, or undefined if retention waits for nobody. */
+  /** Returns the oldest record that a consumer still needs, or undefined if none is needed. */
   unprocessed(): Unprocessed | undefined {
     const { holds, logStartOffset: start } = this.#context.state;
     const { complete = this.#areOthersReplayed(), logs = [] } = holds.consumerLogs ?? {};
@@ -46,7 +50,7 @@ export class ConsumerWatch {
     return { offset: Math.max(start, slowest.offset), by: slowest };
   }
 
-  /** On the leader, returns the entry that confirms new holds or corrects the list, if any. */
+  /** Returns the entry, if needed, that confirms new holds or updates the list of consumer logs. */
   review(): readonly HoldControl[] {
     const { clock, state } = this.#context;
     const { consumerLogs: known } = state.holds;
@@ -71,7 +75,7 @@ export class ConsumerWatch {
     });
   }
 
-  /** Lists the logs that have consumers. A log stays listed while this node is behind in it. */
+  /** Lists the logs that store consumers of this log. A listed log stays if its replica lags. */
   #updated(listed: readonly ConsumerLog[]): readonly ConsumerLog[] {
     return this.#logIds(listed).flatMap((id) => {
       const log = { id, index: indexIn(listed, id) };
@@ -80,7 +84,10 @@ export class ConsumerWatch {
     });
   }
 
-  /** Catches up with every log. If one is unavailable, the next review tries again. */
+  /**
+   * Waits until this node has caught up with every log, so that it knows all consumers. If a log is
+   * unavailable, the next `review` tries again.
+   */
   async #searchLogs(after: ConsumerLogs): Promise<void> {
     const { neighbour, unexpected } = this.#context;
     const catchUp = async (id: LogId): Promise<ConsumerLog | undefined> => {
@@ -90,7 +97,7 @@ export class ConsumerWatch {
     };
     this.#isSearching = true;
     try {
-      // The default log says which other logs exist.
+      // Catch up with the default log first, because it has the list of the other logs.
       if ((await catchUp(DEFAULT_LOG.id)) === undefined) return;
       const logs = await Promise.all(allLogIds(this.#context).map(catchUp));
       if (logs.every((log) => log !== undefined)) this.#search = { after, logs };
@@ -106,15 +113,15 @@ export class ConsumerWatch {
     return neighbour(id)?.consumersOf(logRef.id, state.logStartOffset) ?? [];
   }
 
-  /** This node's catalogue may not have all listed logs yet. */
+  /** Returns the ids of all known logs, plus the `listed` ones that a stale catalogue may lack. */
   #logIds(listed: readonly ConsumerLog[]): readonly LogId[] {
     const others = listed.map(({ id }) => id).filter((id) => !isDeleted(this.#context, id));
     return [...new Set([...allLogIds(this.#context), this.#context.logRef.id, ...others])];
   }
 
   /**
-   * The Kafka groups that are older than a partition have taken no hold on it. A copy of the
-   * default log has them once it lists the partition, which it may not after a start.
+   * Whether this node may not know all Kafka groups that read this partition. Groups older than the
+   * partition took no hold on it. They are known once the local catalogue lists the partition.
    */
   #mayMissGroups(): boolean {
     const { logRef, state } = this.#context;
@@ -131,7 +138,10 @@ export class ConsumerWatch {
     return this.#context.neighbour(id)?.state.appliedIndex ?? 0;
   }
 
-  /** After a start, a log shows only the consumers of its checkpoint until it has a leader. */
+  /**
+   * Whether this node has applied the other logs as far as it had stored them at its start. Until
+   * then, it knows only the consumers in their checkpoints.
+   */
   #areOthersReplayed(): boolean {
     const { clock, logRef, neighbour } = this.#context;
     if (clock.nowMs() >= this.#startedMs + REPLAY_MS) return true;

@@ -7,22 +7,22 @@ export interface Consumer {
   readonly kind: "queue" | "group" | "Kafka group" | "hold";
   /** The log that stores the consumer. */
   readonly log: LogRef;
-  /** The oldest record that it has not processed. */
+  /** The offset of the oldest record that the consumer has not processed. */
   readonly offset: number;
   /** Set for a Kafka group that has a position only in other partitions of the topic. */
   readonly lacksPosition?: true;
-  /** Decrypts the name. Returns undefined if there is none, or this node lacks the key. */
+  /** Returns the consumer's name. Undefined for a hold, or if this node cannot decrypt it. */
   readonly name: () => string | undefined;
 }
 
 /** The oldest record that retention should keep, and the reason. */
 export interface Unprocessed {
   readonly offset: number;
-  /** `unknown` means that this node may not know all consumers. */
+  /** The slowest consumer, or `unknown` if this node may not know all consumers yet. */
   readonly by: Consumer | "no consumer" | "unknown";
 }
 
-/** A log of the same node, as retention and the consumers of other logs see it. */
+/** A replica on the same node, as other logs use it to find consumers and to take holds. */
 export interface Neighbour {
   readonly state: LogState;
   /** Whether `state` has reached the last entry that this node found at its start. */
@@ -31,14 +31,14 @@ export interface Neighbour {
   catchUp(limitMs?: number): Promise<void>;
   /** Lists the consumers of `source` that this log stores. Jobs below `start` do not count. */
   consumersOf(source: LogId, start: number): readonly Consumer[];
-  /** Called when this node has applied a new hold on this log. */
+  /** Called when this node has applied an entry that takes a retention hold on this log. */
   holdTaken(): void;
 }
 
-/** Says whether a caller may see the consumers that the log with this name stores. */
+/** Returns whether the caller may see the names of the consumers that a given log stores. */
 export type MaySee = (log: string) => boolean;
 
-/** Says for whom records are kept, and names the consumer if the caller may see it. */
+/** Explains why retention keeps records. It names the consumer only if the caller may see it. */
 export function unprocessedText({ by, offset }: Unprocessed, maySee: MaySee): string {
   if (by === "no consumer") return "no queue or group reads the log yet";
   if (by === "unknown") return "this node has yet to read the queues and groups of another log";

@@ -18,7 +18,10 @@ import type { Consumer, Neighbour } from "./consumers.ts";
 
 /** A log counts as unavailable if this node cannot catch up with it within this time. */
 const CATCH_UP_MS = 1000;
-/** The source's leader normally confirms a hold within two heartbeats, but a link may be slow. */
+/**
+ * How long a call waits for the leader of the consumed log to confirm a hold. That normally takes
+ * two heartbeats, but a link may be slow.
+ */
 const CONFIRMATION_MS = 5000;
 const POLL_MS = 10;
 
@@ -31,14 +34,14 @@ interface Position {
 export type WantedHold = Omit<Hold, "index">;
 
 interface Listener extends Pick<Neighbour, "holdTaken"> {
-  /** Called when a consumer needs this log, which another node may be better able to read. */
+  /** Reports that this leader needs the log `id`, so it can hand over if it cannot read it. */
   needsSource(id: LogId): void;
 }
 
 /**
- * Shows the queues and groups that this log stores to the retention of their sources. It also takes
- * the holds that protect them while they begin or move back
- * (docs/internals/log-maintenance.md#unprocessed-records).
+ * Lists the queues and groups that this log stores, so that the logs they read can keep their
+ * unprocessed records. It also takes *holds*, which stop retention at an offset while a consumer is
+ * being created or moved back (docs/internals/log-maintenance.md#unprocessed-records).
  */
 export class StoredConsumers implements Neighbour {
   readonly state: LogState;
@@ -47,7 +50,7 @@ export class StoredConsumers implements Neighbour {
   readonly #gate: ReadGate;
   readonly #listener: Listener;
   readonly #lastIndexAtStart: number;
-  /** The holds of the calls that are running. */
+  /** The holds that calls in progress still need. */
   readonly #wanted = new Set<WantedHold>();
   #announced: readonly Hold[] = [];
 
@@ -95,7 +98,7 @@ export class StoredConsumers implements Neighbour {
     for (const cursor of state.cursors.all()) {
       if (!isGroup(cursor) || (cursor.source ?? log.id) !== source) continue;
       const kind = cursor.kind === "group" ? "group" : "Kafka group";
-      // An operator has yet to say where a stopped group continues.
+      // A stopped group may be resumed at any offset, so it keeps all records.
       const offset = cursor.stopped === true ? start : cursor.next;
       found.push({ kind, log, offset, name: () => plainName(context, cursor) });
     }
@@ -109,9 +112,11 @@ export class StoredConsumers implements Neighbour {
     return found;
   }
 
-  /** Returns one cursor of each Kafka group that reads the topic of `source`, but not `source`. */
+  /**
+   * Returns one cursor of each Kafka group that reads only other partitions of `source`'s topic.
+   */
   #kafkaGroupsMissingIn(source: LogId): Iterable<Cursor> {
-    const topic = new Set<LogId | undefined>(this.#partitionsWith(source));
+    const topic = new Set<LogId | undefined>(this.#partitionsOfTopic(source));
     if (topic.size <= 1) return [];
     const positions = this.state.cursors
       .all()
@@ -122,15 +127,15 @@ export class StoredConsumers implements Neighbour {
   }
 
   /** Returns the partitions of a log's topic. Only the default log knows them. */
-  #partitionsWith(source: LogId): readonly LogId[] {
+  #partitionsOfTopic(source: LogId): readonly LogId[] {
     const { logs } = this.state.catalogue;
     const name = findLog(logs, source)?.name;
     return name === undefined ? [] : logsOfTopic(logs, name).map(({ id }) => id);
   }
 
   /**
-   * Works like {@link whileHeld} for a Kafka group. Its first position in a topic makes it a
-   * consumer of all partitions, so the others are held too, even those that are added meanwhile.
+   * Works like {@link whileHeld} for a Kafka group. A group's first position in a topic makes it a
+   * consumer of all partitions, so this holds all of them, even those added during the wait.
    * @param own returns the cursors that the group has now
    */
   whileTopicsHeld<T>(
@@ -141,7 +146,9 @@ export class StoredConsumers implements Neighbour {
     const held = new Set(positions.map(({ source }) => source));
     const holdRest = (starts: readonly number[]): Promise<T> => {
       const read = new Set(own().map(({ source }) => source));
-      const rest = [...new Set(positions.flatMap(({ source }) => this.#toHoldWith(source, read)))]
+      const rest = [
+        ...new Set(positions.flatMap(({ source }) => this.#partitionsToHold(source, read))),
+      ]
         .filter((source) => !held.has(source))
         .map((source) => ({ source, offset: 0 }));
       if (rest.length === 0) return change(starts);
@@ -151,17 +158,20 @@ export class StoredConsumers implements Neighbour {
     return this.whileHeld(positions, holdRest);
   }
 
-  /** Without the setting, a fault of another partition must not delay a commit. */
-  #toHoldWith(source: LogId, read: ReadonlySet<LogId | undefined>): readonly LogId[] {
+  /**
+   * Returns all partitions of `source`'s topic if the group has no position in it yet. Without
+   * `retention.keep.unprocessed` it returns none, so that other partitions cannot delay a commit.
+   */
+  #partitionsToHold(source: LogId, read: ReadonlySet<LogId | undefined>): readonly LogId[] {
     if (!this.#keepsUnprocessed(source)) return [];
-    const topic = this.#partitionsWith(source);
+    const topic = this.#partitionsOfTopic(source);
     return topic.some((id) => read.has(id)) ? [] : topic;
   }
 
   /**
-   * Runs `change`, which creates a consumer or moves one back, while retention cannot pass these
-   * positions. `change` must propose its entry at once. For each position, it receives the start of
-   * the source, or 0 if that log does not keep unprocessed records.
+   * Runs `change`, which creates a consumer or moves one back, while retention cannot delete the
+   * records at these positions. `change` must propose its entry at once. It receives the log start
+   * offset of each position's log, or 0 if that log does not keep unprocessed records.
    */
   async whileHeld<T>(
     positions: readonly Position[],
@@ -176,7 +186,7 @@ export class StoredConsumers implements Neighbour {
     for (const hold of holds) this.#wanted.add(hold);
     try {
       const starts = await Promise.all(holds.map((hold) => this.#take(hold)));
-      // Another leader would have ended the holds.
+      // If the term has changed, another leader may have ended the holds meanwhile.
       if (leader.term !== term) throw unconfirmed();
       return await change(starts);
     } finally {
@@ -196,7 +206,7 @@ export class StoredConsumers implements Neighbour {
       .map(({ source }) => ({ control: "endHold", source }));
   }
 
-  /** Tells the sources about new holds, in case that this node leads one of them. */
+  /** Notifies the local replicas of the held logs, so that a leader among them confirms at once. */
   applied(): void {
     const { taken } = this.state.holds;
     if (taken === this.#announced) return;
@@ -208,7 +218,7 @@ export class StoredConsumers implements Neighbour {
     return [...this.#wanted].filter((hold) => hold.source === source).map(({ offset }) => offset);
   }
 
-  /** Catches up with another log, because an old copy may lack the setting that needs a hold. */
+  /** Catches up with another log, because a stale replica may not show that it needs a hold. */
   async #learnSettings(source: LogId): Promise<void> {
     const { defaultLog, neighbour, unexpected } = this.#context;
     const version = Math.max(this.state.clusterVersion, defaultLog?.clusterVersion() ?? 0);
@@ -219,7 +229,9 @@ export class StoredConsumers implements Neighbour {
     if (settings === undefined && !isDeleted(this.#context, source)) throw unconfirmed();
   }
 
-  /** Commits a hold, and returns the start of the source once its leader has confirmed the hold. */
+  /**
+   * Commits a hold, waits until the held log's leader confirms it, and returns that log's start.
+   */
   async #take(hold: WantedHold): Promise<number> {
     const { clock, logRef, neighbour, scheduler, stopped } = this.#context;
     const { source } = hold;
@@ -244,7 +256,7 @@ export class StoredConsumers implements Neighbour {
   }
 }
 
-/** Whether a group is new or moves back, so that retention may not expect it at this offset. */
+/** Whether a group is new or moves back, so that retention does not yet keep this offset. */
 export function needsHold(group: Cursor | undefined, offset: number): boolean {
   return group === undefined || offset < group.next;
 }

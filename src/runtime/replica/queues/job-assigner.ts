@@ -58,7 +58,9 @@ export class JobAssigner {
       let { places } = options;
       for (const job of jobs) places = Math.min(places, capacityWith(job, options));
       const isThrottled = !areAllFailing && health.isFailing(holder.id);
-      const maxGiven = isThrottled ? Number(this.#isReached(health.nextProbeMs(holder.id))) : places;
+      const maxGiven = isThrottled
+        ? Number(this.#isReached(health.nextProbeMs(holder.id)))
+        : places;
       return { worker, running: jobs.length, places, isThrottled, maxGiven, given: [] };
     });
   }
@@ -84,7 +86,9 @@ export class JobAssigner {
   give(job: OpenJob, dueMs: number): Lane | undefined {
     const choices = this.#choices(job, dueMs);
     const fits = (load: Load): boolean =>
-      hasRoom(load) && load.running < capacityAfter(job, load) && this.#mayReduceCapacity(load, job);
+      hasRoom(load) &&
+      load.running < capacityAfter(job, load) &&
+      this.#mayReduceCapacity(load, job);
     for (const loads of choices) {
       const load = leastBusy(loads, fits);
       if (load === undefined) continue;
@@ -117,7 +121,9 @@ export class JobAssigner {
     const isTolerable = (load: Load): boolean => {
       const isLast = isLastAttempt(job, load);
       if (load.isThrottled && (isLast || hasFailed(load))) return false;
-      return this.#isReached(dueMs + (isLast && mayBeBroken(load) ? LAST_ATTEMPT_WAIT_MS : BETTER_WORKER_WAIT_MS));
+      return this.#isReached(
+        dueMs + (isLast && mayBeBroken(load) ? LAST_ATTEMPT_WAIT_MS : BETTER_WORKER_WAIT_MS),
+      );
     };
     const least = Math.min(...this.#loads.map(riskOf), ...this.#brieflyUnavailable.map(riskOf));
     return [
@@ -142,7 +148,8 @@ export class JobAssigner {
    * least one, may be cut to less than half of their capacity.
    */
   #mayReduceCapacity(load: Load, job: OpenJob): boolean {
-    if (!isBelowHalfCapacity(load, capacityAfter(job, load)) || isBelowHalfCapacity(load)) return true;
+    if (!isBelowHalfCapacity(load, capacityAfter(job, load)) || isBelowHalfCapacity(load))
+      return true;
     const working = this.#loads.filter(({ isThrottled }) => !isThrottled);
     const reserved = working.filter((one) => isBelowHalfCapacity(one)).length;
     return reserved === 0 || 2 * (reserved + 1) <= working.length;

@@ -63,7 +63,11 @@ export class JobKeys {
     if (!this.#queue.definition.byKey) return NO_KEY;
     const hash = key === undefined ? NO_KEY : this.#hash(key);
     if (!this.#isInRow(this.#queue.jobs.get(offset))) this.#hashes.set(offset, hash);
-    if (key !== undefined && this.#keyPrefixes.size < MAX_DETAILED_JOBS && !this.#keyPrefixes.has(hash))
+    if (
+      key !== undefined &&
+      this.#keyPrefixes.size < MAX_DETAILED_JOBS &&
+      !this.#keyPrefixes.has(hash)
+    )
       this.#keyPrefixes.set(hash, Buffer.from(key.subarray(0, SHOWN_BYTES)).toString("latin1"));
     return hash;
   }
@@ -75,7 +79,10 @@ export class JobKeys {
 
   /** Called when a key gets its first open job. Schedules a read of the key for display. */
   began(hash: number, offset: number): void {
-    if (this.#keyPrefixes.size + this.#keysToRead.length < MAX_DETAILED_JOBS && !this.#keyPrefixes.has(hash))
+    if (
+      this.#keyPrefixes.size + this.#keysToRead.length < MAX_DETAILED_JOBS &&
+      !this.#keyPrefixes.has(hash)
+    )
       this.#keysToRead.push(offset);
   }
 

@@ -78,7 +78,7 @@ export class JobPicker {
       const job = this.#validJob(due, lane);
       const waitsIn = job && this.#offer(job, due);
       if (waitsIn === lane) this.#misses.set(lane, (this.#misses.get(lane) ?? 0) + 1);
-      else this.#looksLeft--;
+      else this.#jobsLeftToExamine--;
       if (waitsIn !== undefined) this.#passedOver.push({ lane: waitsIn, due });
       else if (job !== undefined) return true;
     }

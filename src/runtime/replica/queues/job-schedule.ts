@@ -100,7 +100,8 @@ export class JobSchedule {
 
   /** Returns the monotonic time at which a job becomes due, or now if indexing is unfinished. */
   nextLookMs(moment: Moment): number {
-    if (this.#scheduledTo < (this.#lacksKey ? this.#keyedTo : this.#queue.next)) return moment.nowMs;
+    if (this.#scheduledTo < (this.#lacksKey ? this.#keyedTo : this.#queue.next))
+      return moment.nowMs;
     let lookMs = monotonic(this.#futureJobs.dueMs, moment);
     for (const { dueMs } of Object.values(this.lanes))
       if (dueMs > moment.nowMs) lookMs = Math.min(lookMs, dueMs);

@@ -88,7 +88,11 @@ export class SourceSurveys {
    * Returns the earliest due time of the records from offset `next` on. Usually that is the time of
    * the first record. Ranges of jobs with future start times are cached, and read only once.
    */
-  async #earliestDue(reader: ReadApi, next: number, cache: SurveyCache): Promise<number | undefined> {
+  async #earliestDue(
+    reader: ReadApi,
+    next: number,
+    cache: SurveyCache,
+  ): Promise<number | undefined> {
     const { highWatermark, logStartOffset } = await reader.offsets("local");
     let from = Math.max(next, logStartOffset);
     const known = cache.ranges.filter((one) => one.from >= from);

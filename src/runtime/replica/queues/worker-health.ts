@@ -36,15 +36,16 @@ interface Streak {
  * Distinguishes a broken worker from bad jobs, by comparing the results of the workers. This state
  * is only in the leader's memory, so a new leader starts without it.
  *
- * | state | a worker enters it when | effect |
- * |---|---|---|
- * | unproven | it joins this leader | last attempts avoid it |
- * | healthy | it finishes a job, in any state | none |
- * | failed repeatedly | it fails 3 different jobs in a row | all retries avoid it |
- * | failing | others finish 3 jobs that it failed, or it | it gets one job a second, |
- * | | fails over 20 in a row while they finish 10 | unless all are failing |
- * | reported failing | it is failing, and has failed an attempt that | the status of the queue |
- * | | began no earlier than another's success | names it |
+ * | state             | a worker enters it when                      | effect                  |
+ * |-------------------|----------------------------------------------|-------------------------|
+ * | unproven          | it joins this leader                         | last attempts avoid it  |
+ * | healthy           | it finishes a job, in any state              | none                    |
+ * | failed repeatedly | it fails 3 different jobs in a row           | all retries avoid it    |
+ * | failing           | other workers finish 3 jobs that it failed   | it gets one job/second  |
+ * | failing           | it fails over 20 in a row, others finish 10  | it gets one job/second  |
+ * | reported failing  | it is failing, also while another succeeds   | the status names it     |
+ *
+ * If all workers are failing, none is limited to one job per second.
  */
 export class WorkerHealth {
   readonly #streaks = new Map<number, Streak>();
@@ -102,7 +103,11 @@ export class WorkerHealth {
    */
   isUnproven({ delivered, holder }: JoinedWorker, offset: number, nowMs: number): boolean {
     const streak = this.#streakOf(offset);
-    if (this.#workersWithSuccess.has(holder.id) || (streak && this.#workersWithSuccess.has(streak.workerId))) return false;
+    if (
+      this.#workersWithSuccess.has(holder.id) ||
+      (streak && this.#workersWithSuccess.has(streak.workerId))
+    )
+      return false;
     const [oldest] = delivered.values();
     const isBusy =
       oldest !== undefined && (oldest.isEarlier ?? nowMs - oldest.sinceMs >= QUICK_FAILURE_MS);

@@ -194,3 +194,10 @@ export class FatalError extends Error {
     return FATAL_EXIT_CODES[this.kind];
   }
 }
+
+/** Returns an error handler that ignores a LogError, and passes everything else to `handle`. */
+export function exceptLogErrors(handle: (thrown: unknown) => void): (thrown: unknown) => void {
+  return (thrown) => {
+    if (!(thrown instanceof LogError)) handle(thrown);
+  };
+}

@@ -121,10 +121,11 @@ async function alter(
 }
 
 async function committedSettings(log: LogApi, node: NodeApi): Promise<LogSettings> {
-  const { maintenance, reader } = log.replica();
+  const replica = log.replica();
+  const { reader } = replica;
   await reader.offsets("linearizable");
   // An older leader would ignore the settings that it does not know.
-  if (maintenance.clusterVersion() < SINCE_VERSION.topicSettings) {
+  if (replica.clusterVersion() < SINCE_VERSION.topicSettings) {
     refuseDuringUpgrade(knownClusterVersion(node), "topicSettings");
     throw new KafkaError(
       "POLICY_VIOLATION",
@@ -132,7 +133,7 @@ async function committedSettings(log: LogApi, node: NodeApi): Promise<LogSetting
         "use Balsa's command line, or run `balsa upgrade`, which cannot be undone",
     );
   }
-  const settings = maintenance.settings();
+  const settings = replica.settings.current();
   if (settings !== undefined) return settings;
   throw new LogError("UNAVAILABLE", `the log ${log.name} has no settings yet`);
 }

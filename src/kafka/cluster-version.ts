@@ -5,6 +5,6 @@ import type { NodeApi } from "../runtime/node-api.ts";
  * date, because it shows the version on disk, which is written after the upgrade entry is applied.
  */
 export function knownClusterVersion({ defaultLog }: NodeApi): number {
-  const applied = defaultLog.recoveredReplica?.maintenance.clusterVersion() ?? 0;
+  const applied = defaultLog.recoveredReplica?.clusterVersion() ?? 0;
   return Math.max(applied, defaultLog.status().clusterVersion);
 }

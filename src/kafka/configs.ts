@@ -57,7 +57,7 @@ async function describe(
     });
     // A linearizable read first catches up with any change that another node has just acknowledged.
     if (log !== undefined) await confirmedLogs([log], context.scheduler);
-    const settings = log?.recoveredReplica?.maintenance.settings();
+    const settings = log?.recoveredReplica?.settings.current();
     if (settings !== undefined) return describeLog(context, settings);
     await sleep(context.scheduler, OPENING_PAUSE_MS);
     signal.throwIfAborted();

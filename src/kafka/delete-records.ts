@@ -29,7 +29,7 @@ async function trim(
   const { log } = await ledPartition(context, topic, index, "admin", call);
   const { maintenance, reader } = log.replica();
   const { highWatermark } = await reader.offsets("linearizable");
-  const settings = maintenance.settings();
+  const settings = log.replica().settings.current();
   if (settings === undefined || !deletes(settings))
     throw new KafkaError("POLICY_VIOLATION", "a topic with cleanup.policy=compact keeps every key");
   if (offset < UP_TO_END || offset > highWatermark)

@@ -160,7 +160,7 @@ class PartitionAppend {
     if (bytes !== records?.length || recordCount < 1)
       throw new KafkaError("INVALID_RECORD", "a partition needs exactly one batch with records");
     const replica = log.replica();
-    checkSize(batch, replica.maintenance.settings()?.maxMessageBytes);
+    checkSize(batch, replica.settings.current()?.maxMessageBytes);
     if (usesCreateTime(replica)) this.#baseTime = batch.baseTime;
     if (codec === undefined) return this.#encode(batch, body);
     const { budgets, decompress, service } = this.#context;

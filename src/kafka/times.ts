@@ -9,6 +9,6 @@ export interface TimedOffset {
 }
 
 /** Whether the port stores and serves the producers' times in this log. */
-export function usesCreateTime({ maintenance }: ReplicaApi): boolean {
-  return maintenance.settings()?.messageTimestampType === "CreateTime";
+export function usesCreateTime({ settings }: ReplicaApi): boolean {
+  return settings.current()?.messageTimestampType === "CreateTime";
 }

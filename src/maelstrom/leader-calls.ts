@@ -77,7 +77,7 @@ export class LeaderCalls {
 
   async #changeHere(changes: Partial<LogSettings>): Promise<Attempt> {
     try {
-      await this.#log.replica().maintenance.changeSettings(changes);
+      await this.#log.replica().settings.change(changes);
       return "done";
     } catch (thrown) {
       return attemptOf(LogError.from(thrown));

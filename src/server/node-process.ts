@@ -87,7 +87,7 @@ export async function runNode(
     halt,
     embedded,
   });
-  const logSettings = () => node.defaultLog.recoveredReplica?.maintenance.settings();
+  const logSettings = () => node.defaultLog.recoveredReplica?.settings.current();
   if (embedded !== undefined) addEmbeddedGauges(metrics, embedded, logSettings);
   await addDiskSize(metrics, config.node.dataDirectory);
   const open: { close(): Promise<void> }[] = [compactionWorkers, node];

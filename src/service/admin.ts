@@ -6,10 +6,8 @@ import { settingText } from "../runtime/config/quantity.ts";
 import { ALL_RIGHTS, grants } from "../runtime/config/rights.ts";
 import type { ImmutableFile } from "../runtime/replica/replica-api.ts";
 import type { LogApi } from "../runtime/node-api.ts";
-import {
-  type MaintenanceApi,
-  NO_SNAPSHOTS,
-} from "../runtime/replica/maintenance/maintenance-api.ts";
+import { NO_SNAPSHOTS } from "../runtime/replica/maintenance/maintenance-api.ts";
+import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import type { ServerCall } from "../wire/call-network.ts";
 import type { SegmentsRequest } from "../wire/messages/admin-messages.ts";
 import { pageOf } from "../wire/answers/segment-pages.ts";
@@ -23,12 +21,12 @@ import type * as admin from "../wire/messages/admin-messages.ts";
  * Returns the log's maintenance interface, or undefined until the log is recovered.
  * @throws LogError if this node has closed the log, so that the log does not appear to be empty
  */
-function maintenanceOf(log: LogApi): MaintenanceApi | undefined {
-  return (log.status().closed === undefined ? log.recoveredReplica : log.replica())?.maintenance;
+function replicaOf(log: LogApi): ReplicaApi | undefined {
+  return log.status().closed === undefined ? log.recoveredReplica : log.replica();
 }
 
 export function getSettings({ log }: ServiceContext): Promise<admin.GetSettingsResponse> {
-  const settings = maintenanceOf(log)?.settings();
+  const settings = replicaOf(log)?.settings.current();
   return Promise.resolve({ settings: settings === undefined ? null : toWireSettings(settings) });
 }
 
@@ -89,7 +87,8 @@ export function segments(
 ): Promise<admin.SegmentsResponse> {
   const { logStartOffset, highWatermark } = log.status();
   const maySee = (name: string): boolean => grants(rights, "inspect", name);
-  const statuses = maintenanceOf(log)?.retentionStatus((all) => pageOf(all, page), maySee) ?? [];
+  const statuses =
+    replicaOf(log)?.maintenance.retentionStatus((all) => pageOf(all, page), maySee) ?? [];
   return Promise.resolve({
     nodeId: log.nodeId,
     logStartOffset,
@@ -107,7 +106,7 @@ export function segments(
 }
 
 export function snapshots({ log }: ServiceContext): Promise<admin.SnapshotsResponse> {
-  const status = maintenanceOf(log)?.snapshots() ?? NO_SNAPSHOTS;
+  const status = replicaOf(log)?.maintenance.snapshots() ?? NO_SNAPSHOTS;
   const { index, checkpoints, corrupt, transfers } = status;
   return Promise.resolve({
     nodeId: log.nodeId,

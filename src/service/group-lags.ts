@@ -19,8 +19,8 @@ export async function measureLags(node: NodeApi, logs = node.logs()): Promise<vo
 export async function surveySources(node: NodeApi, log: LogApi): Promise<void> {
   await log.recoveredReplica?.queues.surveySources((id = log.id) => {
     const source = node.of(id);
-    const { maintenance, reader } = source.replica();
-    return { reader, settings: maintenance.settings(), segments: () => source.status().segments };
+    const { reader, settings } = source.replica();
+    return { reader, settings: settings.current(), segments: () => source.status().segments };
   });
 }
 

@@ -261,11 +261,12 @@ export async function extendLog(
       hint: "create another log",
     });
   const log = await administeredLog(node, id, caller);
-  const { maintenance, reader } = node.of(id).replica();
+  const replica = node.of(id).replica();
+  const { reader } = replica;
   await reader.offsets("linearizable").catch((thrown: unknown) => {
     throw unconfirmedLog(log.name, LogError.from(thrown));
   });
-  const settings = maintenance.settings();
+  const settings = replica.settings.current();
   if (settings === undefined)
     throw new LogError("UNAVAILABLE", `the log ${log.name} is still being created`);
   await node.catalogue.extend(id, settings, extension);

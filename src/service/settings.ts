@@ -25,16 +25,16 @@ export async function changeTopicSettings(
   changes: Partial<LogSettings>,
 ): Promise<LogSettings> {
   if (partitionOf(log.name).partition > 0) throw noOwnSettings(log.name);
-  const { maintenance, proposals } = log.replica();
+  const { proposals, settings } = log.replica();
   if (proposals.open) checkPartitions(node, log, changes);
-  const changed = await maintenance.changeSettings(changes);
+  const changed = await settings.change(changes);
   const untilMs = clock.nowMs() + PARTITIONS_PATIENCE_MS;
   for (;;) {
     // The current settings are compared, because a later change may have replaced this one.
-    const wanted = maintenance.settings() ?? changed;
+    const wanted = settings.current() ?? changed;
     const late = furtherPartitions(node, log).find(({ recoveredReplica }) => {
-      const settings = recoveredReplica?.maintenance.settings();
-      return settings === undefined || !areSameSettings(settings, wanted);
+      const copied = recoveredReplica?.settings.current();
+      return copied === undefined || !areSameSettings(copied, wanted);
     });
     if (late === undefined) return changed;
     if (clock.nowMs() >= untilMs)
@@ -55,7 +55,7 @@ export function checkTopicSettings(
   log: LogApi,
   changes: Partial<LogSettings>,
 ): void {
-  log.replica().maintenance.checkSettings(changes);
+  log.replica().settings.check(changes);
   checkPartitions(node, log, changes);
 }
 
@@ -64,9 +64,9 @@ export function checkTopicSettings(
  * 0 allows.
  */
 function checkPartitions(node: NodeApi, log: LogApi, changes: Partial<LogSettings>): void {
-  const wanted = { ...log.replica().maintenance.settings(), ...changes };
+  const wanted = { ...log.replica().settings.current(), ...changes };
   for (const { recoveredReplica } of furtherPartitions(node, log))
-    recoveredReplica?.maintenance.checkSettings(wanted);
+    recoveredReplica?.settings.check(wanted);
 }
 
 function furtherPartitions(node: NodeApi, log: LogApi): readonly LogApi[] {

@@ -174,7 +174,7 @@ function viewOf(
     ready: raft?.ready ?? false,
     firstIndex: raft?.firstIndex ?? 0,
     firstFaulty: raft?.firstFaulty,
-    segmentBytes: log.recoveredReplica?.maintenance.settings()?.segmentBytes,
+    segmentBytes: log.recoveredReplica?.settings.current()?.segmentBytes,
     terms: terms.slice(-MAX_TERM_RUNS),
     electionDueUs: microseconds(raft?.electionDeadlineMs),
     readers: calls.readers(),

@@ -40,7 +40,7 @@ async function logsBelow(node: NodeApi, version: number): Promise<readonly strin
   // The status shows the version that is stored beside the log. It is written after the entry is
   // applied, but a restore may write it without the entry. So both must have reached `version`.
   const raised = node.logs().filter((log) => {
-    const applied = log.recoveredReplica?.maintenance.clusterVersion() ?? 0;
+    const applied = log.recoveredReplica?.clusterVersion() ?? 0;
     return Math.min(applied, log.status().clusterVersion) >= version;
   });
   const raisedIds = new Set(raised.map(({ id }) => id));

@@ -86,7 +86,7 @@ async function started(partitions = 1) {
   const logAt = (nodeId: string, name: string) =>
     cluster.nodes.find((node) => node.nodeId === nodeId)?.named(name);
   const retentionAt = (nodeId: string, name: string) =>
-    logAt(nodeId, name)?.replica().maintenance.settings()?.retentionMs;
+    logAt(nodeId, name)?.replica().settings.current()?.retentionMs;
   return { cluster, leader, other, logAt, retentionAt, admin: adminOf(cluster, other) };
 }
 
@@ -217,7 +217,7 @@ describe("a change of settings", () => {
 
   it("reaches all partitions although the leader is lost right after the first", async () => {
     const { cluster, leader, logAt, other, retentionAt } = await started(4);
-    const changed = logAt(leader, "t")?.replica().maintenance.changeSettings({ retentionMs: 5000 });
+    const changed = logAt(leader, "t")?.replica().settings.change({ retentionMs: 5000 });
     await cluster.result(Promise.resolve(changed).then(() => cluster.isolate(leader)));
     await cluster.until("all partitions have followed", () =>
       ["t@1", "t@2", "t@3"].every((name) => retentionAt(other, name) === 5000),
@@ -265,7 +265,7 @@ describe("a change of a topic that an upgrade has not reached", () => {
   it("waits if the cluster is upgraded, and is refused if not", async () => {
     const { admin, cluster, logAt, other } = await started();
     const versionOf = (name: string) =>
-      vi.spyOn((logAt(other, name) as LogApi).replica().maintenance, "clusterVersion");
+      vi.spyOn((logAt(other, name) as LogApi).replica(), "clusterVersion");
     const version = versionOf("t").mockReturnValue(8);
     cluster.simulation.time.plan(500, () => version.mockRestore());
     expect(await admin.alter("retention.ms=7200000")).toBe("NONE");

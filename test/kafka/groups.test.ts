@@ -168,7 +168,7 @@ describe("Kafka groups", () => {
     const [one, restarted] = [create(), create()];
     await run(one.join(["orders"]));
     const { catalogue } = await cluster.leader();
-    await run(catalogue.extend(id, log.replica().maintenance.settings(), { partitions: 2 }));
+    await run(catalogue.extend(id, log.replica().settings.current(), { partitions: 2 }));
     await cluster.leaderOf("orders@1");
     const errors = await run(one.commit({ orders: 1, "orders@1": 2, "orders@2": 3 }));
     expect(errors).toEqual(["NONE", "NONE", "UNKNOWN_TOPIC_OR_PARTITION"]);

@@ -99,7 +99,7 @@ describe("a topic with partitions", () => {
     expect(await admin.extend("default", 2)).toBe("POLICY_VIOLATION");
     expect(await admin.extend("b", 2)).toBe("UNKNOWN_TOPIC_OR_PARTITION");
     expect((await follower.describe("a")).partitions).toHaveLength(3);
-    const settings = () => node.named("a@2")?.replica().maintenance.settings();
+    const settings = () => node.named("a@2")?.replica().settings.current();
     await cluster.until("the partition has settings", () => settings() !== undefined);
     expect(settings()?.cleanupPolicy).toBe("compact");
   });
@@ -177,8 +177,8 @@ describe("the first use of a topic", () => {
     // A request before version 4 cannot forbid the creation.
     expect(await admin.describe("b", false, 3)).toMatchObject(led);
     expect(await logs()).toEqual(["a", "a@1", "b", "b@1"]);
-    const { maintenance } = (await cluster.leader()).named("a@1")?.replica() ?? {};
-    expect(maintenance?.settings()?.compactionKeepLastRecord).toBe(true);
+    const { settings } = (await cluster.leader()).named("a@1")?.replica() ?? {};
+    expect(settings?.current()?.compactionKeepLastRecord).toBe(true);
     cluster.topics.partitions = MAX_LOGS - 1;
     expect((await follower.describe("large", true)).error).toBe("POLICY_VIOLATION");
   });

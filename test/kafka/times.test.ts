@@ -103,7 +103,7 @@ describe("A topic with CreateTime", () => {
 
 describe("A topic with LogAppendTime", () => {
   it("tells the producer the time that consumers get, also for a repeated batch", async () => {
-    const { cluster, maintenance, send, timesFrom, at } = await started({
+    const { cluster, send, timesFrom, at } = await started({
       messageTimestampType: "LogAppendTime",
     });
     const batch = timed([1, 2], { id: 7, epoch: 0, sequence: 0 });
@@ -112,7 +112,11 @@ describe("A topic with LogAppendTime", () => {
     expect((await send(batch))?.logAppendTime).toBe(time);
     expect(await timesFrom(0)).toEqual([time, time]);
     expect([await at(2), await at(MAX_TIMESTAMP)].flat()).toEqual([0, time, 0, time]);
-    await cluster.result(maintenance.changeSettings({ messageTimestampType: "CreateTime" }));
+    await cluster.result(
+      (await cluster.leadingLog())
+        .replica()
+        .settings.change({ messageTimestampType: "CreateTime" }),
+    );
     await send(timed([3]));
     expect(await timesFrom(0)).toEqual([time, time, 3]);
   });

@@ -6,9 +6,10 @@ import type {
   SnapshotReport,
   SnapshotStatus,
 } from "../../src/runtime/replica/maintenance/maintenance-api.ts";
+import type { SettingsApi } from "../../src/runtime/replica/replica-api.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../../src/statemachine/settings.ts";
 
-/** A fake of the log maintenance. It records every call, and the test sets its state. */
+/** A fake of the maintenance and the settings. It records calls, and the test sets its state. */
 export class FakeMaintenance implements MaintenanceApi {
   readonly calls: string[] = [];
   current: LogSettings = DEFAULT_LOG_SETTINGS;
@@ -17,20 +18,18 @@ export class FakeMaintenance implements MaintenanceApi {
   /** If set, every change throws this error. */
   refuse: Error | undefined;
 
-  async changeSettings(changes: Partial<LogSettings>): Promise<LogSettings> {
-    this.#called("changeSettings");
-    this.current = { ...this.current, ...changes };
-    return this.current;
-  }
-
-  checkSettings(): void {}
+  readonly settings: SettingsApi = {
+    current: () => this.current,
+    change: async (changes) => {
+      this.#called("changeSettings");
+      this.current = { ...this.current, ...changes };
+      return this.current;
+    },
+    check: () => undefined,
+  };
 
   diskBytes(): number {
     return 0;
-  }
-
-  settings(): LogSettings {
-    return this.current;
   }
 
   async trim(beforeOffset: Offset): Promise<Offset> {
@@ -65,10 +64,6 @@ export class FakeMaintenance implements MaintenanceApi {
 
   async upgrade(): Promise<number> {
     this.#called("upgrade");
-    return 2;
-  }
-
-  clusterVersion(): number {
     return 2;
   }
 

@@ -157,12 +157,14 @@ export class FakeNode implements NodeApi, LogApi {
       reader: this,
       compactedKeys: this.compactedKeys,
       keyIndex: { isOn: false } as KeyIndexApi,
+      settings: this.maintenance.settings,
       maintenance: this.maintenance,
       members: this.members,
       transfer: { request: (to) => this.transferLeadership(to) },
       fitness: { needsSource: () => undefined },
       fileServer: { read: (file, position) => this.readFile(file, position) },
       terms: () => this.terms(),
+      clusterVersion: () => 2,
     };
   }
 

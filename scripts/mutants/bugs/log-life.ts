@@ -264,8 +264,8 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/maintenance/log-maintenance.ts",
-        find: "    this.#proposed = true;\n",
-        replace: `    this.#proposed = true;
+        find: "    this.#isProposing = true;\n",
+        replace: `    this.#isProposing = true;
     const { remote, state } = this.#context;
     for (const entry of entries)
       for (const one of state.remote?.segments ?? [])

@@ -130,7 +130,7 @@ export class CatalogueChanges implements CatalogueApi {
    * by then, or is created with the new version.
    */
   upgrade(): Promise<number> {
-    return this.#change(({ maintenance }) => maintenance.upgrade());
+    return this.#change(({ duties }) => duties.upgrade());
   }
 
   async list(consistency: CatalogueConsistency): Promise<readonly NamedLog[]> {

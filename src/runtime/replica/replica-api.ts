@@ -2,6 +2,7 @@ import type { LogIndex, Offset } from "../../common/brand.ts";
 import type { LogId } from "../../common/log-id.ts";
 import type { RaftStatus } from "../../raft/status.ts";
 import type { LogTerms } from "../../raft/types.ts";
+import type { LogSettings } from "../../statemachine/settings.ts";
 import type { FilePiece, FileWanted } from "../../transport/peer-transport.ts";
 import type { AppendApi } from "./appends/append-api.ts";
 import type { CursorsApi } from "./cursors/cursors-api.ts";
@@ -19,7 +20,8 @@ export interface ReplicaApi {
   readonly reader: ReadApi;
   readonly compactedKeys: CompactedKeysApi;
   readonly keyIndex: KeyIndexApi;
-  /** The operations on settings, segments and snapshots. */
+  readonly settings: SettingsApi;
+  /** The operations on segments and snapshots. */
   readonly maintenance: MaintenanceApi;
   readonly members: MembersApi;
   readonly transfer: TransferApi;
@@ -27,6 +29,18 @@ export interface ReplicaApi {
   readonly fileServer: FileServerApi;
   /** Returns the terms of all entries in the log. */
   terms(): LogTerms;
+  /** Returns the cluster version of this log, according to the applied entries. */
+  clusterVersion(): number;
+}
+
+/** The settings of a log, which are replicated as entries of that log. */
+export interface SettingsApi {
+  /** Returns the applied settings, or undefined until the first leader has appended them. */
+  current(): LogSettings | undefined;
+  /** On the leader, changes some settings. Returns all settings once the change is applied. */
+  change(changes: Partial<LogSettings>): Promise<LogSettings>;
+  /** Throws if the log, as this node has applied it, cannot take these changes. */
+  check(changes: Partial<LogSettings>): void;
 }
 
 /** Decides whether this node should lead the log. */

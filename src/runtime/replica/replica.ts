@@ -26,6 +26,7 @@ import { Fitness } from "./fitness/fitness.ts";
 import { groupStatistics, type ReplicaStatistics, type SourceLogs } from "./gauges.ts";
 import { KeyIndex } from "./key-index/key-index.ts";
 import { StoredConsumers } from "./holds/stored-consumers.ts";
+import { LeaderDuties } from "./leader-duties.ts";
 import { Leadership } from "./leadership.ts";
 import { checkpointRoom, withLongerSegments } from "./checkpoints/large-state.ts";
 import type { ReplicaApi, LogStatus } from "./replica-api.ts";
@@ -33,9 +34,11 @@ import { LogTime } from "./log-time.ts";
 import type { RestoredState } from "./checkpoints/checkpoints.ts";
 import { Cleaner } from "./maintenance/cleaner.ts";
 import { LogMaintenance } from "./maintenance/log-maintenance.ts";
-import { PartitionSettings } from "./maintenance/partition-settings.ts";
+import { PurgeDeadline } from "./maintenance/purge-deadline.ts";
+import { Purges } from "./maintenance/purges.ts";
 import { RemoteTier } from "./maintenance/remote-tier.ts";
 import { MAX_HELD_BACK_SEGMENTS } from "./maintenance/retention.ts";
+import { Rolls } from "./maintenance/rolls.ts";
 import { TransferPins } from "./maintenance/transfer-pins.ts";
 import { MemberChanges } from "./members/member-changes.ts";
 import { LeadershipTransfer } from "./members/transfer.ts";
@@ -48,6 +51,7 @@ import { LogReader } from "./reads/log-reader.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 import { Rest } from "./rest.ts";
 import { FileRepair } from "./repair/file-repair.ts";
+import { Settings } from "./settings.ts";
 import { FileServer } from "./snapshots/file-server.ts";
 import { SnapshotReceiver } from "./snapshots/receiver.ts";
 import { SnapshotSender } from "./snapshots/sender.ts";
@@ -73,7 +77,10 @@ export class Replica implements ReplicaApi {
   readonly reader: LogReader;
   readonly compactedKeys: CompactedKeys;
   readonly keyIndex: KeyIndex;
-  readonly partitionSettings: PartitionSettings;
+  readonly settings: Settings;
+  readonly duties: LeaderDuties;
+  readonly rolls: Rolls;
+  readonly purges: Purges;
   readonly maintenance: LogMaintenance;
   readonly members: MemberChanges;
   readonly snapshotSender: SnapshotSender;
@@ -84,12 +91,12 @@ export class Replica implements ReplicaApi {
   /** The changes are left out, because only the applier needs them. */
   readonly #restored: Omit<RestoredState, "changes">;
   readonly #cleaner: Cleaner;
+  readonly #purgeDeadline: PurgeDeadline;
   readonly #tier: RemoteTier;
   readonly #applier: Applier;
   readonly #effects: Effects;
   readonly #entryRepair: EntryRepair;
-  /** The settings that were last traced. */
-  #settings: LogSettings | undefined;
+  #tracedSettings: LogSettings | undefined;
   /** The newest committed configuration that the replica has acted on. */
   #configuration: Configuration | undefined;
   #wasMember: boolean;
@@ -130,10 +137,14 @@ export class Replica implements ReplicaApi {
       const extraBytes = context.budgets.lowDisk.isLow ? 0 : worthBytes;
       return MAX_HELD_BACK_SEGMENTS * segmentBytes + extraBytes;
     });
-    this.partitionSettings = new PartitionSettings(context, this.proposals);
+    this.settings = new Settings(context, this.proposals);
+    this.duties = new LeaderDuties(context, this.proposals);
+    this.rolls = new Rolls(context, this.proposals);
+    this.purges = new Purges(context, this.proposals, this.rolls);
     const tier = new RemoteTier(context, this, () => this.#cleaner.wake());
     this.#tier = tier;
     this.#cleaner = new Cleaner(context, pins, tier, this.compactedKeys);
+    this.#purgeDeadline = new PurgeDeadline(context, this.#cleaner);
     this.#applier = new Applier(context, this.#cleaner.checkpointer, (index, term) =>
       this.#applied(index, term),
     );
@@ -268,8 +279,20 @@ export class Replica implements ReplicaApi {
 
   /** Does all periodic work of the replica. Returns whether the next check is urgent. */
   check(): boolean {
+    this.#cleaner.tick();
+    this.#tier.wake();
+    if (this.leader.role === "leader") {
+      this.rest.reportContacts();
+      this.duties.check();
+      this.settings.followTopic();
+      this.purges.orderIfDue();
+    }
+    this.#purgeDeadline.review();
+    this.maintenance.checkRetention();
     const urgent = [
-      this.maintenance.checkPeriodically(),
+      this.maintenance.isUrgent,
+      this.settings.differFromTopic,
+      this.duties.isUrgent,
       this.fitness.check(),
       this.members.check(),
       this.snapshotSender.followers.check(),
@@ -314,12 +337,12 @@ export class Replica implements ReplicaApi {
       fileCorrupt: this.fileRepair.awaited,
       retentionHeld: this.maintenance.lastingHold,
       upkeepDelayed: this.#cleaner.delay,
-      compactionOverdue: this.maintenance.deadline.missed,
+      compactionOverdue: this.#purgeDeadline.missed,
       lagIgnored: leadsCluster ? ignoredLag(this.#context) : undefined,
       keyIndex: this.keyIndex.delay,
       tooManyKeys: this.compactedKeys.overflow,
       followerBehind: this.snapshotSender.followers.problem,
-      settingsBlocked: this.partitionSettings.obstacle,
+      settingsBlocked: this.settings.obstacle,
       queueSpace: this.queues.spaceProblem,
       clock: leadsCluster ? this.#context.time.wrongClocks : undefined,
       settingIgnored: leadsCluster ? ignoredRetention(this.#context) : undefined,
@@ -387,6 +410,10 @@ export class Replica implements ReplicaApi {
 
   segments(): readonly SegmentStatus[] {
     return this.#context.log.segments();
+  }
+
+  clusterVersion(): number {
+    return this.state.clusterVersion;
   }
 
   terms(): LogTerms {
@@ -484,8 +511,8 @@ export class Replica implements ReplicaApi {
     const { core, leader, state, tracer, metrics } = this.#context;
     tracer.detail("entry.applied", { index, ofTerm: term });
     metrics.proposals.applied(index);
-    if (state.settings !== this.#settings) {
-      this.#settings = state.settings;
+    if (state.settings !== this.#tracedSettings) {
+      this.#tracedSettings = state.settings;
       tracer.trace("settings.applied", { ...state.settings });
       // The further partitions of a topic copy these settings.
       this.#context.budgets.checks.alert();

@@ -84,7 +84,7 @@ export class RetentionWatch implements Watcher {
       deletionsStay: deleteRetentionMs === TOMBSTONES_STAY_MS,
       keepsLastRecord: this.#simulation.running.some(
         ({ node }) =>
-          node?.defaultLog.recoveredReplica?.maintenance.settings()?.compactionKeepLastRecord,
+          node?.defaultLog.recoveredReplica?.settings.current()?.compactionKeepLastRecord,
       ),
     };
   }
@@ -108,13 +108,13 @@ export class RetentionWatch implements Watcher {
 
   #trimmed({ time: timeMs, facts }: TraceEvent, host: SimHost): void {
     const logStartOffset = Number(facts["logStartOffset"]);
-    const maintenance = host.node?.defaultLog.recoveredReplica?.maintenance;
-    const segments = maintenance?.retentionStatus().map(({ segment }) => segment) ?? [];
+    const replica = host.node?.defaultLog.recoveredReplica;
+    const segments = replica?.maintenance.retentionStatus().map(({ segment }) => segment) ?? [];
     // A restarted node traces older trims again.
     if (segments.length === 0 || this.#trimmedTo.has(logStartOffset)) return;
     const unprocessed = this.#oldestUnprocessed(host, Math.max(0, ...this.#trimmedTo));
     this.#trimmedTo.add(logStartOffset);
-    const settings = maintenance?.settings();
+    const settings = replica?.settings.current();
     const { retentionBytes, retentionMs } = settings ?? {};
     const isCompacted = settings !== undefined && compacts(settings);
     // A compaction may have made the log smaller since the leader decided.
@@ -182,7 +182,7 @@ export class RetentionWatch implements Watcher {
 
   #sizeOf(host: SimHost): readonly LogSize[] {
     const { nodeId, node } = host;
-    const settings = node?.defaultLog.recoveredReplica?.maintenance.settings();
+    const settings = node?.defaultLog.recoveredReplica?.settings.current();
     if (node === undefined || settings === undefined) return [];
     const statuses = node.defaultLog.replica().maintenance.retentionStatus();
     // A segment without records is deleted together with the next segment that has records.

@@ -71,7 +71,7 @@ export class StampWatch implements Watcher {
     for (let waitedMs = 0; waitedMs < SETTLE_MS; waitedMs += CHECK_EVERY_MS) {
       // Appends an entry without records, because the history of the run is complete.
       const leader = simulation.running.find(isLeader)?.node;
-      leader?.defaultLog.recoveredReplica?.maintenance.changeSettings({}).catch(() => undefined);
+      leader?.defaultLog.recoveredReplica?.settings.change({}).catch(() => undefined);
       await simulation.runFor(CHECK_EVERY_MS);
       const apartMs = apart();
       if (apartMs === undefined || apartMs <= MAX_SKEW_MS) return apartMs;

@@ -236,7 +236,7 @@ function pictureOf({ process, halted, node }: SimHost): PictureChanges {
   if (!process.alive) return { process: "down", reason: undefined };
   if (node === undefined) return { process: "starting" };
   const { waiting, voter, logStartOffset, highWatermark, raft } = node.defaultLog.status();
-  const maintenance = node.defaultLog.recoveredReplica?.maintenance;
+  const { maintenance, settings } = node.defaultLog.recoveredReplica ?? {};
   return {
     process: process.paused ? "paused" : "up",
     reason: waiting,
@@ -245,7 +245,7 @@ function pictureOf({ process, halted, node }: SimHost): PictureChanges {
     segments: (maintenance?.retentionStatus() ?? []).map(({ segment, reason }) =>
       segmentPictureOf(segment, reason),
     ),
-    segmentBytes: maintenance?.settings()?.segmentBytes,
+    segmentBytes: settings?.current()?.segmentBytes,
     snapshotIndex: maintenance?.snapshots().index ?? 0,
     logStartOffset,
     highWatermark,

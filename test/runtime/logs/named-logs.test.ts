@@ -28,7 +28,7 @@ describe("a named log", () => {
     expect(await cluster.valuesOn("n3", orders, 2)).toEqual(["o1", "o2"]);
     expect(await cluster.valuesOn("n3", map, 1)).toEqual(["m1"]);
     const node = cluster.host("n3").node;
-    const policies = node?.logs().map((log) => log.replica().maintenance.settings()?.cleanupPolicy);
+    const policies = node?.logs().map((log) => log.replica().settings.current()?.cleanupPolicy);
     expect(policies).toEqual(["delete", "delete", "compact"]);
     await cluster.agreed();
     expect(node?.metrics().find(({ name }) => name === "balsa_raft_commit_offset")).toMatchObject({

@@ -36,7 +36,7 @@ async function restart(cluster: LogsCluster, host: SimHost): Promise<void> {
 /** Returns the applied version of every log on every running node. */
 function versionsIn(cluster: LogsCluster) {
   const logs = cluster.nodes.flatMap((node) => node.logs());
-  return logs.map((log) => log.recoveredReplica?.maintenance.clusterVersion());
+  return logs.map((log) => log.recoveredReplica?.clusterVersion());
 }
 
 function untilAllRaised(cluster: LogsCluster, logs: number): Promise<void> {

@@ -11,7 +11,7 @@ const HOUR_MS = 3_600_000;
 async function start(window: number, limits = NODE_LIMITS) {
   const cluster = await SmallCluster.started(1, {}, { nodes: 1, limits });
   const node = await cluster.leader();
-  const { maintenance, proposals, queues, reader } = node.defaultLog.replica();
+  const { proposals, queues, reader } = node.defaultLog.replica();
   const { offset } = await cluster.append("a", "tells the time");
   const { timestamp } = await cluster.result(reader.locate(offset));
   const worker = await RawWorker.join(cluster, { window, places: 4, firstOffset: 1 });
@@ -34,7 +34,8 @@ async function start(window: number, limits = NODE_LIMITS) {
   };
   const change = (settings: object) =>
     cluster.result(queues.command("jobs", { kind: "change", settings }));
-  const configure = (settings: object) => cluster.result(maintenance.changeSettings(settings));
+  const configure = (settings: object) =>
+    cluster.result(node.defaultLog.replica().settings.change(settings));
   return { append, change, configure, gauges, worker };
 }
 

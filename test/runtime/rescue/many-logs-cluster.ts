@@ -54,13 +54,13 @@ export class ManyLogsCluster extends SmallCluster {
 
   /** Changes the retention of partition 0, and waits until the other partitions follow. */
   async retain(logs: readonly [NamedLog, ...NamedLog[]], retentionMs: number): Promise<void> {
-    await this.result((await this.maintenanceOf(logs[0])).changeSettings({ retentionMs }));
-    const has = (log: LogApi) => log.replica().maintenance.settings()?.retentionMs === retentionMs;
+    await this.result((await this.settingsOf(logs[0])).change({ retentionMs }));
+    const has = (log: LogApi) => log.replica().settings.current()?.retentionMs === retentionMs;
     await this.until("all follow", () => logs.every((log) => this.replicas(log).every(has)));
   }
 
-  async maintenanceOf(log: NamedLog) {
-    return (await this.leaderOf(log)).replica().maintenance;
+  async settingsOf(log: NamedLog) {
+    return (await this.leaderOf(log)).replica().settings;
   }
 
   async delete({ id }: NamedLog): Promise<void> {

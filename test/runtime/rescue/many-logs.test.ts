@@ -321,7 +321,7 @@ describe("a rescue of a topic with partitions", () => {
     await cluster.join("n2");
     await cluster.on(logs[0]).fill(1);
     expect(await cluster.contents()).toEqual({ t: 1, "t@1": 2 });
-    expect((await cluster.maintenanceOf(logs[0])).settings()?.retentionMs).toBe(7_200_000);
+    expect((await cluster.settingsOf(logs[0])).current()?.retentionMs).toBe(7_200_000);
   });
 
   it("renames all partitions of an older topic, and leaves no gap in an adopted one", async () => {

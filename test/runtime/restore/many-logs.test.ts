@@ -234,9 +234,9 @@ describe("a restore of many logs", () => {
 
   it("keeps the unprocessed records of a group whose log is older than its last hold", async () => {
     const { cluster: old, orders, bills, disk } = await shop(6);
-    const { maintenance } = (await old.leaderOf(orders)).replica();
+    const { settings } = (await old.leaderOf(orders)).replica();
     const keep = { retentionKeepUnprocessed: true, retentionBytes: 2048 };
-    await old.result(maintenance.changeSettings(keep));
+    await old.result(settings.change(keep));
     await old.seek(bills, orders, 1);
     await old.on(bills).fill(20);
     await old.seek(bills, orders, 0);
@@ -656,7 +656,7 @@ describe("a backup of a topic with partitions", () => {
     expect(logs[1]?.corruption).toContain("broken");
     await cluster.join("n4");
     expect(await cluster.contents()).toEqual({ t: 0, "t@1": 2, "t@2": 0 });
-    expect((await cluster.maintenanceOf(first)).settings()?.retentionMs).toBe(9 * HOUR);
+    expect((await cluster.settingsOf(first)).current()?.retentionMs).toBe(9 * HOUR);
   });
 
   it("ends only one partition at an offset, without its old retention", async () => {
@@ -666,7 +666,7 @@ describe("a backup of a topic with partitions", () => {
     const options = { log: "t", to: { offset: Offset(1) } };
     const { cluster } = await restored(disk, await backUpAll(old, disk), options);
     expect(await cluster.contents()).toEqual({ t: 1, "t@1": 3 });
-    expect((await cluster.maintenanceOf(logs[0])).settings()?.retentionMs).toBe(9 * HOUR);
+    expect((await cluster.settingsOf(logs[0])).current()?.retentionMs).toBe(9 * HOUR);
   });
 
   it.each([undefined, "t"])(
@@ -677,7 +677,7 @@ describe("a backup of a topic with partitions", () => {
       const to = { timestamp: lastTimestamp(old) };
       await old.simulation.runFor(1000);
       await old.on(second).fill(1);
-      const settings = (await old.maintenanceOf(first)).settings() ?? expect.unreachable();
+      const settings = (await old.settingsOf(first)).current() ?? expect.unreachable();
       await old.result(
         (await old.leader()).catalogue.extend(first.id, settings, { partitions: 3 }),
       );

@@ -142,7 +142,7 @@ describe("settings", () => {
 
   it("are absent before the first leader has chosen them", async () => {
     await using one = await oneNode();
-    one.node.maintenance.settings = () => undefined as never;
+    one.node.maintenance.settings.current = () => undefined;
     expect(answerOf(await one.admin.call("GetSettings", {}))).toEqual({ settings: null });
   });
 

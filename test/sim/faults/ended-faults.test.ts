@@ -60,7 +60,7 @@ describe("a fault that is still pending when all faults end", () => {
     const operations = disk.operationCount;
     leader.defaultLog
       .replica()
-      .maintenance.changeSettings({ segmentMs: 60_000 })
+      .settings.change({ segmentMs: 60_000 })
       .catch(() => undefined);
     while (disk.operationCount === operations) await simulation.runFor(0.01);
     nemesis.stop();

@@ -15,6 +15,8 @@ import { bytesOf, MAX_HELD_BACK_SEGMENTS } from "./retention.ts";
 import type { TransferPins } from "./transfer-pins.ts";
 import { countCovered } from "./truncation.ts";
 
+/** A resting log gives the cleaner no new work, so a tick starts a pass only this often. */
+const PASS_AT_REST_EVERY_MS = 9500;
 /** The length of a window of the compaction strategy `time-window`. */
 const COMPACTION_WINDOW_MS = 86_400_000;
 /** A compaction that did not fit is tried again when the free space has grown by this factor. */
@@ -57,6 +59,7 @@ export class Cleaner {
   #tooLarge: { readonly upTo: LogIndex; readonly spareBytes: number } | undefined;
   /** The reason for the last delay that was traced. */
   #delayedBy: string | undefined;
+  #passAtRestMs = 0;
   #isDeleting = false;
   #suspended = false;
   #stopped = false;
@@ -100,6 +103,14 @@ export class Cleaner {
         // `wake` may have been called just as the run ended.
         if (this.#again) this.wake();
       });
+  }
+
+  /** Starts a pass because time has passed: work that failed earlier may succeed now. */
+  tick(): void {
+    const { clock, rest } = this.#context;
+    if (rest.isResting && clock.nowMs() < this.#passAtRestMs) return;
+    this.#passAtRestMs = clock.nowMs() + PASS_AT_REST_EVERY_MS;
+    this.wake();
   }
 
   /** A message that says why the last pass failed, or why a compaction is not retried yet. */

@@ -1,5 +1,4 @@
 import { LogIndex, type NodeId, type Offset } from "../../../common/brand.ts";
-import type { LogSettings } from "../../../statemachine/settings.ts";
 import type { CompactedCorruption } from "../../../storage/compaction/types.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import type { WireSnapshotCleanup } from "../../../wire/messages/admin-messages.ts";
@@ -10,12 +9,6 @@ import type { MaySee } from "../holds/consumers.ts";
  * change resolves when it is applied. Promises reject only with LogError.
  */
 export interface MaintenanceApi {
-  /** Changes the given settings, and returns all settings after the change. */
-  changeSettings(changes: Partial<LogSettings>): Promise<LogSettings>;
-  /** Throws if the log, as this node has applied it, cannot take these changes. */
-  checkSettings(changes: Partial<LogSettings>): void;
-  /** Returns the current settings, or undefined until the first leader has appended them. */
-  settings(): LogSettings | undefined;
   /**
    * Moves the log start offset forward, at most to the high watermark, and returns the new offset.
    */
@@ -36,14 +29,6 @@ export interface MaintenanceApi {
    * @param withoutRecords if true, also rolls a segment that has other changes but no records
    */
   roll(withoutRecords?: boolean): Promise<LogIndex>;
-  /**
-   * Raises the cluster version to the newest that this program knows, and returns the resulting
-   * version. It is refused until every member has shown that it knows that version. It cannot be
-   * undone.
-   */
-  upgrade(): Promise<number>;
-  /** Returns the cluster version of this log, according to the applied entries. */
-  clusterVersion(): number;
   /**
    * Explains why each segment is kept. Compacted segments come first, then those of the log, oldest
    * first.

@@ -46,7 +46,7 @@ const NO_STORE =
 
 interface Parts {
   readonly proposals: ProposalQueue;
-  readonly partitionSettings: { readonly wanted: LogSettings | undefined };
+  readonly settings: { readonly ofTopic: LogSettings | undefined };
 }
 
 /** One kind of work with the store. A failure delays no other kind. */
@@ -73,7 +73,7 @@ interface Task {
 export class RemoteTier {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
-  readonly #topic: Parts["partitionSettings"];
+  readonly #settings: Parts["settings"];
   /** Called when this node may delete more of its local segments. */
   readonly #found: () => void;
   /** The objects that this node has found in its store, by the first entry of their segment. */
@@ -104,7 +104,7 @@ export class RemoteTier {
   constructor(context: ReplicaContext, parts: Parts, found: () => void) {
     this.#context = context;
     this.#proposals = parts.proposals;
-    this.#topic = parts.partitionSettings;
+    this.#settings = parts.settings;
     this.#found = found;
   }
 
@@ -182,7 +182,8 @@ export class RemoteTier {
     const { clock, remote, state } = this.#context;
     const isOn = state.settings?.remoteStorageEnable === true;
     // Without a store, this node could not even copy that setting from the topic.
-    if (remote.store === undefined) return isOn || this.#topic.wanted?.remoteStorageEnable === true;
+    if (remote.store === undefined)
+      return isOn || this.#settings.ofTopic?.remoteStorageEnable === true;
     if (!isOn) return false;
     return this.#tasks.some(
       ({ failures }) =>

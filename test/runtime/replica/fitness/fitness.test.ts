@@ -92,7 +92,7 @@ describe("A node whose disk is nearly full", () => {
     for (const nodeId of ["n1", "n2", "n3"]) fill(nodeId);
     await simulation.runFor(1500);
     const log = await cluster.leadingLog();
-    const changed = log.replica().maintenance.changeSettings({ retentionBytes: 8192 });
+    const changed = log.replica().settings.change({ retentionBytes: 8192 });
     expect(await append(log)).toHaveProperty("code", "STORAGE_FULL");
     expect(await cluster.result(changed)).toHaveProperty("retentionBytes", 8192);
   });

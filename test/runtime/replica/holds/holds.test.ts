@@ -33,7 +33,7 @@ async function started(records: number, options: Partial<SimulationOptions> = {}
     replicaOf,
     append,
     set: async (changes: Partial<LogSettings>) =>
-      cluster.result((await replicaOf(SOURCE)).maintenance.changeSettings(changes)),
+      cluster.result((await replicaOf(SOURCE)).settings.change(changes)),
     seek: async (group: string, to: number) =>
       cluster.result((await replicaOf(other)).cursors.seek(group, Offset(to), SOURCE)),
     settledStart: async () => {
@@ -173,7 +173,7 @@ describe("retention.keep.unprocessed", () => {
     const { cursors } = await leadAt(DEFAULT_LOG.id, "n3");
     await simulation.runFor(500);
     muted.add(other);
-    await cluster.result(source.maintenance.changeSettings(KEEP));
+    await cluster.result(source.settings.change(KEEP));
     const seek = () => cluster.result(cursors.seek("late", Offset(0), other));
     await expect(seek()).rejects.toMatchObject({ code: "UNAVAILABLE" });
     muted.clear();
@@ -189,7 +189,7 @@ describe("retention.keep.unprocessed", () => {
       return cluster.result(kafkaGroups.commit("kafka", new Map(Object.entries(offsets))));
     };
     await commit({ [SOURCE]: 1 });
-    await cluster.result((await replicaOf(other)).maintenance.changeSettings(KEEP));
+    await cluster.result((await replicaOf(other)).settings.change(KEEP));
     const host = await cluster.follower();
     simulation.kill(host);
     for (const path of filesOf(host, other).filter((one) => one.includes("hard-state")))

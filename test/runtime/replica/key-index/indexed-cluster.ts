@@ -59,7 +59,7 @@ export class IndexedCluster extends SmallCluster {
   }
 
   async change(changes: Partial<LogSettings>): Promise<void> {
-    await this.result((await this.leadingLog()).replica().maintenance.changeSettings(changes));
+    await this.result((await this.leadingLog()).replica().settings.change(changes));
   }
 
   keyFiles({ disk }: SimHost): readonly string[] {

@@ -60,8 +60,8 @@ describe("compaction", () => {
 
   it("waits while the disk is low on space, and then continues", async () => {
     const cluster = await SmallCluster.started(17, { ...settings, minCleanableDirtyRatio: 0.01 });
-    const { maintenance } = (await cluster.leader()).defaultLog.replica();
-    await cluster.result(maintenance.changeSettings({ snapshotMaxRecordBytes: 1e9 }));
+    const { maintenance, settings } = (await cluster.leader()).defaultLog.replica();
+    await cluster.result(settings.change({ snapshotMaxRecordBytes: 1e9 }));
     for (let i = 0; i < 100; i++) await cluster.append(`k${i}`, "x".repeat(1000));
     await cluster.agreed();
     const host = cluster.host((await cluster.leader()).nodeId);
@@ -99,7 +99,7 @@ describe("compaction", () => {
     await cluster.result(
       leader.defaultLog
         .replica()
-        .maintenance.changeSettings({ minCleanableDirtyRatio: 0.9, snapshotMaxIntervalMs: 1000 }),
+        .settings.change({ minCleanableDirtyRatio: 0.9, snapshotMaxIntervalMs: 1000 }),
     );
     await cluster.append("one more", "x");
     const snapshot = () => leader.defaultLog.replica().maintenance.snapshots().index;
@@ -108,7 +108,7 @@ describe("compaction", () => {
     await cluster.simulation.runFor(10_000);
     expect(firstIndex()).toBe(compacted + 1);
     await cluster.result(
-      leader.defaultLog.replica().maintenance.changeSettings({ minCleanableDirtyRatio: 0 }),
+      leader.defaultLog.replica().settings.change({ minCleanableDirtyRatio: 0 }),
     );
     await cluster.until("the rest is compacted too", () => firstIndex() > waiting);
   });

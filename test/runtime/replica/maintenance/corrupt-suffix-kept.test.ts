@@ -71,9 +71,7 @@ describe("a follower with a corrupt entry that all other logs have deleted", () 
     corruptOnDisk(host, { footer: true });
     await cluster.result(removeCheckpoints(host));
     const leader = await cluster.leader();
-    await cluster.result(
-      leader.defaultLog.replica().maintenance.changeSettings({ retentionBytes: 6000 }),
-    );
+    await cluster.result(leader.defaultLog.replica().settings.change({ retentionBytes: 6000 }));
     await cluster.fill(3);
     await cluster.until("the others have trimmed", () =>
       cluster.nodes.every((node) => (node.defaultLog.status().raft?.prev.index ?? 0) > 22),
@@ -92,9 +90,7 @@ describe("a follower with a corrupt entry that all other logs have deleted", () 
     const leader = await cluster.leader();
     const changes = { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 } as const;
     await cluster.result(
-      leader.defaultLog
-        .replica()
-        .maintenance.changeSettings({ ...changes, snapshotMaxIntervalMs: 1000 }),
+      leader.defaultLog.replica().settings.change({ ...changes, snapshotMaxIntervalMs: 1000 }),
     );
     await cluster.until("the others have compacted", () =>
       cluster.nodes.every((node) => (node.defaultLog.status().raft?.prev.index ?? 0) > 22),
@@ -112,9 +108,7 @@ describe("a node with the longest log and a corrupt entry that all other logs ha
     host.disk.fault({ operation: "create", path: /checkpoint/, effect: "hang", times: 1000 });
     await cluster.fill(60);
     const leader = await cluster.leader();
-    await cluster.result(
-      leader.defaultLog.replica().maintenance.changeSettings({ retentionBytes: 6000 }),
-    );
+    await cluster.result(leader.defaultLog.replica().settings.change({ retentionBytes: 6000 }));
     await cluster.fill(3);
     const others = cluster.simulation.hosts.filter((one) => one !== host);
     const begins = ({ node }: SimHost) => node?.defaultLog.status().raft?.prev.index ?? 0;

@@ -11,7 +11,7 @@ describe("an operator", () => {
     const cluster = await SmallCluster.started(15, {});
     await cluster.fill(5);
     const leader = await cluster.leader();
-    const { maintenance } = leader.defaultLog.replica();
+    const { maintenance, settings } = leader.defaultLog.replica();
     const first = await cluster.result(maintenance.roll());
     expect(await cluster.result(maintenance.roll())).toBe(first);
     expect(await cluster.result(maintenance.triggerSnapshot())).toBe(first - 1);
@@ -30,15 +30,13 @@ describe("an operator", () => {
     ];
     for (const asked of asks)
       await expect(cluster.result(asked)).rejects.toMatchObject({ code: "NOT_LEADER" });
-    expect(other.defaultLog.replica().maintenance.settings()).toEqual(maintenance.settings());
+    expect(other.defaultLog.replica().settings.current()).toEqual(settings.current());
   });
 
   it("cannot set values that contradict each other", async () => {
     const cluster = await SmallCluster.started(16, {});
-    const { maintenance } = (await cluster.leader()).defaultLog.replica();
-    await expect(
-      cluster.result(maintenance.changeSettings({ retentionBytes: 100 })),
-    ).rejects.toMatchObject({
+    const { settings } = (await cluster.leader()).defaultLog.replica();
+    await expect(cluster.result(settings.change({ retentionBytes: 100 }))).rejects.toMatchObject({
       code: "INVALID_ARGUMENT",
       message: expect.stringContaining("retention.bytes 100 is less than one segment.bytes 2048"),
     });
@@ -47,16 +45,16 @@ describe("an operator", () => {
   it("gets smaller segments only while retention.bytes is below segment.bytes", async () => {
     const cluster = await SmallCluster.started(16, {}, { segmentBytes: 8 << 20 });
     const { defaultLog } = await cluster.leader();
-    const { maintenance } = defaultLog.replica();
-    const before = maintenance.settings();
+    const { settings } = defaultLog.replica();
+    const before = settings.current();
     const largestAfterAppends = async (): Promise<number> => {
       for (const key of "abc") await cluster.append(key, "x".repeat(600_000));
       return Math.max(...defaultLog.status().segments.map(({ bytes }) => bytes));
     };
-    await cluster.result(maintenance.changeSettings({ retentionBytes: 1 << 20 }));
+    await cluster.result(settings.change({ retentionBytes: 1 << 20 }));
     expect(await largestAfterAppends()).toBeLessThan(1 << 20);
-    await cluster.result(maintenance.changeSettings({ retentionBytes: undefined }));
-    expect(maintenance.settings()).toEqual(before);
+    await cluster.result(settings.change({ retentionBytes: undefined }));
+    expect(settings.current()).toEqual(before);
     expect(await largestAfterAppends()).toBeGreaterThan(2 << 20);
   });
 

@@ -83,7 +83,7 @@ describe("segments without records, before the first record", () => {
       for (let i = 0; i < entries; i++) {
         const leader = await cluster.leader();
         const changes = { snapshotMaxIntervalMs: 1_000_000 + i };
-        await cluster.result(leader.defaultLog.replica().maintenance.changeSettings(changes));
+        await cluster.result(leader.defaultLog.replica().settings.change(changes));
       }
       await cluster.agreed();
       await cluster.simulation.runFor(3000);
@@ -177,9 +177,9 @@ describe("a restart", () => {
     await cluster.agreed();
     await cluster.simulation.runFor(3000);
     const [start] = cluster.starts;
-    expect(
-      (await cluster.leader()).defaultLog.replica().maintenance.settings()?.retentionBytes,
-    ).toBe(6000);
+    expect((await cluster.leader()).defaultLog.replica().settings.current()?.retentionBytes).toBe(
+      6000,
+    );
     for (const host of cluster.simulation.hosts) cluster.simulation.crash(host, ALL_LOST);
     for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
     await cluster.leader();

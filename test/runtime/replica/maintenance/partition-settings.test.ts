@@ -29,13 +29,13 @@ describe("a partition that cannot take the settings of its topic", () => {
     await cluster.restarted(host);
     const own = () => host.node?.named("t@1");
     await cluster.until("it leads again", () => own()?.recoveredReplica?.proposals.open === true);
-    await cluster.result((await leaderOf("t")).replica().maintenance.changeSettings(REMOTE));
+    await cluster.result((await leaderOf("t")).replica().settings.change(REMOTE));
     await cluster.until("it says why", () =>
       (own()?.problems() ?? []).some(({ kind }) => kind === "settingsBlocked"),
     );
     await cluster.until(
       "the settings are copied",
-      () => own()?.replica().maintenance.settings()?.remoteStorageEnable === true,
+      () => own()?.replica().settings.current()?.remoteStorageEnable === true,
     );
     expect((await leaderOf("t@1")).nodeId).not.toBe(host.nodeId);
     expect(own()?.problems()).toMatchObject([{ kind: "remoteDelayed" }]);

@@ -95,12 +95,12 @@ describe("max.compaction.lag.ms", () => {
   it("purges a value whose tombstone an ordinary compaction has already dropped", async () => {
     const lazy = { compactionStrategy: "time-window", minCleanableDirtyRatio: 0 } as const;
     const cluster = await SecretCluster.with({ ...lazy, maxCompactionLagMs: undefined });
-    const maintenance = await cluster.maintenance();
-    await cluster.result(maintenance.changeSettings({ snapshotMaxIntervalMs: 1000 }));
+    const { settings } = (await cluster.leadingLog()).replica();
+    await cluster.result(settings.change({ snapshotMaxIntervalMs: 1000 }));
     await cluster.append("user-7", undefined);
     await cluster.simulation.runFor(LAG_MS);
     expect(cluster.filesWith(SECRET)).not.toEqual([]);
-    await cluster.result(maintenance.changeSettings({ maxCompactionLagMs: LAG_MS }));
+    await cluster.result(settings.change({ maxCompactionLagMs: LAG_MS }));
     expect(cluster.simulation.running.flatMap(overdue)).not.toEqual([]);
     await cluster.expectGoneAfter(LAG_MS);
   });
@@ -254,8 +254,8 @@ describe("a log with max.compaction.lag.ms", () => {
   ])("refuses %j", async (changes, message) => {
     const cluster = await SmallCluster.started(1, SETTINGS, { nodes: 1 });
     await cluster.fill(1);
-    const { maintenance } = (await cluster.leadingLog()).replica();
-    await expect(cluster.result(maintenance.changeSettings(changes))).rejects.toThrow(message);
+    const { settings } = (await cluster.leadingLog()).replica();
+    await expect(cluster.result(settings.change(changes))).rejects.toThrow(message);
   });
 });
 
@@ -273,8 +273,8 @@ describe("a triggered snapshot", () => {
 
   it("removes a value that an ordinary snapshot has covered and left", async () => {
     const cluster = await SecretCluster.with({ maxCompactionLagMs: undefined });
-    const maintenance = await cluster.maintenance();
-    await cluster.result(maintenance.changeSettings({ snapshotMaxIntervalMs: 1000 }));
+    const { maintenance, settings } = (await cluster.leadingLog()).replica();
+    await cluster.result(settings.change({ snapshotMaxIntervalMs: 1000 }));
     const { index } = await cluster.append("user-7", undefined);
     await cluster.until("a snapshot covers it", () => maintenance.snapshots().index >= index);
     await cluster.result(maintenance.triggerSnapshot());

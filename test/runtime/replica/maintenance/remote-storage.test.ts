@@ -178,8 +178,8 @@ describe("a log with remote storage", () => {
     await cluster.until("most segments are in the store", () => cluster.store.objects.size > 3);
     const [lost = ""] = cluster.store.objects.keys();
     cluster.store.objects.delete(lost);
-    const { maintenance } = (await cluster.leader()).defaultLog.replica();
-    await cluster.result(maintenance.changeSettings({ localRetentionBytes: 4096 }));
+    const { settings } = (await cluster.leader()).defaultLog.replica();
+    await cluster.result(settings.change({ localRetentionBytes: 4096 }));
     await cluster.fill(60);
     await cluster.moved();
     for (const node of cluster.nodes) expect(await cluster.offsetsOf(node)).toEqual(upTo(120));
@@ -223,9 +223,7 @@ describe("a log with remote storage", () => {
     await cluster.fill(60);
     await cluster.moved();
     const change = async (changes: Partial<LogSettings>) =>
-      cluster.result(
-        (await cluster.leader()).defaultLog.replica().maintenance.changeSettings(changes),
-      );
+      cluster.result((await cluster.leader()).defaultLog.replica().settings.change(changes));
     await expect(change({ cleanupPolicy: "compact" })).rejects.toThrow("compacted by key");
     await change({ remoteStorageEnable: false });
     await expect(change({ cleanupPolicy: "compact" })).rejects.toThrow(

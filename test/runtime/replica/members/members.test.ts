@@ -277,7 +277,7 @@ describe("a cluster whose members change", () => {
     cluster.simulation.kill(await cluster.follower());
     leader.defaultLog
       .replica()
-      .maintenance.changeSettings({ retentionMs: 987_654_321 })
+      .settings.change({ retentionMs: 987_654_321 })
       .catch(() => undefined);
     await cluster.simulation.runFor(200);
     // The entry moves from the journal to its segment.

@@ -127,7 +127,7 @@ describe("an entry of a sealed segment that no node has intact", () => {
     await bench.lost();
     const { defaultLog } = await bench.leader();
     expect(defaultLog.status().corruption?.fix).not.toContain("--on-trimmed");
-    await bench.result(defaultLog.replica().maintenance.changeSettings({ keyIndex: true }));
+    await bench.result(defaultLog.replica().settings.change({ keyIndex: true }));
     expect(defaultLog.status().corruption?.fix).toMatch(/even a new one, .* --on-trimmed/);
   });
 
@@ -172,9 +172,7 @@ describe("an entry of a sealed segment that no node has intact", () => {
     const bench = await Bench.of(1);
     await bench.fill(3);
     await bench.result(
-      (await bench.leader()).defaultLog
-        .replica()
-        .maintenance.changeSettings({ segmentBytes: 2000 }),
+      (await bench.leader()).defaultLog.replica().settings.change({ segmentBytes: 2000 }),
     );
     await bench.fill(57);
     await bench.corrupt([(await bench.indexOf(2)) + 1]);
@@ -313,7 +311,7 @@ describe("a last entry with a corrupt header that only one of two voters has", (
     const { bench, node } = await withLastEntry((leader) => {
       leader.defaultLog
         .replica()
-        .maintenance.changeSettings({ retentionMs: 60_000 })
+        .settings.change({ retentionMs: 60_000 })
         .catch(() => {});
     });
     expect(node.defaultLog.healthy).toBe(false);

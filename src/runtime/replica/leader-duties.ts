@@ -1,0 +1,84 @@
+import { CLUSTER_VERSION, SINCE_VERSION } from "../../common/cluster-version.ts";
+import { exceptLogErrors, LogError } from "../../common/errors.ts";
+import { upgradeProblem } from "../peers/peer-versions.ts";
+import type { MaintenanceEntry, ProposalQueue } from "./appends/proposals.ts";
+import type { ReplicaContext } from "./replica-context.ts";
+
+/**
+ * Appends the control entries by which a leader keeps three things up to date: the time of its log,
+ * the encryption key and the cluster version.
+ */
+export class LeaderDuties {
+  readonly #context: ReplicaContext;
+  readonly #proposals: ProposalQueue;
+
+  constructor(context: ReplicaContext, proposals: ProposalQueue) {
+    this.#context = context;
+    this.#proposals = proposals;
+  }
+
+  /** On the leader, appends the entries that are due. It must be called regularly. */
+  check(): void {
+    this.#context.time.askOthers();
+    this.#updateTime();
+    this.#updateKey();
+    this.#updateVersion();
+  }
+
+  /** Whether an entry may be due soon, so that the next check must not be put off. */
+  get isUrgent(): boolean {
+    const { defaultLog, state, time } = this.#context;
+    return time.isDisputed || state.clusterVersion < (defaultLog?.clusterVersion() ?? 0);
+  }
+
+  /**
+   * Raises the cluster version to the newest that this program knows, and returns the resulting
+   * version. An upgrade is refused until every member has shown that it knows that version. It
+   * cannot be undone.
+   */
+  async upgrade(): Promise<number> {
+    const { leader, state, validation } = this.#context;
+    if (!this.#proposals.open) throw leader.refusal();
+    if (state.clusterVersion >= CLUSTER_VERSION) return state.clusterVersion;
+    const problem = upgradeProblem(validation.peerIdentities);
+    if (problem !== undefined) throw new LogError("INVALID_ARGUMENT", problem);
+    await this.#proposals.appendMaintenance([{ control: "version", version: CLUSTER_VERSION }]);
+    return state.clusterVersion;
+  }
+
+  /**
+   * Makes the log's time follow the clocks of the majority. It appends a `time` entry if every
+   * member understands that entry.
+   */
+  #updateTime(): void {
+    const { log, state, time } = this.#context;
+    if (!this.#proposals.open || !time.isOutdated(log.tail.timestamp)) return;
+    if (state.clusterVersion < SINCE_VERSION.timePeriods) return time.follow();
+    const controls: MaintenanceEntry[] = [{ control: "time" }];
+    if (state.clusterVersion >= SINCE_VERSION.delayedJobs && state.queues.all().length > 0)
+      controls.push({ control: "shiftQueues", fromMs: time.nowMs(log.tail.timestamp) });
+    this.#append(controls);
+  }
+
+  /** Switches to a new encryption key once every member has it. */
+  #updateKey(): void {
+    const key = this.#proposals.open ? this.#proposals.nextKey() : undefined;
+    if (key !== undefined && key !== "awaited") this.#append([key]);
+  }
+
+  /**
+   * Raises a named log to the version of the default log. Every member supports that version,
+   * because the members of a named log are also members of the default log.
+   */
+  #updateVersion(): void {
+    const { defaultLog, state } = this.#context;
+    const version = defaultLog?.clusterVersion();
+    if (this.#proposals.open && version !== undefined && version > state.clusterVersion)
+      this.#append([{ control: "version", version }]);
+  }
+
+  /** If the entries are refused or lost, the next check finds that they are still due. */
+  #append(entries: readonly MaintenanceEntry[]): void {
+    this.#proposals.appendMaintenance(entries).catch(exceptLogErrors(this.#context.fail));
+  }
+}

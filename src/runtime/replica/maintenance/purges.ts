@@ -1,0 +1,157 @@
+import { LogIndex } from "../../../common/brand.ts";
+import { SINCE_VERSION } from "../../../common/cluster-version.ts";
+import { exceptLogErrors } from "../../../common/errors.ts";
+import { writtenMs } from "../../../common/time-period.ts";
+import type { LogState } from "../../../statemachine/log-state.ts";
+import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
+import type { SegmentStatus } from "../../../storage/types.ts";
+import type { ProposalQueue } from "../appends/proposals.ts";
+import type { ReplicaContext } from "../replica-context.ts";
+import type { Rolls } from "./rolls.ts";
+
+/**
+ * The part of `max.compaction.lag.ms` that is set aside for the leader's next check, and for
+ * overwriting the old records in the journal.
+ */
+const RESERVED_MS = 6000;
+
+type State = Pick<LogState, "highWatermark" | "period" | "purge">;
+
+/**
+ * Orders purges on the leader. A purge is a snapshot of all records, up to which every node must
+ * compact, however little that frees (docs/internals/log-maintenance.md#purges). The schedule
+ * follows from the replicated state, so a new leader continues that of the old one.
+ */
+export class Purges {
+  readonly #context: ReplicaContext;
+  readonly #proposals: ProposalQueue;
+  readonly #rolls: Rolls;
+  /** The purges that are being prepared. The snapshot of each will be at `from` or later. */
+  readonly #pending = new Set<{ readonly from: number }>();
+  /**
+   * The time of the next purge on the monotonic clock, and the state from which it was computed.
+   * The log's time is not enough, because it stands still after a leader whose clock was ahead.
+   */
+  #plan: (Pick<LogState, "purge" | "settings"> & { readonly atMs: number }) | undefined;
+
+  constructor(context: ReplicaContext, proposals: ProposalQueue, rolls: Rolls) {
+    this.#context = context;
+    this.#proposals = proposals;
+    this.#rolls = rolls;
+  }
+
+  /** Whether a purge could now remove records that the last purge has left. */
+  get isUseful(): boolean {
+    const { log, state, time } = this.#context;
+    const { settings } = this.#proposals;
+    if (!compacts(settings) || state.clusterVersion < SINCE_VERSION.purges) return false;
+    return isPurgeUseful(settings, state, time.nowMs(log.tail.timestamp));
+  }
+
+  /** Whether a pending purge may need this index, so that no ordinary snapshot must take it. */
+  reserves(index: number): boolean {
+    return [...this.#pending].some(({ from }) => from <= index);
+  }
+
+  /** Orders a purge of all records. Returns the index of the snapshot. */
+  async order(): Promise<LogIndex> {
+    const { log, state } = this.#context;
+    const purge = { from: log.tail.segmentFirstIndex - 1 };
+    this.#pending.add(purge);
+    try {
+      for (;;) {
+        let index = LogIndex((await this.#rolls.roll()) - 1);
+        // Nodes compact only once for each snapshot, so a purge needs a new one.
+        if (index <= Math.max(state.snapshot.index, log.start.last.index))
+          index = LogIndex((await this.#rolls.force()) - 1);
+        await this.#rolls.sealedAt(index);
+        const next = log.segments().find(({ firstIndex }) => firstIndex > index);
+        const purgeTo = next?.baseOffset ?? log.start.nextOffset;
+        await this.#proposals.appendMaintenance([{ control: "snapshot", index, purgeTo }]);
+        // The entry has no effect if an ordinary snapshot was already on its way.
+        if ((state.purge?.index ?? 0) >= index) return state.snapshot.index;
+      }
+    } finally {
+      this.#pending.delete(purge);
+    }
+  }
+
+  /** Orders a purge if `max.compaction.lag.ms` requires one by now. */
+  orderIfDue(): void {
+    const { embedded, fail } = this.#context;
+    const { isChangingSettings, open } = this.#proposals;
+    if (!open || isChangingSettings || embedded !== undefined) return;
+    // If an entry is refused or lost, the purge is still due at the next call.
+    if (this.#pending.size === 0 && this.#isDue()) this.order().catch(exceptLogErrors(fail));
+  }
+
+  #isDue(): boolean {
+    const { clock, log, state, time } = this.#context;
+    const { purge, settings } = state;
+    if (settings?.maxCompactionLagMs === undefined) return false;
+    const dueMs = purgeDueMs(settings, state, log.segments());
+    if (dueMs === undefined) return false;
+    // An early purge does no harm, so it does not wait until a majority has confirmed the time.
+    const atMs = clock.nowMs() + dueMs - time.nowMs(log.tail.timestamp);
+    const plan = this.#plan;
+    const isKept = plan?.settings === settings && plan.purge === purge && plan.atMs < atMs;
+    this.#plan = isKept ? plan : { atMs, purge, settings };
+    return this.#plan.atMs <= clock.nowMs();
+  }
+}
+
+/**
+ * Returns the log time at which `max.compaction.lag.ms` requires the next purge, or undefined if it
+ * requires none. A record waits for half of the available time, and the nodes get the other half.
+ */
+function purgeDueMs(
+  settings: LogSettings,
+  state: State,
+  segments: readonly SegmentStatus[],
+): number | undefined {
+  const { deleteRetentionMs, maxCompactionLagMs, minCompactionLagMs } = settings;
+  if (maxCompactionLagMs === undefined || !compacts(settings)) return undefined;
+  const waitMs = (maxCompactionLagMs - minCompactionLagMs - RESERVED_MS) / 2;
+  const { coveredMs, lastMs } = timesOf(state);
+  const due: number[] = [];
+  if (hasNewRecords(state)) due.push(Math.max(lastMs, firstNewMs(state, segments)) + waitMs);
+  // The last purge had to keep young records, which newer ones may have replaced.
+  if (lastMs < coveredMs + minCompactionLagMs) due.push(lastMs + waitMs);
+  // The last purge also had to keep young tombstones, and a quiet log may never compact again.
+  if (lastMs < coveredMs + deleteRetentionMs)
+    due.push(Math.max(lastMs + waitMs, coveredMs + deleteRetentionMs));
+  return due.length === 0 ? undefined : Math.min(...due);
+}
+
+function isPurgeUseful(settings: LogSettings, state: State, nowMs: number): boolean {
+  const { coveredMs, lastMs } = timesOf(state);
+  const hasEnded = (keptMs: number) => lastMs < coveredMs + keptMs && coveredMs + keptMs <= nowMs;
+  const { deleteRetentionMs, minCompactionLagMs } = settings;
+  return hasNewRecords(state) || hasEnded(minCompactionLagMs) || hasEnded(deleteRetentionMs);
+}
+
+function hasNewRecords({ highWatermark, purge }: State): boolean {
+  return highWatermark > (purge?.nextOffset ?? 0);
+}
+
+/**
+ * Returns when the newest purge was ordered (`lastMs`), and the time of the newest entry that it
+ * covers (`coveredMs`). Both are minus infinity if there was no purge.
+ */
+function timesOf({ period, purge }: State): Record<"coveredMs" | "lastMs", number> {
+  if (purge === undefined)
+    return { coveredMs: Number.NEGATIVE_INFINITY, lastMs: Number.NEGATIVE_INFINITY };
+  return {
+    coveredMs: writtenMs(period, purge.period, purge.coveredMs),
+    lastMs: writtenMs(period, purge.period, purge.timestamp),
+  };
+}
+
+/** Returns a time that is not later than the first record after the newest purge. */
+function firstNewMs({ period, purge }: State, segments: readonly SegmentStatus[]): number {
+  const from = purge?.nextOffset ?? 0;
+  const first = segments.find(({ nextOffset }) => nextOffset > from);
+  // An ordinary compaction or retention has already deleted the segment of that record.
+  if (first === undefined || first.baseOffset > from) return 0;
+  return writtenMs(period, first.lastIndex, first.firstTimestamp);
+}

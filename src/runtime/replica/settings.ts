@@ -1,0 +1,109 @@
+import { LogError } from "../../common/errors.ts";
+import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
+import { partitionOf } from "../../common/partition-name.ts";
+import { areSameSettings, type LogSettings, settingsProblem } from "../../statemachine/settings.ts";
+import type { ProposalQueue } from "./appends/proposals.ts";
+import { settingsRefusal } from "./embedded-state.ts";
+import { requireFeaturesOf } from "./features.ts";
+import type { Neighbour } from "./holds/consumers.ts";
+import { remoteStorageProblem } from "./maintenance/remote-tier.ts";
+import type { SettingsApi } from "./replica-api.ts";
+import type { ReplicaContext } from "./replica-context.ts";
+
+/**
+ * Changes the settings of a log. The settings of a topic are those of its partition 0, and the
+ * leaders of the other partitions copy them from there. So one entry changes a whole topic, even if
+ * a node fails right afterwards.
+ */
+export class Settings implements SettingsApi {
+  readonly #context: ReplicaContext;
+  readonly #proposals: ProposalQueue;
+  #partitionZeroId: LogId | undefined;
+  #isCopying = false;
+
+  constructor(context: ReplicaContext, proposals: ProposalQueue) {
+    this.#context = context;
+    this.#proposals = proposals;
+  }
+
+  current(): LogSettings | undefined {
+    return this.#context.state.settings;
+  }
+
+  async change(changes: Partial<LogSettings>): Promise<LogSettings> {
+    this.#checkFeatures(changes);
+    const problem = this.#proposals.open && remoteStorageProblem(this.#context, changes);
+    if (problem) throw new LogError("INVALID_ARGUMENT", problem);
+    return this.#proposals.changeSettings(changes);
+  }
+
+  check(changes: Partial<LogSettings>): void {
+    this.#checkFeatures(changes);
+    const { clusterVersion } = this.#context.state;
+    const problem =
+      remoteStorageProblem(this.#context, changes) ??
+      settingsProblem({ ...this.#proposals.settings, ...changes }, clusterVersion);
+    if (problem !== undefined) throw new LogError("INVALID_ARGUMENT", problem);
+  }
+
+  /** The settings in this node's copy of partition 0, if this log is another partition. */
+  get ofTopic(): LogSettings | undefined {
+    return this.#partitionZero()?.state.settings;
+  }
+
+  get differFromTopic(): boolean {
+    const { ofTopic } = this;
+    return ofTopic !== undefined && !areSameSettings(ofTopic, this.#proposals.settings);
+  }
+
+  /** On the leader, a message that says why the settings of the topic cannot be copied. */
+  get obstacle(): string | undefined {
+    const { ofTopic } = this;
+    if (ofTopic === undefined || !this.#proposals.open || !this.differFromTopic) return undefined;
+    const problem = remoteStorageProblem(this.#context, ofTopic);
+    return problem && `this partition cannot take the settings of its topic: ${problem}`;
+  }
+
+  /** On the leader, copies the topic's settings if they differ. The next call retries a failure. */
+  followTopic(): void {
+    if (this.#isCopying || !this.#proposals.open || !this.differFromTopic) return;
+    this.#isCopying = true;
+    void this.#copy()
+      .catch(this.#context.unexpected)
+      .finally(() => {
+        this.#isCopying = false;
+      });
+  }
+
+  #checkFeatures(changes: Partial<LogSettings>): void {
+    const refusal = this.#context.embedded && settingsRefusal(changes);
+    if (refusal !== undefined) throw refusal;
+    requireFeaturesOf(this.#context, changes);
+  }
+
+  async #copy(): Promise<void> {
+    const { leader } = this.#context;
+    const { term } = leader;
+    const source = this.#partitionZero();
+    // An earlier leader may have copied newer settings than this node has applied. A linearizable
+    // read that begins and ends in this term sees those settings, or still newer ones.
+    await source?.catchUp();
+    const wanted = source?.state.settings;
+    if (wanted === undefined || leader.term !== term || !this.differFromTopic) return;
+    if (this.obstacle === undefined) await this.#proposals.changeSettings(wanted);
+  }
+
+  /** Returns partition 0, if this log is another partition and this node has both open. */
+  #partitionZero(): Neighbour | undefined {
+    const { logRef, neighbour } = this.#context;
+    const { partition, topic } = partitionOf(logRef.name);
+    if (partition === 0) return undefined;
+    if (this.#partitionZeroId === undefined) {
+      const { logs = [] } = neighbour(DEFAULT_LOG.id)?.state.catalogue ?? {};
+      // In a catalogue without this log, the name may belong to an earlier or a later topic.
+      if (logs.some(({ id }) => id === logRef.id))
+        this.#partitionZeroId = [DEFAULT_LOG, ...logs].find(({ name }) => name === topic)?.id;
+    }
+    return this.#partitionZeroId === undefined ? undefined : neighbour(this.#partitionZeroId);
+  }
+}

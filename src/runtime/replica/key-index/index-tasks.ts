@@ -1,7 +1,8 @@
 import { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
-import type { Cancel } from "../../../common/ports.ts";
+import { Sequencer } from "../../../common/promises.ts";
 import { filesToMerge } from "../../../storage/keys/key-merge.ts";
+import { BackgroundTask, type Failure } from "../../background-task.ts";
 import { IndexBuilder } from "./index-builder.ts";
 import { type IndexContext, isFault, writeMerged } from "./index-context.ts";
 import { RemoteKeys } from "./remote-keys.ts";
@@ -11,27 +12,10 @@ const RETRY_MS = 200;
 /** The pause of a task that nobody waits for. */
 const SLOW_RETRY_MS = 5000;
 
-/** A failure of a task, which lasts until the task succeeds. */
-export interface Failure {
-  readonly error: Error;
-  readonly sinceMs: number;
-}
-
-/** One kind of work. A failure delays no other kind. */
-interface Task {
-  /** Does one step, and returns whether there may be more to do. */
-  readonly run: () => Promise<boolean>;
-  readonly retryMs: number;
-  failure?: Failure | undefined;
-  /** Set while the task pauses. */
-  cancelPause?: Cancel | undefined;
-}
-
-/** Tasks that take turns, because they use the same part of the index. */
+/** Tasks that take turns, because they use the same part of the index. Each fails by itself. */
 interface Lane {
-  readonly tasks: readonly Task[];
-  running?: Promise<void> | undefined;
-  isWoken?: boolean;
+  readonly tasks: BackgroundTask[];
+  readonly turns: Sequencer;
 }
 
 /**
@@ -43,18 +27,9 @@ export class IndexTasks {
   readonly #remote: RemoteKeys;
   readonly #builder: IndexBuilder;
   readonly #advanced: () => void;
-  readonly #building: Task = { run: () => this.#build(), retryMs: RETRY_MS };
-  readonly #adding: Lane = {
-    tasks: [{ run: () => this.#save(), retryMs: RETRY_MS }, this.#building],
-  };
-  readonly #maintenance: Lane = {
-    tasks: [
-      { run: () => this.#deleteTrimmed(), retryMs: RETRY_MS },
-      { run: () => this.#copy(), retryMs: SLOW_RETRY_MS },
-      { run: () => this.#merge(), retryMs: SLOW_RETRY_MS },
-    ],
-  };
-  readonly #lanes = [this.#adding, this.#maintenance];
+  readonly #adding: Lane = { tasks: [], turns: new Sequencer() };
+  readonly #maintenance: Lane = { tasks: [], turns: new Sequencer() };
+  readonly #building: BackgroundTask;
   /** What the work of `#maintenance` depended on when it was last woken. */
   #maintenanceInputs: readonly unknown[] = [];
 
@@ -64,31 +39,33 @@ export class IndexTasks {
     this.#advanced = advanced;
     this.#remote = new RemoteKeys(context);
     this.#builder = new IndexBuilder(context, this.#remote, () => this.wake());
+    this.#addTask(this.#adding, () => this.#save(), RETRY_MS);
+    this.#building = this.#addTask(this.#adding, () => this.#build(), RETRY_MS);
+    this.#addTask(this.#maintenance, () => this.#deleteTrimmed(), RETRY_MS);
+    this.#addTask(this.#maintenance, () => this.#copy(), SLOW_RETRY_MS);
+    this.#addTask(this.#maintenance, () => this.#merge(), SLOW_RETRY_MS);
   }
 
   /** The oldest failure that lasts. */
   get failure(): Failure | undefined {
-    const failures = this.#lanes.flatMap(({ tasks }) => tasks.flatMap((one) => one.failure ?? []));
+    const failures = this.#tasks.flatMap(({ failure }) => failure ?? []);
     return failures.sort((a, b) => a.sinceMs - b.sinceMs)[0];
   }
 
   /** The error for the record at the end of the index, if no node has an intact copy of it. */
   get lost(): LogError | undefined {
     const error = this.#building.failure?.error;
-    return error instanceof LogError && error.code === "CORRUPT" ? error : undefined;
+    return error?.code === "CORRUPT" ? error : undefined;
   }
 
   wake(): void {
     this.#wake(this.#adding);
-    this.#wakeUpkeep();
+    this.#wakeMaintenance();
   }
 
   /** Resolves when nothing is written any more. The signal of the context must have aborted. */
   async ended(): Promise<void> {
-    for (const { running, tasks } of this.#lanes) {
-      await running;
-      for (const task of tasks) task.cancelPause?.();
-    }
+    await Promise.all(this.#tasks.map((task) => task.stop()));
     this.#builder.leaveBudget();
   }
 
@@ -99,14 +76,16 @@ export class IndexTasks {
     });
   }
 
-  #wake(lane: Lane): void {
-    if (this.#context.signal.aborted) return;
-    lane.isWoken = true;
-    lane.running ??= this.#run(lane).catch(this.#context.replica.fail);
+  get #tasks(): readonly BackgroundTask[] {
+    return [...this.#adding.tasks, ...this.#maintenance.tasks];
   }
 
-  /** Most commits bring no work for this lane, and must not pay for a look at all files. */
-  #wakeUpkeep(): void {
+  #wake({ tasks }: Lane): void {
+    if (!this.#context.signal.aborted) for (const task of tasks) task.wake();
+  }
+
+  /** Wakes the maintenance lane only if its inputs changed, because it looks at all files. */
+  #wakeMaintenance(): void {
     const { keys, reader, replica } = this.#context;
     const { leader, state } = replica;
     const uploadedTo = state.remote?.segments.at(-1)?.nextOffset ?? 0;
@@ -117,36 +96,26 @@ export class IndexTasks {
     this.#maintenanceInputs = all;
   }
 
-  async #run(lane: Lane): Promise<void> {
+  /** @param run does one step, and returns whether the lane may have more to do */
+  #addTask(lane: Lane, run: () => Promise<boolean>, retryMs: number): BackgroundTask {
     const { replica, signal } = this.#context;
-    while (lane.isWoken === true && !signal.aborted) {
+    const step = async (): Promise<void> => {
       // Other events run between the steps, and the commits of one turn share a step.
       await new Promise<void>((resolve) => replica.scheduler.defer(resolve));
-      lane.isWoken = false;
-      for (const task of lane.tasks)
-        if (!signal.aborted && (await this.#try(task, lane))) lane.isWoken = true;
-      this.#wakeUpkeep();
-    }
-    lane.running = undefined;
-  }
-
-  async #try(task: Task, lane: Lane): Promise<boolean> {
-    const { replica, signal } = this.#context;
-    if (task.cancelPause !== undefined) return false;
-    try {
-      const isBusy = await task.run();
-      task.failure = undefined;
-      return isBusy;
-    } catch (thrown) {
-      if (!isFault(thrown)) throw thrown;
-      if (signal.aborted) return false;
-      task.failure = { error: thrown, sinceMs: task.failure?.sinceMs ?? replica.clock.nowMs() };
-      task.cancelPause = replica.scheduler.after(task.retryMs, () => {
-        task.cancelPause = undefined;
-        this.#wake(lane);
-      });
-      return false;
-    }
+      try {
+        if (await lane.turns.run(async () => !signal.aborted && run())) this.#wake(lane);
+      } catch (thrown) {
+        if (!isFault(thrown)) throw thrown;
+        if (signal.aborted) return;
+        // The index can be built again, so a fault of its files need not halt the node.
+        throw thrown instanceof LogError ? thrown : new LogError("UNAVAILABLE", thrown.message);
+      } finally {
+        this.#wakeMaintenance();
+      }
+    };
+    const task = new BackgroundTask(replica, { step, retryMs });
+    lane.tasks.push(task);
+    return task;
   }
 
   async #save(): Promise<boolean> {

@@ -9,7 +9,7 @@ import { HighWatermarkWaiters, reachBound } from "../reads/high-watermark-waiter
 import type { CallOptions, KeyIndexApi, KeyOffsets, NewestRecord } from "../reads/read-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { compactionId, type IndexContext, isFault } from "./index-context.ts";
-import { type Failure, IndexTasks } from "./index-tasks.ts";
+import { IndexTasks } from "./index-tasks.ts";
 import { IndexedKeys } from "./indexed-keys.ts";
 import { KeyHashers } from "./key-hashers.ts";
 
@@ -49,7 +49,9 @@ export class KeyIndex implements KeyIndexApi {
   #ending: Promise<void> | undefined;
   #mayHaveFiles = false;
   /** The reason why the previous index ended, until the next one has reached the same `end`. */
-  #rebuilding: (Failure & { readonly end: Offset }) | undefined;
+  #rebuilding:
+    | { readonly error: Error; readonly sinceMs: number; readonly end: Offset }
+    | undefined;
   #isStopped = false;
 
   constructor(context: ReplicaContext, reader: IndexContext["reader"]) {
@@ -157,7 +159,7 @@ export class KeyIndex implements KeyIndexApi {
         "key.index needs a newer cluster version: run `balsa upgrade` first, " +
         "and then `balsa config set key.index=true`; an upgrade cannot be undone"
       );
-    const isLasting = (one: Failure | undefined) =>
+    const isLasting = (one: { readonly sinceMs: number } | undefined) =>
       one && clock.nowMs() >= one.sinceMs + LASTING_MS;
     const failure = [this.#index?.tasks.failure, this.#rebuilding].find(isLasting);
     return failure && `the key index is not up to date: ${failure.error.message}`;

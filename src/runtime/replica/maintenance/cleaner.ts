@@ -5,6 +5,7 @@ import { compacts, type LogSettings, segmentLimit } from "../../../statemachine/
 import type { CompactionOrder } from "../../../storage/compaction/index.ts";
 import { isIntact } from "../../../storage/snapshots/checkpoints.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
+import { BackgroundTask } from "../../background-task.ts";
 import type { CompactedKeys } from "../reads/compacted-keys.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { Checkpointer, deriveImage, originOf, termAt } from "../checkpoints/checkpoints.ts";
@@ -15,6 +16,8 @@ import { bytesOf, MAX_HELD_BACK_SEGMENTS } from "./retention.ts";
 import type { TransferPins } from "./transfer-pins.ts";
 import { countCovered } from "./truncation.ts";
 
+/** How long the cleaner pauses after corruption or a full disk has ended a pass. */
+const RETRY_MS = 1000;
 /** A resting log gives the cleaner no new work, so a tick starts a pass only this often. */
 const PASS_AT_REST_EVERY_MS = 9500;
 /** The length of a window of the compaction strategy `time-window`. */
@@ -36,8 +39,7 @@ export class Cleaner {
   readonly #compactedKeys: Pick<CompactedKeys, "covers">;
   /** Undefined if this node does not compress files. */
   readonly #compressor: Compressor | undefined;
-  #running: Promise<void> | undefined;
-  #again = false;
+  readonly #task: BackgroundTask;
   #compaction: AbortController | undefined;
   #compression: AbortController | undefined;
   /**
@@ -57,8 +59,6 @@ export class Cleaner {
    * when more space is free.
    */
   #tooLarge: { readonly upTo: LogIndex; readonly spareBytes: number } | undefined;
-  /** The reason for the last delay that was traced. */
-  #delayedBy: string | undefined;
   #passAtRestMs = 0;
   #isDeleting = false;
   #suspended = false;
@@ -74,6 +74,7 @@ export class Cleaner {
     this.#tier = tier;
     this.#compactedKeys = compactedKeys;
     this.pins = pins;
+    this.#task = new BackgroundTask(context, { step: () => this.#step(), retryMs: RETRY_MS });
     this.checkpointer = new Checkpointer(context, (durationMs) => {
       context.metrics.trace.checkpointed(durationMs);
       this.wake();
@@ -88,24 +89,16 @@ export class Cleaner {
    */
   wake(): void {
     if (this.#stopped) return;
-    this.#again = true;
     // Deletions wait for a running compaction, because it reads those segments. The compaction is
     // aborted if too many are waiting.
     if (this.#compaction?.signal.aborted === false && this.#isHeldTooMuch()) {
       this.#compaction.abort();
       this.#patience *= 2;
     }
-    if (this.#running !== undefined || this.#suspended) return;
-    this.#running = this.#run()
-      .catch(this.#context.fail)
-      .finally(() => {
-        this.#running = undefined;
-        // `wake` may have been called just as the run ended.
-        if (this.#again) this.wake();
-      });
+    if (!this.#suspended) this.#task.wake();
   }
 
-  /** Starts a pass because time has passed: work that failed earlier may succeed now. */
+  /** Starts a pass because time has passed: a pin may have ended, or space may be free again. */
   tick(): void {
     const { clock, rest } = this.#context;
     if (rest.isResting && clock.nowMs() < this.#passAtRestMs) return;
@@ -115,8 +108,8 @@ export class Cleaner {
 
   /** A message that says why the last pass failed, or why a compaction is not retried yet. */
   get delay(): string | undefined {
-    if (this.#delayedBy !== undefined)
-      return `cannot delete or compact segments: ${this.#delayedBy}`;
+    const { failure } = this.#task;
+    if (failure !== undefined) return `cannot delete or compact segments: ${failure.error.message}`;
     const { log, state } = this.#context;
     const isDue = (this.#tooLarge?.upTo ?? 0) > log.start.last.index;
     const waits = isDue && state.settings !== undefined && compacts(state.settings);
@@ -131,7 +124,7 @@ export class Cleaner {
   /** Why the cleaner leaves work undone that the newest snapshot allows. */
   get obstacle(): CleanupReason | undefined {
     // The running pass may succeed where the last one failed.
-    if (this.#running !== undefined) return undefined;
+    if (this.#task.isRunning) return undefined;
     const { compacted, state } = this.#context;
     const [corrupt] = compacted.corruption;
     const delay = corrupt === undefined ? this.delay : `${corrupt.file} must be repaired first`;
@@ -149,7 +142,7 @@ export class Cleaner {
   async suspend(): Promise<void> {
     this.#suspended = true;
     this.#abort();
-    await this.#running;
+    await this.#task.idle();
   }
 
   /** Resumes the cleaner after the snapshot is installed. */
@@ -162,7 +155,7 @@ export class Cleaner {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#abort();
-    await this.#running;
+    await this.#task.stop();
   }
 
   #abort(): void {
@@ -170,23 +163,14 @@ export class Cleaner {
     this.#compression?.abort();
   }
 
-  async #run(): Promise<void> {
+  async #step(): Promise<void> {
     try {
-      while (this.#again && !this.#stopped && !this.#suspended) {
-        this.#again = false;
-        await this.#pass();
-        this.#delayedBy = undefined;
-      }
+      if (!this.#suspended) await this.#pass();
     } catch (thrown) {
       if (thrown instanceof LogError && thrown.code === "ABORTED") return;
-      // The cause is corruption or a full disk. It is traced once, and the next wake tries again.
-      this.#again = false;
-      if (!(thrown instanceof LogError)) throw thrown;
-      this.#context.unexpected(thrown);
-      const { message: reason } = thrown;
-      if (reason === this.#delayedBy) return;
-      this.#delayedBy = reason;
-      this.#context.tracer.trace("upkeep.delayed", { reason });
+      if (thrown instanceof LogError && thrown.message !== this.#task.failure?.error.message)
+        this.#context.tracer.trace("upkeep.delayed", { reason: thrown.message });
+      throw thrown;
     }
   }
 
@@ -348,7 +332,7 @@ export class Cleaner {
       this.#tooLarge = undefined;
       if (outcome.kind === "skipped")
         this.#skipped = { upTo: snapshot.index, ratio, dirtyRatio: outcome.dirtyRatio };
-      else this.#again = true;
+      else this.#task.wake();
       const { bytesWritten, recordsDropped } = compacted.counters;
       tracer.trace("compaction.finished", {
         upTo: snapshot.index,
@@ -376,7 +360,7 @@ export class Cleaner {
     const leaving = { upTo: snapshot.index, all: compacts(settings) };
     this.#compression = new AbortController();
     try {
-      if (await compressor.run(leaving, this.#compression.signal)) this.#again = true;
+      if (await compressor.run(leaving, this.#compression.signal)) this.#task.wake();
     } finally {
       cleaning.release();
       this.#compression = undefined;

@@ -4,6 +4,7 @@ import { LogError } from "../../../common/errors.ts";
 import { eventText } from "../../../common/event-text.ts";
 import { costToHistories, namingLog } from "../../../common/log-hints.ts";
 import { randomHex } from "../../../common/ports.ts";
+import { Sequencer } from "../../../common/promises.ts";
 import {
   isObjectOf,
   keysObjectOf,
@@ -22,6 +23,7 @@ import type { Footer } from "../../../storage/log/sealed-segment.ts";
 import { footerOf, upload } from "../../../storage/remote/remote-object.ts";
 import type { RemoteStore } from "../../../storage/remote/remote-store.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
+import { BackgroundTask } from "../../background-task.ts";
 import { type Problem, problemsOf } from "../../problems.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
@@ -49,16 +51,8 @@ interface Parts {
   readonly settings: { readonly ofTopic: LogSettings | undefined };
 }
 
-/** One kind of work with the store. A failure delays no other kind. */
-interface Task {
-  /** Does one step of the task, and returns whether there may be more to do. */
-  readonly run: (store: RemoteStore) => Promise<boolean>;
-  pausedUntilMs: number;
-  /** The reason for the last delay. */
-  delayedBy: string | undefined;
-  /** The number of failures in a row while this node led, and the time of the last one. */
-  failures?: { readonly count: number; readonly lastMs: number } | undefined;
-}
+/** One kind of work with the store. It does one step, and returns whether there may be more. */
+type Job = (store: RemoteStore) => Promise<boolean>;
 
 /**
  * Moves old segments to the remote store. The leader copies each sealed segment once:
@@ -78,20 +72,17 @@ export class RemoteTier {
   readonly #found: () => void;
   /** The objects that this node has found in its store, by the first entry of their segment. */
   readonly #verified = new Map<LogIndex, string>();
-  readonly #tasks: readonly Task[] = [
-    (store: RemoteStore) => this.#verifyNext(store),
-    (store: RemoteStore) => this.#uploadNext(store),
-    (store: RemoteStore) => this.#replaceNext(store),
-    (store: RemoteStore) => this.#eraseNext(store),
-    (store: RemoteStore) => this.#compareList(store),
-    () => this.#retryLost(),
-  ].map((run) => ({ run, pausedUntilMs: 0, delayedBy: undefined }));
+  /** One task for each job, so that a failure delays no other job. */
+  readonly #tasks: readonly BackgroundTask[];
+  /** Lets only one job use the store at a time. */
+  readonly #turns = new Sequencer();
+  /** For each failing job, its failures in a row while this node led, and the time of the last. */
+  readonly #failures = new Map<Job, { readonly count: number; readonly lastMs: number }>();
   /**
    * For each object that is missing or corrupt, or whose replacement failed, the earliest time to
    * replace it.
    */
   readonly #replaceAtMs = new Map<string, number>();
-  #running: Promise<void> | undefined;
   /** The last term in which this node led and looked for unknown objects. */
   #listedInTerm: number | undefined;
   /** A description of the unknown objects that this node found in that term. */
@@ -106,6 +97,18 @@ export class RemoteTier {
     this.#proposals = parts.proposals;
     this.#settings = parts.settings;
     this.#found = found;
+    const jobs: readonly Job[] = [
+      (store) => this.#verifyNext(store),
+      (store) => this.#uploadNext(store),
+      (store) => this.#replaceNext(store),
+      (store) => this.#eraseNext(store),
+      (store) => this.#compareList(store),
+      () => this.#retryLost(),
+    ];
+    this.#tasks = jobs.map((job) => {
+      const step = () => this.#turns.run(() => this.#try(job));
+      return new BackgroundTask(context, { step, retryMs: RETRY_MS });
+    });
   }
 
   /**
@@ -121,16 +124,12 @@ export class RemoteTier {
     return segments.some((one) => one.object === object && one.lastIndex === lastIndex);
   }
 
-  /**
-   * Runs the tasks unless they are running. It is called after changes and at regular intervals.
-   */
+  /** Looks for work. It is called after changes and at regular intervals. */
   wake(): void {
     const { remote, state } = this.#context;
-    if (this.#stopped || this.#running !== undefined || state.remote === undefined) return;
+    if (this.#stopped || state.remote === undefined) return;
     if (remote.store === undefined) return this.#reportLack();
-    this.#running = this.#run(remote.store)
-      .catch(this.#context.fail)
-      .finally(() => (this.#running = undefined));
+    for (const task of this.#tasks) task.wake();
   }
 
   /** Traces once that this leader copies nothing because it has no store. */
@@ -141,9 +140,9 @@ export class RemoteTier {
   }
 
   get problems(): readonly Problem[] {
-    const failed = this.#tasks.find(({ delayedBy }) => delayedBy !== undefined);
+    const [failed] = this.#tasks.flatMap(({ failure }) => failure?.error ?? []);
     return problemsOf({
-      remoteDelayed: failed ? `cannot move old segments: ${failed.delayedBy}` : this.#whyUnusable(),
+      remoteDelayed: failed ? `cannot move old segments: ${failed.message}` : this.#whyUnusable(),
       remoteLost: this.#lostRecords(),
       unknownObjects: this.#leads ? this.#unknownObjects : undefined,
     });
@@ -185,47 +184,32 @@ export class RemoteTier {
     if (remote.store === undefined)
       return isOn || this.#settings.ofTopic?.remoteStorageEnable === true;
     if (!isOn) return false;
-    return this.#tasks.some(
-      ({ failures }) =>
-        failures !== undefined &&
-        failures.count >= LASTING_FAILURES &&
-        clock.nowMs() - failures.lastMs < UNUSABLE_MS,
+    return [...this.#failures.values()].some(
+      ({ count, lastMs }) => count >= LASTING_FAILURES && clock.nowMs() - lastMs < UNUSABLE_MS,
     );
   }
 
   /** Starts no further tasks. It does not wait for a running task, because the store may hang. */
   stop(): void {
     this.#stopped = true;
+    for (const task of this.#tasks) void task.stop();
   }
 
-  async #run(store: RemoteStore): Promise<void> {
-    for (let isBusy = true; isBusy; ) {
-      isBusy = false;
-      for (const task of this.#tasks) {
-        if (this.#stopped) return;
-        if (await this.#try(task, store)) isBusy = true;
-      }
-    }
-  }
-
-  async #try(task: Task, store: RemoteStore): Promise<boolean> {
-    const { clock, tracer } = this.#context;
-    if (clock.nowMs() < task.pausedUntilMs) return false;
+  async #try(job: Job): Promise<void> {
+    const { clock, remote, tracer } = this.#context;
+    if (this.#stopped || remote.store === undefined) return;
     try {
-      const isBusy = await task.run(store);
-      task.delayedBy = undefined;
-      if (this.#leads) task.failures = undefined;
-      return isBusy;
+      // The progress of one job may give work to the other jobs.
+      if (await job(remote.store)) this.wake();
+      if (this.#leads) this.#failures.delete(job);
     } catch (thrown) {
       if (!(thrown instanceof LogError) && !(thrown instanceof FileCorruption)) throw thrown;
-      task.pausedUntilMs = clock.nowMs() + RETRY_MS;
-      if (this.#leads)
-        task.failures = { count: (task.failures?.count ?? 0) + 1, lastMs: clock.nowMs() };
+      const count = (this.#failures.get(job)?.count ?? 0) + 1;
+      if (this.#leads) this.#failures.set(job, { count, lastMs: clock.nowMs() });
       const { message: reason } = thrown;
-      const isKnown = this.#tasks.some(({ delayedBy }) => delayedBy === reason);
+      const isKnown = this.#tasks.some(({ failure }) => failure?.error.message === reason);
       if (!isKnown && !this.#stopped) tracer.trace("remote.delayed", { reason });
-      task.delayedBy = reason;
-      return false;
+      throw thrown instanceof LogError ? thrown : new LogError("CORRUPT", reason);
     }
   }
 

@@ -2,13 +2,13 @@ import type { LogIndex, NodeId } from "../../../common/brand.ts";
 import { DoublingDelay } from "../../../common/doubling-delay.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { FactsOf, TraceEventName } from "../../../common/trace.ts";
-import { deferred } from "../../../common/promises.ts";
 import { sleep } from "../../../common/scope.ts";
 import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
 import { newestInLog } from "../../../storage/recovery/recover-log.ts";
 import { decodeCheckpoint } from "../../../storage/snapshots/checkpoint-file.ts";
 import { type CheckpointStore, isIntact } from "../../../storage/snapshots/checkpoints.ts";
 import type { LogStart } from "../../../storage/types.ts";
+import { BackgroundTask } from "../../background-task.ts";
 import type { LogContext } from "../../context.ts";
 import type { Cleaner } from "../maintenance/cleaner.ts";
 import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
@@ -30,16 +30,16 @@ export class FileRepair {
   readonly #cleaner: Pick<Cleaner, "wake">;
   /** The facts that were traced since the repair began, so that each is traced only once. */
   readonly #traced = new Set<string>();
+  readonly #task: BackgroundTask;
+  readonly #delay = new DoublingDelay(RETRY_MS, RETRY_MS_MAX);
   #wasRefusedByAll = false;
-  #running = false;
-  #ended: Promise<void> = Promise.resolve();
   #stopped = false;
-  #endPause: (() => void) | undefined;
 
   constructor(context: ReplicaContext, cleaner: Pick<Cleaner, "wake">) {
     this.#context = context;
     this.#compactedRepair = new CompactedRepair(context);
     this.#cleaner = cleaner;
+    this.#task = new BackgroundTask(context, { step: () => this.#step(), retryMs: RETRY_MS });
   }
 
   /** Starts a repair if anything is corrupt. */
@@ -47,20 +47,18 @@ export class FileRepair {
     if (this.#stopped) return;
     for (const { file, position, what } of this.#context.compacted.corruption)
       this.#traceOnce("snapshot.damaged", { file, reason: `byte ${position}: ${what}` });
-    if (this.#running || this.#context.members.peers.length === 0 || !this.#isNeeded()) return;
-    this.#running = true;
-    this.#ended = this.#run().catch(this.#context.fail);
+    if (this.#context.members.peers.length > 0 && this.#isNeeded()) this.#task.wake();
   }
 
   stop(): void {
     this.#stopped = true;
     this.#compactedRepair.stop();
-    this.#endPause?.();
+    void this.#task.stop();
   }
 
   /** Resolves when all writes have ended. Must be called after `stop`. */
   close(): Promise<void> {
-    return this.#ended;
+    return this.#task.idle();
   }
 
   transfers(): SnapshotStatus["transfers"] {
@@ -72,8 +70,9 @@ export class FileRepair {
    * has the file, because the status then reports the corruption.
    */
   get awaited(): string | undefined {
-    const { compacted, unrepaired } = this.#context;
-    if (!this.#running || !this.#isNeeded() || unrepaired.areFilesLost) return undefined;
+    const { compacted, members, unrepaired } = this.#context;
+    if (members.peers.length === 0 || !this.#isNeeded() || unrepaired.areFilesLost)
+      return undefined;
     const file = compacted.corruption[0]?.file ?? "the checkpoint at the start of the log";
     return `${file} is corrupt or missing, and not repaired yet`;
   }
@@ -85,22 +84,21 @@ export class FileRepair {
     );
   }
 
-  async #run(): Promise<void> {
-    const delay = new DoublingDelay(RETRY_MS, RETRY_MS_MAX);
-    while (!this.#stopped && this.#isNeeded()) {
-      const repaired = await this.#askPeers();
-      if (this.#stopped) return;
-      if (repaired) {
-        this.#cleaner.wake();
-        delay.reset();
-      } else await this.#pause(delay.next());
-    }
+  async #step(): Promise<void> {
+    if (!this.#isNeeded()) return this.#finish();
+    const isRepaired = await this.#askPeers();
+    if (this.#stopped) return;
+    if (!isRepaired) return this.#task.pause(this.#delay.next());
+    this.#cleaner.wake();
+    this.#delay.reset();
+    this.#task.wake();
+  }
+
+  async #finish(): Promise<void> {
     this.#noteRefusals(false);
-    await this.#compactedRepair.end();
-    this.#running = false;
+    this.#delay.reset();
     this.#traced.clear();
-    // Corruption that was reported during the last wait has found this run still under way.
-    this.repairIfCorrupt();
+    await this.#compactedRepair.end();
   }
 
   /** Asks the peers in turn, and returns whether anything was repaired. */
@@ -143,16 +141,6 @@ export class FileRepair {
     const { size } = this.#traced;
     if (this.#traced.add(JSON.stringify(facts)).size > size)
       this.#context.tracer.trace(event, facts);
-  }
-
-  #pause(delayMs: number): Promise<void> {
-    const { promise, resolve } = deferred<void>();
-    const cancel = this.#context.scheduler.after(delayMs, () => resolve());
-    this.#endPause = () => {
-      cancel();
-      resolve();
-    };
-    return promise;
   }
 }
 

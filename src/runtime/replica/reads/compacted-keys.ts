@@ -8,10 +8,10 @@ import {
   isDataAt,
   viewOf,
 } from "../../../common/frame.ts";
-import { sleep } from "../../../common/scope.ts";
 import { compacts } from "../../../statemachine/settings.ts";
 import type { FrameRun } from "../../../storage/types.ts";
 import { splitBatch } from "../../../wire/records/record-batch.ts";
+import { BackgroundTask } from "../../background-task.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { HighWatermarkWaiters, reachBound } from "./high-watermark-waiters.ts";
 import type { KeyBudgets } from "./key-budgets.ts";
@@ -50,6 +50,7 @@ export class CompactedKeys implements CompactedKeysApi {
   readonly #reader: Reader;
   readonly #caughtUp: () => void;
   readonly #budgets: KeyBudgets;
+  readonly #task: BackgroundTask;
   readonly #ofKeys: Holder = { release: () => this.#giveUp("shared") };
   readonly #ofOrder: Holder = { release: () => (this.#ordered = undefined) };
   readonly #waiters = new HighWatermarkWaiters(Offset(0));
@@ -63,7 +64,6 @@ export class CompactedKeys implements CompactedKeysApi {
   #compaction = "";
   /** Set if there were too many keys, in this log alone or in all logs of the node together. */
   #full: { readonly limit: "own" | "shared"; readonly departures: number } | undefined;
-  #isReading = false;
   /** True if a compaction waits for the index. */
   #isAwaited = false;
   /** The error for the record at `#position`, if no node has an intact copy of it. */
@@ -76,6 +76,7 @@ export class CompactedKeys implements CompactedKeysApi {
     this.#reader = reader;
     this.#caughtUp = caughtUp;
     this.#budgets = context.budgets.keys;
+    this.#task = new BackgroundTask(context, { step: () => this.#readAll(), retryMs: RETRY_MS });
   }
 
   get isOn(): boolean {
@@ -101,8 +102,7 @@ export class CompactedKeys implements CompactedKeysApi {
     }
     if (this.#isStopped || this.#isStillFull) return;
     if (this.#records === undefined) this.#begin();
-    if (this.#isReading || this.#position >= state.highWatermark) return;
-    void this.#readAll();
+    if (this.#position < state.highWatermark) this.#task.wake();
   }
 
   newest(key: Uint8Array): NewestRecord | undefined {
@@ -155,6 +155,7 @@ export class CompactedKeys implements CompactedKeysApi {
 
   stop(): void {
     this.#isStopped = true;
+    void this.#task.stop();
     this.#waiters.close();
     this.#leaveBudgets();
   }
@@ -183,8 +184,7 @@ export class CompactedKeys implements CompactedKeysApi {
   }
 
   async #readAll(): Promise<void> {
-    const { fail, scheduler, state } = this.#context;
-    this.#isReading = true;
+    const { scheduler, state } = this.#context;
     while (!this.#isStopped && this.#records !== undefined) {
       if (this.#position >= state.highWatermark) break;
       try {
@@ -193,13 +193,10 @@ export class CompactedKeys implements CompactedKeysApi {
         // This lets other events run between reads.
         await new Promise<void>((resolve) => scheduler.defer(resolve));
       } catch (thrown) {
-        if (!(thrown instanceof LogError)) return fail(thrown);
-        if (this.#isStopped) return;
-        this.#lost = thrown.code === "CORRUPT" ? thrown : undefined;
-        await sleep(scheduler, RETRY_MS);
+        this.#lost = thrown instanceof LogError && thrown.code === "CORRUPT" ? thrown : undefined;
+        throw thrown;
       }
     }
-    this.#isReading = false;
     if (!this.#isAwaited) return;
     this.#isAwaited = false;
     this.#caughtUp();

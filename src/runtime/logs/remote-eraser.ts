@@ -1,9 +1,9 @@
 import { LogError } from "../../common/errors.ts";
 import { MAX_SEGMENT_BYTES } from "../../common/limits.ts";
 import type { LogId } from "../../common/log-id.ts";
-import type { Cancel } from "../../common/ports.ts";
 import { isObjectOf, objectFolder, segmentObjectOf } from "../../common/remote-segment.ts";
 import { type RemoteStore, uploadMs, withDeadlines } from "../../storage/remote/remote-store.ts";
+import { BackgroundTask } from "../background-task.ts";
 import type { LocalLog } from "../local-log.ts";
 
 const LOOK_EVERY_MS = 5000;
@@ -24,60 +24,52 @@ export class RemoteEraser {
   readonly #store: RemoteStore | undefined;
   /** The time at which this node first emptied the folder of each log. */
   readonly #emptiedMs = new Map<LogId, number>();
-  #delayedBy: string | undefined;
-  #cancel: Cancel | undefined;
-  #isAwake = false;
+  readonly #task: BackgroundTask;
   #stopped = false;
 
   constructor(defaultLog: LocalLog) {
     const { remoteStore, scheduler } = defaultLog.context;
     this.#defaultLog = defaultLog;
     this.#store = remoteStore && withDeadlines(remoteStore, scheduler);
+    const step = () => this.#look();
+    this.#task = new BackgroundTask(defaultLog.context, { step, retryMs: LOOK_EVERY_MS });
   }
 
   /** Starts a check. Call it when the catalogue has changed. */
   wake(): void {
-    if (!this.#isAwake) this.#lookAfter(0);
+    if (this.#store !== undefined && this.#erasing.length > 0) this.#task.wake();
   }
 
   stop(): void {
     this.#stopped = true;
-    this.#cancel?.();
+    void this.#task.stop();
   }
 
   /** The reason why the objects of a deleted log could not be deleted yet, if there is one. */
   get delay(): string | undefined {
-    return this.#erasing.length > 0 ? this.#delayedBy : undefined;
+    const { failure } = this.#task;
+    return failure && this.#erasing.length > 0 ? delayText(failure.error) : undefined;
   }
 
   get #erasing(): readonly LogId[] {
     return this.#defaultLog.recoveredReplica?.state.catalogue.erasing ?? [];
   }
 
-  #lookAfter(delayMs: number): void {
-    const { fail, scheduler } = this.#defaultLog.context;
-    const store = this.#store;
+  async #look(): Promise<void> {
+    const { scheduler, tracer } = this.#defaultLog.context;
+    // A wake comes while the replica applies entries, and must not delay that.
+    await new Promise<void>((resolve) => scheduler.defer(resolve));
     const erasing = new Set(this.#erasing);
     for (const id of this.#emptiedMs.keys()) if (!erasing.has(id)) this.#emptiedMs.delete(id);
-    this.#isAwake = false;
-    if (store === undefined || this.#stopped || erasing.size === 0) return;
-    this.#isAwake = true;
-    this.#cancel = scheduler.after(delayMs, () => {
-      this.#look(store).then(() => this.#lookAfter(LOOK_EVERY_MS), fail);
-    });
-  }
-
-  async #look(store: RemoteStore): Promise<void> {
+    if (this.#store === undefined || this.#stopped || erasing.size === 0) return;
     try {
-      for (const id of this.#erasing) await this.#erase(store, id);
-      this.#delayedBy = undefined;
+      for (const id of erasing) await this.#erase(this.#store, id);
     } catch (thrown) {
-      if (!(thrown instanceof LogError)) throw thrown;
-      const reason = `the objects of a deleted log stay for now: ${thrown.message}`;
-      if (reason !== this.#delayedBy && !this.#stopped)
-        this.#defaultLog.context.tracer.trace("remote.delayed", { reason });
-      this.#delayedBy = reason;
+      if (thrown instanceof LogError && delayText(thrown) !== this.delay && !this.#stopped)
+        tracer.trace("remote.delayed", { reason: delayText(thrown) });
+      throw thrown;
     }
+    this.#task.pause(LOOK_EVERY_MS);
   }
 
   async #erase(store: RemoteStore, id: LogId): Promise<void> {
@@ -94,4 +86,8 @@ export class RemoteEraser {
     if (emptiedMs === undefined) this.#emptiedMs.set(id, context.clock.nowMs());
     else await proposals.appendMaintenance([{ control: "erasedLog", id }]);
   }
+}
+
+function delayText({ message }: LogError): string {
+  return `the objects of a deleted log stay for now: ${message}`;
 }

@@ -13,8 +13,20 @@ export interface Proposal {
   readonly membership?: Membership;
 }
 
-/** Everything that can happen to the core. The time is passed beside the event. */
+/**
+ * Everything that can happen to the core. The time is passed beside the event. To learn Raft, it is
+ * enough to read the first group.
+ */
 export type RaftEvent =
+  | PaperEvent
+  | ThesisEvent
+  | TimingEvent
+  | RestEvent
+  | DistrustEvent
+  | FitnessEvent;
+
+/** The events of the Raft paper: elections, replication and snapshots (sections 5 and 7). */
+type PaperEvent =
   /** The first event after a start. It describes what the node found on disk. */
   | {
       readonly type: "started";
@@ -37,11 +49,7 @@ export type RaftEvent =
    * this is a good time to send heartbeats. Nothing else is done early.
    */
   | { readonly type: "timedOut"; readonly early?: boolean }
-  /** This node should be the first leader after a start. Unless it has one, it campaigns now. */
-  | { readonly type: "firstElectionDue" }
   | { readonly type: "received"; readonly from: NodeId; readonly message: ReceivedMessage }
-  /** Answers `confirmTerm`: the peer at its configured address has `term` on its disk. */
-  | { readonly type: "termConfirmed"; readonly term: Term }
   /** Clients have proposed entries. They share one append, and one message to each follower. */
   | {
       readonly type: "proposed";
@@ -60,6 +68,8 @@ export type RaftEvent =
       readonly last: LogIndex;
       readonly bytes: number;
     }
+  /** Entries up to `index` are applied. A leader accepts appends once its no-op is applied. */
+  | { readonly type: "applied"; readonly index: LogIndex }
   /**
    * The start of the log was truncated. The committed entry `last` precedes the new first entry.
    */
@@ -79,7 +89,27 @@ export type RaftEvent =
    * Answers `installSnapshot`: the log is durable and begins after `last`. It is empty, except for
    * a suffix that was to be kept.
    */
-  | { readonly type: "snapshotInstalled"; readonly last: EntryId }
+  | { readonly type: "snapshotInstalled"; readonly last: EntryId };
+
+/** The events for the extensions in Ongaro's thesis: reads (6.4) and leadership transfer (3.10). */
+type ThesisEvent =
+  /** A linearizable read needs an index. The core always answers `readReady` or `readRejected`. */
+  | { readonly type: "readRequested"; readonly requestId: number }
+  /**
+   * Asks the leader to hand its leadership to `to`, or to any follower that can take over. The core
+   * answers with `transferFailed`, or with a `stateChanged` that ends this leadership.
+   */
+  | { readonly type: "transferRequested"; readonly to: NodeId | undefined };
+
+/**
+ * Balsa's events for quicker elections and commits, and for telling a slow node from a dead one.
+ */
+type TimingEvent =
+  /**
+   * This node is the preferred leader, and has just started. It campaigns now unless it knows a
+   * leader.
+   */
+  | { readonly type: "firstElectionDue" }
   /**
    * The stream to or from `peer` has closed, and messages in flight are lost. If `peer` is the
    * leader, this node may vote for another node at once.
@@ -87,7 +117,19 @@ export type RaftEvent =
   | { readonly type: "streamClosed"; readonly peer: NodeId }
   /** Data is moving to or from `peer`. On a slow link, heartbeats and answers queue behind it. */
   | { readonly type: "streamBusy"; readonly peer: NodeId }
-  /** All members know the notice of a rest, so this core may rest whenever it leads. */
+  /**
+   * This node has run late, so `ms` of the time since the last step does not count towards the
+   * timeouts of its peers.
+   */
+  | { readonly type: "excused"; readonly ms: number }
+  /** The disk is completing other writes, so it is not stalled even if this log's writes wait. */
+  | { readonly type: "diskBusy" }
+  /** Whether readers wait at this node for the next commit. */
+  | { readonly type: "readersChanged"; readonly waiting: boolean };
+
+/** Balsa's events for the rest of an idle log, which sends no heartbeats (`rest.ts`). */
+type RestEvent =
+  /** All members run a version that can rest, so this core may rest whenever it leads. */
   | { readonly type: "restAllowed" }
   /** `peer` sends no more heartbeats, because its core has begun to rest. */
   | { readonly type: "leaderRests"; readonly peer: NodeId }
@@ -96,15 +138,16 @@ export type RaftEvent =
       readonly type: "heardAtRest";
       readonly peer: NodeId;
       readonly atMs: number;
-      /** How much of the time since then is excused. */
+      /** The part of the time since `atMs` in which this node itself ran late. */
       readonly excusedMs?: number;
     }
-  /** This node has run late, so `ms` of the time since the last step is nobody's silence. */
-  | { readonly type: "excused"; readonly ms: number }
   /** Ends a rest, like any other event, and has no other meaning. */
-  | { readonly type: "woken" }
-  /** The disk is completing other writes, so it is not stalled even if this log's writes wait. */
-  | { readonly type: "diskBusy" }
+  | { readonly type: "woken" };
+
+/** Balsa's events for faults that Raft excludes: corrupt or lost data, and false messages. */
+type DistrustEvent =
+  /** Answers `confirmTerm`: the peer at its configured address has `term` on its disk. */
+  | { readonly type: "termConfirmed"; readonly term: Term }
   /**
    * Reports whether `peer` runs on the disk that the cluster knows. If not, it is a non-voter. The
    * runner also reports this for the node itself, whenever a configuration names it.
@@ -112,8 +155,6 @@ export type RaftEvent =
   | { readonly type: "peerAdmitted"; readonly peer: NodeId; readonly admitted: boolean }
   /** This node's disk has lost something that the node had acknowledged: it no longer votes. */
   | { readonly type: "disowned" }
-  /** Entries up to `index` are applied. A leader accepts appends once its no-op is applied. */
-  | { readonly type: "applied"; readonly index: LogIndex }
   /** Corruption was found, repaired or truncated: `first` is now the lowest corrupt entry. */
   | { readonly type: "faultyChanged"; readonly first: LogIndex | undefined }
   /** An entry in `unread` was repaired. `membership` is undefined if it is not a configuration. */
@@ -132,28 +173,31 @@ export type RaftEvent =
       readonly peer: NodeId;
       readonly term: Term;
       readonly entry: EntryId;
-    }
+    };
+
+/** Balsa's events for a node that runs, but would be a poor leader. */
+type FitnessEvent =
   /** Whether the free space on this node's disk is below the limit. */
   | {
       readonly type: "diskSpaceChanged";
       readonly low: boolean;
-      /** True if the disk is low, but still takes entries. Otherwise a low disk is *full*. */
+      /**
+       * True if the disk is low, but its allowance still has room for entries. Otherwise a low disk
+       * is *full*.
+       */
       readonly hasAllowance?: boolean;
     }
-  /** This node's link is too slow for a transfer, and the other nodes have fast ones. */
+  /**
+   * This node's link is too slow even for a leadership transfer, while the other nodes have fast
+   * links.
+   */
   | {
       readonly type: "linkSaturated";
-      /** The voters that reach each other, although none of their answers passes this link. */
+      /**
+       * The voters that still reach each other, although their answers do not get through to this
+       * node.
+       */
       readonly unheard: readonly NodeId[];
     }
   /** What keeps this node from serving as a leader, besides a low disk (`handicap.ts`). */
-  | { readonly type: "handicapChanged"; readonly handicap: number }
-  /** Whether readers wait at this node for the next commit. */
-  | { readonly type: "readersChanged"; readonly waiting: boolean }
-  /** A linearizable read needs an index. The core always answers `readReady` or `readRejected`. */
-  | { readonly type: "readRequested"; readonly requestId: number }
-  /**
-   * Asks the leader to hand its leadership to `to`, or to any follower that can take over. The core
-   * answers with `transferFailed`, or with a `stateChanged` that ends this leadership.
-   */
-  | { readonly type: "transferRequested"; readonly to: NodeId | undefined };
+  | { readonly type: "handicapChanged"; readonly handicap: number };

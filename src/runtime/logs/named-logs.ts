@@ -29,14 +29,15 @@ import { ClosedLog, maySpareVote } from "./closed-log.ts";
 import { foundingOf } from "./log-founding.ts";
 
 /**
- * The logs that are opened at a time. They share the writes of the list and their messages, but
- * each needs several open files meanwhile. So a node with a low limit on files opens fewer.
+ * The number of logs that are opened at a time. Opening them together saves writes and messages,
+ * but each needs several open files meanwhile. So a node with a low limit on open files opens
+ * fewer.
  */
 const OPENED_AT_ONCE = { min: 4, max: 16, filesForEach: 16 };
 
 /**
- * Logs that begin their handshakes together share their messages, and those of their elections too.
- * So an open log waits for the others, unless none has been opened for a moment, or for too long.
+ * Logs that begin their handshakes together share the messages of their handshakes and elections.
+ * So the handshakes wait until no log has been opened for `afterLast`, but at most `afterFirst`.
  */
 const ANNOUNCE_MS = { afterLast: 250, afterFirst: 5000 };
 
@@ -257,7 +258,7 @@ export class NamedLogs {
     const directories = this.#directories;
     this.#followed = catalogue;
     await this.#delete(this.#listed().filter((id) => this.#isDeleted(id)));
-    this.#leaveClusterToOthers();
+    this.#avoidLeadingDefaultLog();
     await this.#detachJournal();
     if (!this.#stopped) await this.#startJournal();
     if (this.#isDiskLow || this.#stopped) return;
@@ -281,8 +282,11 @@ export class NamedLogs {
     });
   }
 
-  /** The leader of the default log watches all logs during an upgrade or a change of members. */
-  #leaveClusterToOthers(): void {
+  /**
+   * Makes this node unfit to lead the default log while it has closed logs. That leader must see
+   * all logs during an upgrade or a change of members.
+   */
+  #avoidLeadingDefaultLog(): void {
     if (!maySpareVote(this.#defaultLog)) return;
     for (const id of this.#closed.keys()) this.#defaultLog.replica().fitness.needsSource(id);
   }
@@ -293,7 +297,9 @@ export class NamedLogs {
     if (this.#inJournal.size > 0 && !this.#isDiskLow && !this.#stopped) this.#followLater();
   }
 
-  /** Every pass tries this, because a deletion or free space may have made it possible. */
+  /**
+   * Starts the journal. Every pass tries to, because a deletion may have freed the space for it.
+   */
   async #startJournal(): Promise<void> {
     const { random, scheduler } = this.#host.ports;
     const { journalBytes: bytes } = this.#defaultLog.context.options;

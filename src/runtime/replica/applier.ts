@@ -141,13 +141,16 @@ export class Applier {
     if (typeof nextOffset === "number")
       return this.#reach(index, term, nextOffset, this.#changes.take(index));
     this.#continueAfter(nextOffset, (offset) => {
-      // The entries may have been dropped meanwhile.
+      // `#changes` may have dropped the entries from memory during the read.
       if (state.appliedIndex >= this.#changes.droppedUpTo)
         this.#reach(index, term, offset, this.#changes.take(index));
     });
   }
 
-  /** Applies one piece of the dropped entries. They are committed, so no leader truncates them. */
+  /**
+   * Reads some of the entries that `#changes` has dropped from memory, and applies them. They are
+   * committed, so no leader truncates them.
+   */
   #applyFromLog(target: LogIndex, term: Term | undefined): void {
     const upTo = LogIndex(Math.min(target, this.#changes.droppedUpTo));
     this.#continueAfter(this.#readPiece(upTo), (piece) => {

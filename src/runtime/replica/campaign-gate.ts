@@ -6,7 +6,10 @@ import type { NodeBudgets } from "../budgets.ts";
 import type { ClusterMembers } from "../cluster-members.ts";
 import type { Leadership } from "./leadership.ts";
 
-/** What a node knows of the others is only a hint, so it campaigns after this time anyway. */
+/**
+ * The longest delay of a campaign. This node may be wrong about which voters are ready, so it then
+ * campaigns anyway.
+ */
 const UNSETTLED_MS = 5000;
 /** After a start, the other voters give the preferred leader this many election timeouts. */
 const HEAD_START_TIMEOUTS = 2;
@@ -27,16 +30,17 @@ export interface GateContext {
 }
 
 /**
- * Keeps a named log from campaigning in vain while the nodes are opening it. A vote counts only
- * when both nodes have compared their disks, and an election that the preferred leader does not win
- * is followed by a handover.
+ * Delays the elections of a named log while the nodes are still opening it. A vote counts only
+ * after the two nodes have checked in a handshake that neither disk has lost data, so an earlier
+ * campaign would fail. The preferred leader campaigns first, because any other winner would have to
+ * hand over to it.
  */
 export class CampaignGate {
   readonly #context: GateContext;
-  /** Since when a campaign has waited for a majority. */
-  #closedMs: number | undefined;
-  /** When a majority had first compared its disks with this node. */
-  #openedMs: number | undefined;
+  /** The time since which a campaign has waited for handshakes with a majority. */
+  #waitingSinceMs: number | undefined;
+  /** The time at which this node had completed handshakes with a majority. */
+  #majoritySinceMs: number | undefined;
   #hasHadLeader = false;
 
   constructor(context: GateContext) {
@@ -44,11 +48,11 @@ export class CampaignGate {
     context.leader.onChange(() => this.#leaderChanged());
   }
 
-  /** Called when a peer has compared disks. Returns true if this node should campaign at once. */
+  /** Called after a handshake with a peer. Returns true if this node should campaign at once. */
   peerSettled(): boolean {
-    if (this.#openedMs !== undefined || !this.#hasSettledMajority) return false;
+    if (this.#majoritySinceMs !== undefined || !this.#hasSettledMajority) return false;
     const { clock, members, nodeId } = this.#context;
-    this.#openedMs = clock.nowMs();
+    this.#majoritySinceMs = clock.nowMs();
     return !this.#hasHadLeader && members.membership.preferred?.[0] === nodeId;
   }
 
@@ -58,16 +62,17 @@ export class CampaignGate {
     // The campaign also makes the core forget a silent leader.
     if (leader.leaderId !== undefined) return 0;
     if (!this.#hasSettledMajority)
-      return budgets.processor.leftOf(UNSETTLED_MS, (this.#closedMs ??= clock.nowMs()));
-    if (this.#hasHadLeader || this.#openedMs === undefined || !this.#awaitsPreferred) return 0;
+      return budgets.processor.leftOf(UNSETTLED_MS, (this.#waitingSinceMs ??= clock.nowMs()));
+    if (this.#hasHadLeader || this.#majoritySinceMs === undefined || !this.#awaitsPreferred)
+      return 0;
     const headStartMs = HEAD_START_TIMEOUTS * options.electionTimeoutMsMax;
     // The elections of many logs take turns, so the wait goes on while preferred leaders win.
-    const fromMs = Math.max(this.#openedMs, budgets.starting.preferredWonMs);
+    const fromMs = Math.max(this.#majoritySinceMs, budgets.starting.preferredWonMs);
     return budgets.processor.leftOf(headStartMs, fromMs);
   }
 
   campaigned(): void {
-    this.#closedMs = undefined;
+    this.#waitingSinceMs = undefined;
   }
 
   stop(): void {
@@ -78,7 +83,7 @@ export class CampaignGate {
   #leaderChanged(): void {
     const { budgets, clock, leader, logRef, members } = this.#context;
     if (leader.leaderId === undefined) return;
-    this.#closedMs = undefined;
+    this.#waitingSinceMs = undefined;
     if (this.#hasHadLeader) return;
     this.#hasHadLeader = true;
     budgets.starting.set(logRef.id, false);

@@ -12,7 +12,10 @@ type RunEffect = (effect: Effect, payload: EventPayload) => void;
  */
 const STALLED_MS = 10_000;
 
-/** Less excused time than this is kept for later, because it is not worth a step. */
+/**
+ * Time in which this node ran late is *excused*: it does not count towards timeouts. The core is
+ * told of it only once it adds up to this much.
+ */
 const MIN_EXCUSED_MS = 10;
 
 const NO_PAYLOAD: EventPayload = {};
@@ -28,7 +31,7 @@ export class CoreLoop implements Core {
   #stepping = false;
   #stopped = false;
   #held = false;
-  /** The excused time of the node that the core knows of. Undefined before the first step. */
+  /** The total excused time that the core has been told of. Undefined before the first step. */
   #excusedMs: number | undefined;
 
   constructor(context: LogContext, raft: Raft, rest: Rest) {
@@ -95,7 +98,7 @@ export class CoreLoop implements Core {
     for (const effect of effects) this.#run(effect, payload);
   }
 
-  /** Tells the core what has happened without an event: contacts at rest, and excused time. */
+  /** Tells the core when resting peers were last heard, and how long this node has run late. */
   #catchUp(nowMs: number): void {
     const excusedMs = this.#context.budgets.processor.excusedUntil(nowMs);
     const ms = excusedMs - (this.#excusedMs ??= excusedMs);

@@ -3,7 +3,7 @@ import { LogError } from "../../common/errors.ts";
 import { type LogSettings, WITHOUT_TOPIC_SETTINGS } from "../../statemachine/settings.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 
-/** The features that a call may need, as errors name them. */
+/** The features that need a certain cluster version, with their names for error messages. */
 const FEATURE_NAMES = {
   members: "changes of the members",
   remoteStorage: "remote storage",

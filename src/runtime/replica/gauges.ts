@@ -69,7 +69,7 @@ interface Group extends Pick<Cursor, "id" | "name" | "encrypted"> {
 interface ReadingGroup extends Group {
   readonly lag: number;
   readonly lost: number;
-  /** This is a function, because most gauges do not need it. */
+  /** The value is computed only on demand, because most gauges do not need it. */
   readonly activity: () => GroupActivity | undefined;
 }
 

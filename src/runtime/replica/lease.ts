@@ -9,7 +9,10 @@ const LAST_PART = 0.1;
 const CLIENT_CLOSES_MS = 2000;
 /** A node closes a connection itself after a little more than this much silence. */
 const NODE_CLOSES_MS = 9000;
-/** When a link works again, the end of a closed connection follows its last messages this soon. */
+/**
+ * When a link recovers, the news that the client has closed its connection arrives at most this
+ * long after the client's delayed messages.
+ */
 const BACKLOG_MS = 1000;
 /** A living client has this long to connect again over a link that has just begun to work. */
 const RETURN_MS = 10_000;
@@ -47,7 +50,7 @@ export class Lease {
     return wasSilent ? Math.min(leftMs, RETURN_MS) : 0;
   }
 
-  /** Whether nothing was heard for a whole lease. Unlike `nextLookMs`, this decides nothing. */
+  /** Whether nothing was heard for a whole lease. Unlike `nextLookMs`, it changes no state. */
   isSilent(nowMs: number): boolean {
     return nowMs - this.#heardMs > this.#durationMs;
   }

@@ -135,7 +135,7 @@ export class LogTime {
     return nowMs - sinceMs >= STEADY_MS ? Math.round(nowMs + originMs) : undefined;
   }
 
-  /** Whether a majority showed another time than the log's at the last comparison. */
+  /** Whether the clocks of a majority disagreed with the log's time at the last comparison. */
   get isDisputed(): boolean {
     return this.#other !== undefined;
   }

@@ -23,8 +23,11 @@ export class PeerMessages {
 
   /** The leader's commit index, as this process first received it and as it last received it. */
   readonly #leaderCommit = { first: 0, last: 0 };
-  /** A commit that this node has heard of. The next one takes its place once it is applied. */
-  #awaited = { index: 0, sinceMs: 0 };
+  /**
+   * A commit index that this node has heard of but not applied, and the time when it heard of it. A
+   * newer index replaces it only once it is applied.
+   */
+  #unappliedCommit = { index: 0, sinceMs: 0 };
 
   constructor(context: ReplicaContext) {
     this.#context = context;
@@ -39,7 +42,9 @@ export class PeerMessages {
   /** The time for which this node has known of a commit without being able to apply it. */
   get lagMs(): number {
     const { clock, state } = this.#context;
-    return state.appliedIndex < this.#awaited.index ? clock.nowMs() - this.#awaited.sinceMs : 0;
+    return state.appliedIndex < this.#unappliedCommit.index
+      ? clock.nowMs() - this.#unappliedCommit.sinceMs
+      : 0;
   }
 
   /** Whether this node has applied all entries that were committed when it started. */
@@ -78,8 +83,8 @@ export class PeerMessages {
     this.#leaderCommit.last = index;
     this.#leaderCommit.first ||= index;
     // A lower index replaces a higher one, so that one false message has no lasting effect.
-    if (this.#awaited.index <= state.appliedIndex || index < this.#awaited.index)
-      this.#awaited = { index, sinceMs: clock.nowMs() };
+    if (this.#unappliedCommit.index <= state.appliedIndex || index < this.#unappliedCommit.index)
+      this.#unappliedCommit = { index, sinceMs: clock.nowMs() };
   }
 
   #hasRoomFor({ frames }: PeerMessage): boolean {

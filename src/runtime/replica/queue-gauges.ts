@@ -154,7 +154,9 @@ function trimmedOf({ queue, range }: QueueStatistics): number {
   return trimmedCount(queue, range?.logStartOffset ?? 0);
 }
 
-/** 0 says that no job is due, so the metric is missing while the source cannot be read. */
+/**
+ * The metric is omitted while the source cannot be read, because 0 would mean that no job is due.
+ */
 function oldestDueSeconds(status: QueueStatus, { nowMs }: QueueStatistics): number | undefined {
   const dueMs = status.oldestDueMs();
   if (dueMs !== undefined) return Math.max(1, Math.round(nowMs - dueMs)) / 1000;

@@ -88,7 +88,10 @@ export class Replica implements ReplicaApi {
   readonly fileRepair: FileRepair;
   readonly fileServer: FileServer;
   readonly #context: ReplicaContext;
-  /** The changes are left out, because only the applier needs them. */
+  /**
+   * The state that was restored at the start, without the unapplied entries, which only the applier
+   * needs.
+   */
   readonly #restored: Omit<RestoredState, "changes">;
   readonly #cleaner: Cleaner;
   readonly #purgeDeadline: PurgeDeadline;
@@ -133,7 +136,8 @@ export class Replica implements ReplicaApi {
     this.messages = new PeerMessages(context);
     const pins = new TransferPins((worthBytes) => {
       const { segmentBytes } = withLongerSegments(this.proposals.settings, this.state);
-      // This node's own appends come before a follower that catches up.
+      // On a low disk, room for appends matters more than keeping entries for a follower that
+      // catches up.
       const extraBytes = context.budgets.lowDisk.isLow ? 0 : worthBytes;
       return MAX_HELD_BACK_SEGMENTS * segmentBytes + extraBytes;
     });

@@ -6,8 +6,8 @@ import type { DiskMarks } from "../peers/disk-marks.ts";
 import type { LogTime } from "./log-time.ts";
 
 /**
- * A leader calls a follower that has not opened the log again after this many election timeouts. So
- * a node that has closed the log still learns who leads it.
+ * A resting leader sends a heartbeat after this many election timeouts if a follower does not have
+ * the log open. So a node that has closed the log still learns who leads it.
  */
 const RETRY_TIMEOUTS = 6;
 
@@ -46,7 +46,8 @@ export class Rest {
     const pulseEveryMs = Math.max(beatMs, Math.min(2 * beatMs, silenceMs / 2));
     const leftMs = (heardMs: number): number => budgets.processor.leftOf(silenceMs, heardMs);
     const beganMs = clock.nowMs();
-    // A restarted node may open its logs much later than it answers pulses.
+    // A restarted node may answer at the level of the node (with *pulses*) long before it has
+    // opened its logs.
     const mayAnswer = (peer: NodeId): boolean =>
       this.#marks.isSettled(peer) ||
       budgets.processor.leftOf(RETRY_TIMEOUTS * silenceMs, beganMs) <= 0;

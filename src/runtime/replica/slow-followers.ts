@@ -7,16 +7,22 @@ import type { ReplicaContext } from "./replica-context.ts";
 
 /** A follower that has stored nothing for this long keeps no segments from being deleted. */
 const STALLED_MS = 30_000;
-/** Rounds that get longer count as a fault only from this length on, so that a burst does not. */
+/**
+ * A round that is longer than the last counts as a fault only from this length on, so that a burst
+ * of appends does not count.
+ */
 const LONG_ROUND_MS = 30_000;
 
-/** The time in which a follower stores the entries that the leader had at the round's start. */
+/**
+ * A *round* of catching up (thesis 4.2.1): it ends when the follower has stored the entries that
+ * the leader had at its start.
+ */
 interface Round {
   readonly lastIndex: LogIndex;
   readonly sinceMs: number;
   /** How long the round before this one took. It is infinite for the first round. */
   readonly previousMs: number;
-  /** Whether that round was long, and longer than the one before it. */
+  /** Whether the previous round was long, and longer than the round before it. */
   readonly wasGrowing: boolean;
 }
 
@@ -33,9 +39,10 @@ interface Follower {
 }
 
 /**
- * Watches on the leader whether the followers catch up. It keeps the pin of a follower's snapshot
- * until then, and reports a follower that does not. The number of missing entries cannot show that,
- * because an entry may have a few bytes or some megabytes.
+ * Watches on the leader whether the followers catch up, and reports a follower that does not. Until
+ * a follower that got a snapshot has caught up, its pin keeps the later entries from being deleted.
+ * Progress is measured in time, because the number of missing entries says little: an entry may
+ * have a few bytes or some megabytes.
  */
 export class SlowFollowers {
   readonly #context: Pick<ReplicaContext, "clock" | "core">;

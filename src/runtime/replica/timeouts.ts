@@ -41,13 +41,13 @@ export class TimeoutsInTurns implements Timeouts {
   readonly #stopping = new AbortController();
   /** Cancels the timer that ends this log's turn. Undefined while the log does not have a turn. */
   #turn: Cancel | undefined;
-  #isInLine = false;
+  #awaitsTurn = false;
   /** True while this node, as the preferred leader, need not wait for its election timeout. */
   #goesFirst = false;
   /** The latest term that had a leader, or in which this node started. */
   #ledTerm: number | undefined;
   /** Cancels the timer of a campaign that is due, but was put off. */
-  #putOff: Cancel | undefined;
+  #cancelDelayedCampaign: Cancel | undefined;
   /** The number of syncs that the shared disk had finished at the last timeout. */
   #syncsDone = 0;
 
@@ -62,10 +62,11 @@ export class TimeoutsInTurns implements Timeouts {
 
   reached(early: boolean): void {
     const { core, leader, scheduler } = this.#context;
-    this.#putOff?.();
-    this.#putOff = undefined;
+    this.#cancelDelayedCampaign?.();
+    this.#cancelDelayedCampaign = undefined;
     this.#reportBusyDisk();
-    // Any event brings the core up to date, so that the node's own delay moves the deadline first.
+    // Posting any event first tells the core how long this node ran late, which may move the
+    // deadline.
     if (leader.role !== "leader" && this.#isDue) core.post({ type: "woken" });
     if (leader.role === "leader" || !this.#isDue)
       return core.post({ type: "timedOut", ...(early && { early }) });
@@ -73,7 +74,7 @@ export class TimeoutsInTurns implements Timeouts {
     if (waitMs < 1) return this.#getInLine();
     // A leader may appear meanwhile, and its silence must be noticed in time.
     const { electionTimeoutMsMax } = this.#context.options;
-    this.#putOff = scheduler.after(Math.min(waitMs, electionTimeoutMsMax), () =>
+    this.#cancelDelayedCampaign = scheduler.after(Math.min(waitMs, electionTimeoutMsMax), () =>
       this.#resumePutOff(),
     );
   }
@@ -81,7 +82,7 @@ export class TimeoutsInTurns implements Timeouts {
   stop(): void {
     this.#stopping.abort();
     this.#gate.stop();
-    this.#putOff?.();
+    this.#cancelDelayedCampaign?.();
     this.#endTurn();
   }
 
@@ -95,25 +96,28 @@ export class TimeoutsInTurns implements Timeouts {
     if (this.#gate.peerSettled()) {
       this.#goesFirst = true;
       this.#getInLine();
-    } else if (this.#putOff !== undefined) this.#resumePutOff();
+    } else if (this.#cancelDelayedCampaign !== undefined) this.#resumePutOff();
   }
 
   /** A log that has begun to rest has no deadline any more, and a timeout would only wake it. */
   #resumePutOff(): void {
-    this.#putOff?.();
-    this.#putOff = undefined;
+    this.#cancelDelayedCampaign?.();
+    this.#cancelDelayedCampaign = undefined;
     if (!this.#context.rest.isResting) this.reached(false);
   }
 
-  /** Campaigns when it is this log's turn. A log that has lost a round goes to the back. */
+  /**
+   * Campaigns when it is this log's turn among the logs of the node. After a lost election, the log
+   * queues up again at the end.
+   */
   #getInLine(): void {
     const { budgets, core, rest } = this.#context;
     this.#endTurn();
-    if (this.#isInLine) return;
+    if (this.#awaitsTurn) return;
     if (budgets.elections.tryAcquire()) return this.#campaign();
-    this.#isInLine = true;
+    this.#awaitsTurn = true;
     void budgets.elections.acquireUnless(this.#stopping.signal).then((hasTurn) => {
-      this.#isInLine = false;
+      this.#awaitsTurn = false;
       if (!hasTurn) return;
       const isWanted = !rest.isResting && (this.#goesFirst || this.#isDue);
       if (isWanted && !this.#stopping.signal.aborted) return this.#campaign();

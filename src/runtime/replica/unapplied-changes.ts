@@ -25,12 +25,15 @@ export class UnappliedChanges {
     return this.#frames;
   }
 
-  /** No entry up to this one is held. */
+  /** The entries up to this index are not in memory, and must be read from the log. */
   get droppedUpTo(): LogIndex {
     return this.#droppedUpTo;
   }
 
-  /** Adds an entry, unless it is held or dropped. Only a repaired entry comes out of order. */
+  /**
+   * Adds an entry, unless it is in memory already or was dropped. Only a repaired entry comes out
+   * of order.
+   */
   add({ header, bytes }: Frame): void {
     const frames = this.#frames;
     const before = frames.findLastIndex((held) => held.header.index <= header.index);
@@ -48,7 +51,7 @@ export class UnappliedChanges {
     return this.#remove(0, this.#countUpTo(index));
   }
 
-  /** Leaves the entries up to `index` to the log. */
+  /** Drops the entries up to `index` from memory. They must be read from the log instead. */
   drop(index: LogIndex): void {
     this.take(index);
     this.#droppedUpTo = LogIndex(Math.max(this.#droppedUpTo, index));

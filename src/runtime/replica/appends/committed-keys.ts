@@ -9,7 +9,10 @@ import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 
 /** The appends whose keys are read from the disk together. */
 const APPENDS_AT_ONCE = 128;
-/** They are chosen from so many appends, because few new keys need the disk. */
+/**
+ * The number of waiting appends that are searched for keys to look up in advance. It is large,
+ * because few new keys need a read from the disk.
+ */
 const LOOK_AHEAD = 1024;
 /** The longest time that appends wait for the disk. Then their conditions are refused. */
 const LONGEST_LOAD_MS = 1000;
@@ -29,8 +32,8 @@ export class CommittedKeys {
   #search: KeySearch | undefined;
   /** The appends for which the disk was read. None waits twice, so the queue always moves. */
   readonly #loaded = new WeakSet<ProposedEntry>();
-  /** How many of the next conditions were looked up in advance. It only saves work. */
-  #foreseen = 0;
+  /** How many of the next conditions were looked up in advance. A wrong count costs only time. */
+  #prefetched = 0;
 
   constructor({ scheduler }: ReplicaContext, { keyIndex, compactedKeys }: KeyIndexes) {
     this.#scheduler = scheduler;
@@ -79,10 +82,10 @@ export class CommittedKeys {
       return key !== undefined && isAsked(key) && history.newestNow(key, search) === ON_DISK;
     };
     const mustWait = (append: ProposedEntry) => !this.#loaded.has(append) && isOnDisk(append);
-    const looksAhead = !this.#loaded.has(first) && (this.#foreseen <= 0 || isOnDisk(first));
+    const looksAhead = !this.#loaded.has(first) && (this.#prefetched <= 0 || isOnDisk(first));
     const waiting = looksAhead ? this.#lookAhead(appends.slice(at, at + LOOK_AHEAD), mustWait) : [];
     if (waiting.length === 0) {
-      this.#foreseen--;
+      this.#prefetched--;
       return undefined;
     }
     for (const append of waiting) this.#loaded.add(append);
@@ -106,9 +109,9 @@ export class CommittedKeys {
     mustWait: (append: ProposedEntry) => boolean,
   ): ProposedEntry[] {
     const waiting: ProposedEntry[] = [];
-    this.#foreseen = 0;
+    this.#prefetched = 0;
     for (const append of appends) {
-      if (append.expect?.lastKeyOffset !== undefined) this.#foreseen++;
+      if (append.expect?.lastKeyOffset !== undefined) this.#prefetched++;
       if (mustWait(append) && waiting.push(append) === APPENDS_AT_ONCE) break;
     }
     return waiting;

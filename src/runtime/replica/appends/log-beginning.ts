@@ -58,7 +58,8 @@ export class LogBeginning {
       keyIndex,
       remoteStorageEnable,
       ...(state.clusterVersion < SINCE_VERSION.purges && { maxCompactionLagMs: undefined }),
-      // The limits alone would delete records that the configuration wants to keep.
+      // Without the unsupported setting, the size and age limits would delete records that the
+      // configuration wants to keep.
       ...(cannotWait && {
         retentionKeepUnprocessed: false,
         retentionBytes: undefined,
@@ -101,7 +102,10 @@ export class LogBeginning {
   }
 }
 
-/** Says that the default log lacks the configured maximum lag because of its first version. */
+/**
+ * Returns a message if the default log ignores the configured `max.compaction.lag.ms`, because it
+ * began at a cluster version without that setting.
+ */
 export function ignoredLag({ directory, options, state }: ReplicaContext): string | undefined {
   const lagMs = options.settings.maxCompactionLagMs;
   if (lagMs === undefined || state.settings?.maxCompactionLagMs !== undefined) return undefined;
@@ -113,7 +117,10 @@ export function ignoredLag({ directory, options, state }: ReplicaContext): strin
   );
 }
 
-/** Says which configured retention settings the default log lacks because of its first version. */
+/**
+ * Returns a message that names the configured retention settings that the default log ignores,
+ * because it began at a cluster version without them.
+ */
 export function ignoredRetention({
   directory,
   options,

@@ -48,7 +48,10 @@ const ENCRYPTED_AT_ONCE = { entries: 1024, bytes: GROUP_BYTES } as const;
 interface AnsweredAppend {
   readonly append: ProposedEntry;
   readonly answer: DeferredAnswer;
-  /** The number of entries that its group had before it. The answer depends on them. */
+  /**
+   * The number of entries that precede this append in its group. Its answer is valid only if the
+   * core accepts them.
+   */
   readonly after: number;
 }
 
@@ -68,8 +71,14 @@ export class ProposalQueue {
   readonly #admission: Admission;
   readonly #beginning: LogBeginning;
   readonly #gate: ReadGate;
-  /** The groups of which the core has refused the entries from the position `from` on. */
-  readonly #cuts = new WeakMap<readonly ProposedEntry[], { from: number; error: LogError }>();
+  /**
+   * For each group that the core has refused in part, the position of the first refused entry, and
+   * the error.
+   */
+  readonly #refusedSuffixes = new WeakMap<
+    readonly ProposedEntry[],
+    { from: number; error: LogError }
+  >();
   #open = false;
   #paused = false;
   /** True while the first gathered append waits for the key index on the disk. */
@@ -145,7 +154,7 @@ export class ProposalQueue {
       if (result instanceof LogError) changed.reject(result);
       else changed.resolve(settings);
     };
-    // A shorter retention is a way out of full disks.
+    // New settings are accepted on full disks, because a shorter retention frees space.
     if (!this.#gather({ ...ownEntry({ control: "settings", settings }, settle), makesRoom: true }))
       return Promise.reject(this.#context.leader.refusal("backpressure"));
     this.#changing = settings;
@@ -302,7 +311,7 @@ export class ProposalQueue {
     const { core, leader } = this.#context;
     const error =
       reason === "storageFull" ? leader.storageFull(core.status()) : leader.refusal(reason);
-    this.#cuts.set(group, { from, error });
+    this.#refusedSuffixes.set(group, { from, error });
     this.#context.metrics.proposals.failed(group.length - from, error.code);
     for (const append of group.slice(from)) this.#refuseForNow(append, error);
   }
@@ -407,7 +416,7 @@ export class ProposalQueue {
     let answers: AnsweredAppend[] = [];
     const proposeGroup = () => {
       if (group.length > 0) this.#propose(group);
-      const cut = this.#cuts.get(group);
+      const cut = this.#refusedSuffixes.get(group);
       // Entries that the core refused were not written, so an answer that depends on them would be
       // wrong.
       for (const { append, answer, after } of answers)
@@ -518,7 +527,10 @@ function ownEntry(entry: Control | "noop", settle: Settle | undefined): Proposed
   return newEntry("control", batch, settle, spaceFor(entry));
 }
 
-/** The part of a disk that an entry may use: above the low mark, also the allowance, or all. */
+/**
+ * The disk space that an entry may use: only the space above the low mark, also the allowance for
+ * consumers below that mark, or also the reserve.
+ */
 type Space = "ordinary" | "allowance" | "all";
 
 function spaceFor(entry: Control): Space {

@@ -29,8 +29,8 @@ import type { ReplicaContext } from "../replica-context.ts";
 import { UnappliedChanges } from "../unapplied-changes.ts";
 
 /**
- * The memory in which a starting log keeps unapplied entries. All logs fill it at once. It spares a
- * log with few such entries from reading its records a second time.
+ * The memory in which one starting log keeps its unapplied entries. It is small, because all logs
+ * start together. If the entries fit, the log need not read them again when they are committed.
  */
 const MAX_RESTORED_BYTES = 64 << 10;
 
@@ -176,7 +176,9 @@ export interface RestoredState {
   readonly committed: EntryId | undefined;
   /** The newest entries after `committed` that change more than the high watermark, in order. */
   readonly changes: readonly Frame[];
-  /** `changes` lacks the entries up to this one, because they are too many. */
+  /**
+   * The entries up to this index are missing in `changes`, because they did not fit into memory.
+   */
   readonly droppedUpTo: LogIndex;
   /** The keys of `state`, followed by those that later entries name. */
   readonly keys: readonly KeyInForce[];

@@ -7,7 +7,9 @@ import type { RollSettings, SegmentStatus } from "../../../storage/types.ts";
 
 /** A smaller checkpoint costs little more than the syncs that end a segment. */
 const LARGE_STATE_BYTES = 64 << 10;
-/** Segments that end by age write at most this many bytes of checkpoints in a millisecond. */
+/**
+ * The limit on the checkpoint bytes per millisecond that a log writes for segments that end by age.
+ */
 const BYTES_PER_MS = 4;
 
 type State = Pick<LogState, "cursors" | "queues">;

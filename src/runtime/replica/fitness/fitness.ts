@@ -16,11 +16,17 @@ import type { ReplicaContext } from "../replica-context.ts";
 import type { FileRepair } from "../repair/file-repair.ts";
 import { hasStalled, IndexWatch, SlowDiskWatch } from "./watches.ts";
 
-/** A cause counts once this many checks in a row have found it. Most repairs end sooner. */
+/**
+ * A fault makes the replica unfit once this many checks in a row have found it. Most repairs end
+ * sooner.
+ */
 const LASTING_CHECKS = 3;
 /** A disk counts as slow for this long after it was last found to be. */
 const SLOW_DISK_MS = 600_000;
-/** For this long after its link was found slow, a leader trusts the others to elect a new one. */
+/**
+ * For this long after a leader has found its link saturated, it expects the other voters to elect a
+ * new leader.
+ */
 const STEP_DOWN_WITHIN_MS = 3000;
 /** Appends wait during a handover, so the pause between two attempts doubles, up to this time. */
 const MAX_PAUSE_MS = 30_000;
@@ -48,13 +54,13 @@ export class Fitness implements FitnessApi {
   /** The other logs that calls have needed, for as long as this node cannot read them. */
   readonly #missedSources = new Set<LogId>();
   /** For each present cause, the number of checks in a row that have found it. */
-  #found = new Map<HandicapCause, number>();
+  #checksByCause = new Map<HandicapCause, number>();
   #handicap = FIT;
   #slowUntilMs = Number.NEGATIVE_INFINITY;
   /** Whether a follower was fitter than this leader at the previous check. */
   #hadSuccessor = false;
-  /** The status at the previous check, if this node led then. */
-  #led: RaftStatus | undefined;
+  /** The core's status at the previous check, if this node led then. */
+  #statusAsLeader: RaftStatus | undefined;
   #attempts = 0;
   #nextAttemptMs = 0;
   #isStopped = false;
@@ -66,7 +72,7 @@ export class Fitness implements FitnessApi {
     context.leader.onChange(() => this.#disk.reset());
   }
 
-  /** Judges this replica, and returns whether the next check is urgent. */
+  /** Checks whether this replica is fit to lead, and returns whether the next check is urgent. */
   check(): boolean {
     if (this.#isStopped) return false;
     this.#judge();
@@ -76,7 +82,7 @@ export class Fitness implements FitnessApi {
     if (standstill !== undefined) reader.leftBehind(standstill);
     // The source of a queue may fail without an event in this log.
     const hasQueues = this.#context.state.queues.all().length > 0;
-    return this.#found.size > 0 || this.#hadSuccessor || hasQueues;
+    return this.#checksByCause.size > 0 || this.#hadSuccessor || hasQueues;
   }
 
   stop(): void {
@@ -97,7 +103,8 @@ export class Fitness implements FitnessApi {
   /** Called when a majority has the entries up to `index` on disk. */
   applied(index: LogIndex): void {
     const { budgets, leader } = this.#context;
-    // A follower may be late because of its link, so it can only confirm what it found as leader.
+    // On a follower, a late sync may be due to the link. So it counts only if this node had already
+    // found its disk slow as the leader.
     if (leader.role === "leader" || this.#isDiskSlow)
       this.#disk.applied(index, budgets.processor.listenedMs());
   }
@@ -110,7 +117,7 @@ export class Fitness implements FitnessApi {
     this.#slowUntilMs = clock.nowMs() + SLOW_DISK_MS;
   }
 
-  /** The causes that no other part of the replica reports. */
+  /** The faults that make this replica unfit, and that no other part of the replica reports. */
   get problems(): readonly Problem[] {
     const slow = "its disk was much slower than those of the others within the last ten minutes";
     return problemsOf({
@@ -155,14 +162,16 @@ export class Fitness implements FitnessApi {
   }
 
   #lasts(cause: HandicapCause): boolean {
-    // The watch of the link has already waited.
-    return (this.#found.get(cause) ?? 0) >= (cause === "slowLink" ? 1 : LASTING_CHECKS);
+    // A saturated link counts at once, because `LinkWatch` reports only a lasting one.
+    return (this.#checksByCause.get(cause) ?? 0) >= (cause === "slowLink" ? 1 : LASTING_CHECKS);
   }
 
   #judge(): void {
     const { core, tracer } = this.#context;
     const causes = this.#causes();
-    this.#found = new Map(causes.map((cause) => [cause, (this.#found.get(cause) ?? 0) + 1]));
+    this.#checksByCause = new Map(
+      causes.map((cause) => [cause, (this.#checksByCause.get(cause) ?? 0) + 1]),
+    );
     const lasting = causes.filter((cause) => this.#lasts(cause));
     const handicap = lasting.reduce((bits, cause) => bits | HANDICAPS[cause].bit, FIT);
     if (handicap === this.#handicap) return;
@@ -175,11 +184,13 @@ export class Fitness implements FitnessApi {
   /** A transfer needs timely answers, so a leader behind a saturated link steps down instead. */
   #watchLink(): void {
     const { budgets, clock, core, leader, validation } = this.#context;
-    const before = this.#led;
-    this.#led = leader.role === "leader" ? core.status() : undefined;
-    if (this.#led === undefined) return;
-    // A survey is work, and would not help a node that waits for its own processor.
-    if (hasStalled(before, this.#led) && !budgets.processor.isShort) validation.link.stalled();
+    const before = this.#statusAsLeader;
+    this.#statusAsLeader = leader.role === "leader" ? core.status() : undefined;
+    if (this.#statusAsLeader === undefined) return;
+    // Asking the peers about their links costs processor time, so a node that lacks it does not
+    // ask.
+    if (hasStalled(before, this.#statusAsLeader) && !budgets.processor.isShort)
+      validation.link.stalled();
     if (clock.nowMs() - validation.link.foundMs < STEP_DOWN_WITHIN_MS)
       core.post({ type: "linkSaturated", unheard: validation.link.unheard });
   }
@@ -191,7 +202,8 @@ export class Fitness implements FitnessApi {
     if (isShort && policy.managesCluster) validation.handshakes.askAll();
     const status = this.#context.core.status();
     if (status.handicap === FIT && !isShort) this.#attempts = 0;
-    // A cause that all nodes share does not begin or end at the same moment on each of them.
+    // The successor must be fitter at two checks in a row, because a fault that all nodes share
+    // does not begin or end at the same moment on each.
     const hadSuccessor = this.#hadSuccessor;
     this.#hadSuccessor = this.#successor(status) !== undefined;
     if (!hadSuccessor || !this.#hadSuccessor || clock.nowMs() < this.#nextAttemptMs) return;
@@ -211,7 +223,7 @@ export class Fitness implements FitnessApi {
 
   async #handOver(): Promise<void> {
     const { clock, core, tracer } = this.#context;
-    // The log may have waited for its turn.
+    // The handovers of all logs take turns, so the successor may have changed during the wait.
     const successor = this.#successor(core.status());
     if (successor !== undefined && !this.#isStopped) {
       tracer.trace("leader.unfit", { reason: successor.reason, to: successor.to });

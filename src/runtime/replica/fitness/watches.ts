@@ -54,7 +54,7 @@ export class SlowDiskWatch {
   }
 }
 
-/** Whether a leader has waited for its followers all the time between two looks at its status. */
+/** Whether a leader has waited for its followers during the whole time between two checks. */
 export function hasStalled(before: RaftStatus | undefined, now: RaftStatus): boolean {
   if (before?.role !== "leader" || now.role !== "leader") return false;
   if (now.commitIndex < before.durableIndex) return true;
@@ -62,8 +62,8 @@ export function hasStalled(before: RaftStatus | undefined, now: RaftStatus): boo
 }
 
 /**
- * Tells an index of keys that is stuck or being built from one that only trails a busy log. The
- * latter would trail on the next leader, too.
+ * Distinguishes a key index that is stuck or being built from one that only lags behind a busy log.
+ * The second kind is no reason for a handover, because the index of the next leader would lag too.
  */
 export class IndexWatch {
   #position = 0;

@@ -390,7 +390,7 @@ function orderOf(state: LogState, settings: LogSettings, compactedTo: LogIndex):
     keyId: state.encryptionKeys.at(-1)?.keyId,
     periodStarts: state.periods.map(({ index }) => index),
     logStartOffset,
-    // A node that has missed a purge makes up for it, also at a later snapshot.
+    // If this node has missed a purge, its compaction for a later snapshot counts as that purge.
     isPurge: (purge?.index ?? 0) > compactedTo,
     cover: purge && {
       nextOffset: purge.nextOffset,

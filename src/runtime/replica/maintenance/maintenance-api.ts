@@ -36,7 +36,7 @@ export interface MaintenanceApi {
    */
   retentionStatus(select?: SegmentSelection, maySee?: MaySee): readonly SegmentRetention[];
   snapshots(): SnapshotStatus;
-  /** Returns what the segments take on this node's disk. */
+  /** Returns the bytes that the segments take on this node's disk. */
   diskBytes(): number;
 }
 
@@ -50,7 +50,7 @@ export interface SnapshotReport {
 
 export type SnapshotCleanup = Omit<WireSnapshotCleanup, "nodeId" | "snapshot"> & CleanupReason;
 
-/** Why a snapshot has freed no more. */
+/** The reason why a snapshot has not freed more space. */
 export interface CleanupReason {
   readonly reason:
     | "compacted"

@@ -19,17 +19,20 @@ interface Unpurged {
 export class PurgeDeadline {
   readonly #context: ReplicaContext;
   readonly #cleaner: Pick<Cleaner, "delay">;
-  /** It is remembered, because a file's newest timestamp moves on with appends and merges. */
+  /**
+   * The oldest record that no purge has covered on this node. It is remembered, because a file's
+   * newest timestamp moves on with appends and merges.
+   */
   #oldest: Unpurged | undefined;
-  /** The index of the first purge that has covered that record. */
-  #firstOrder: number | undefined;
+  /** The index of the first purge that the leader has ordered for `#oldest`. */
+  #firstPurgeIndex: number | undefined;
 
   constructor(context: ReplicaContext, cleaner: Pick<Cleaner, "delay">) {
     this.#context = context;
     this.#cleaner = cleaner;
   }
 
-  /** Looks at the files again. It must be called regularly. */
+  /** Finds the oldest unpurged record again. It must be called regularly. */
   review(): void {
     const { compacted, state } = this.#context;
     const before = this.#oldest;
@@ -37,9 +40,9 @@ export class PurgeDeadline {
     const isSame = before?.offset === found?.offset;
     const stays = compacted.hasReplacedFiles || (isSame && isEarlier(before, found));
     if (before === undefined || !stays) this.#oldest = found;
-    if (this.#oldest?.offset !== before?.offset) this.#firstOrder = undefined;
+    if (this.#oldest?.offset !== before?.offset) this.#firstPurgeIndex = undefined;
     if ((state.purge?.nextOffset ?? 0) > (this.#oldest?.offset ?? Infinity))
-      this.#firstOrder ??= state.purge?.index;
+      this.#firstPurgeIndex ??= state.purge?.index;
   }
 
   /** A message that says that the deadline is missed, and why. */
@@ -94,7 +97,7 @@ export class PurgeDeadline {
     const { coveredMs = 0, index = 0 } = state.purge ?? {};
     const isYoung = log.tail.timestamp < coveredMs + (state.settings?.minCompactionLagMs ?? 0);
     // Without a majority the time stands still too, but then the leader does not repeat its order.
-    return isYoung && index > (this.#firstOrder ?? index);
+    return isYoung && index > (this.#firstPurgeIndex ?? index);
   }
 }
 

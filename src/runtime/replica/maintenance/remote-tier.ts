@@ -33,9 +33,14 @@ import { checkpointBefore } from "../checkpoints/checkpoints.ts";
 const RETRY_MS = 5000;
 /** How long an object that could not be replaced is skipped, so that the others are tried first. */
 const REPLACE_AGAIN_MS = 600_000;
-/** After so many failures in a row, another node may do better with the store. */
+/**
+ * After this many failures in a row, the leader counts as unable to use the store, and hands over.
+ */
 const LASTING_FAILURES = 6;
-/** Only a leader writes to the store, so a node that has failed may lead again after this time. */
+/**
+ * How long a node counts as unable to use the store. It must end, because only a leader writes to
+ * the store, and so can find out that it works again.
+ */
 const UNUSABLE_MS = 600_000;
 /** How often a leader lists the store, to find the loss of objects that nobody reads. */
 const LIST_EVERY_MS = 3_600_000;

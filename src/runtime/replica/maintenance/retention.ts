@@ -176,9 +176,10 @@ function beyondLimits(input: RetentionInput): RetentionDecision["expired"] {
 }
 
 /**
- * Returns how many of the segments beyond the limits need not wait for a queue or a group. Without
- * `retention.keep.unprocessed`, unprocessed records are deleted too. But only newer records push
- * them out then, and not the entries that consumers write about their progress.
+ * Returns how many of the segments beyond the limits need not wait for a queue or a consumer group.
+ * Without `retention.keep.unprocessed`, unprocessed records are deleted too. In that case only the
+ * bytes of newer records count towards `retention.bytes`, and not the control entries that
+ * consumers write about their progress.
  */
 function countReleased(input: RetentionInput, beyond: RetentionDecision["expired"]): number {
   const unprocessed = beyond.length > 0 ? input.unprocessed() : undefined;
@@ -187,7 +188,7 @@ function countReleased(input: RetentionInput, beyond: RetentionDecision["expired
   const { retentionBytes, retentionKeepUnprocessed } = input.settings;
   if (retentionKeepUnprocessed || processed === beyond.length) return processed;
   if (retentionBytes === undefined) return beyond.length;
-  // A segment that is not measured yet pushes nothing out.
+  // A segment whose record bytes are not measured yet counts as empty.
   const records = retained(input).map((one) => ({ ...one, bytes: input.recordBytes(one) ?? 0 }));
   const going = Math.max(processed, countOverLimit(records, retentionBytes));
   const stays = beyond.findIndex(

@@ -5,7 +5,7 @@ import { ageText } from "../../config/quantity.ts";
 import type { CleanupReason, SnapshotCleanup } from "./maintenance-api.ts";
 import { type RetentionStatusInput, retentionStatusOf } from "./retention-status.ts";
 
-/** The state of a log from which follows why a snapshot frees no more than it has. */
+/** The state of a log that explains why a snapshot has not freed more space. */
 export interface CleanupInput extends RetentionStatusInput {
   /** Why the cleaner does not do the work that the snapshot allows. */
   readonly obstacle: CleanupReason | undefined;

@@ -4,7 +4,10 @@ import { LogIndex } from "../../../common/brand.ts";
 export interface Pin {
   /** Returns the last entry that the follower has, or gets with its snapshot. */
   last: () => LogIndex;
-  /** The bytes that another snapshot would cost. Keeping as many entries is cheaper than that. */
+  /**
+   * The size of the snapshot that the follower would need without this pin. Keeping up to that many
+   * bytes of entries is cheaper than sending it.
+   */
   worthBytes: number;
   readonly release: () => void;
 }
@@ -18,7 +21,7 @@ export class TransferPins {
   readonly #maxBytes: (worthBytes: number) => number;
   readonly #pins = new Set<Pin>();
 
-  /** @param maxBytes returns how much a pin of this worth may keep */
+  /** @param maxBytes returns how many bytes a pin may keep, given its `worthBytes` */
   constructor(maxBytes: (worthBytes: number) => number) {
     this.#maxBytes = maxBytes;
   }

@@ -280,7 +280,7 @@ export class MemberChanges implements MembersApi {
     return leader.role === "leader" && preferred !== nodeId;
   }
 
-  /** Does the work that is due on a leader, and looks again soon if more may become due. */
+  /** Does the work that is due on a leader, and schedules another check if more may become due. */
   advance(): void {
     const { core, nodeId, scheduler } = this.#context;
     this.#cancel?.();
@@ -359,7 +359,7 @@ export class MemberChanges implements MembersApi {
 
   #preferLeader(preferred: readonly NodeId[], { commitIndex, handicap, peers }: RaftStatus): void {
     const { budgets, clock, nodeId, options } = this.#context;
-    // A handover costs an election, and it can wait.
+    // A handover to the preferred leader costs an election, and is not urgent.
     if (runsLate(budgets.processor.lostShare)) return;
     const nowMs = clock.nowMs();
     const own = preferred.indexOf(nodeId);

@@ -9,7 +9,10 @@ import type { NewLeader } from "./members-api.ts";
 
 /** The longest time that a stopping leader waits for a follower that has become silent. */
 const STOP_PATIENCE_MS = 3000;
-/** Once it has stepped down, it waits this long for the name of the winner, to tell its clients. */
+/**
+ * How long a stopping leader that has stepped down waits to learn the new leader, so that it can
+ * redirect its clients.
+ */
 const SUCCESSOR_PATIENCE_MS = 500;
 
 interface Running {

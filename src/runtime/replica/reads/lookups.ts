@@ -4,16 +4,21 @@ import type { ReplicaContext } from "../replica-context.ts";
 
 /** Lists and metrics wait no longer than this, so that they work while a disk or a store hangs. */
 const PATIENCE_MS = 300;
-/** A busy consumer moves on during a lookup. The result still stands for it during this time. */
+/**
+ * How long the result of a lookup stays valid, although its consumer may have moved on meanwhile.
+ */
 export const FRESH_MS = 1000;
-/** A hanging disk must not take all the threads that Node has for files. */
+/**
+ * The number of lookups that read at once. It is small, so that a hanging disk does not block all
+ * of Node's file threads.
+ */
 const READS_AT_ONCE = 2;
 
 type Context = Pick<ReplicaContext, "scheduler" | "unexpected">;
 
 /** Runs the reads that lists and metrics need, at most one for each group or queue. */
 export class Lookups {
-  /** A lookup takes a turn for each read from the disk. */
+  /** Limits the reads in progress. A lookup needs a permit for each read from the disk. */
   readonly turns = new Semaphore(READS_AT_ONCE);
   readonly #context: Context;
   readonly #running = new Map<number, Promise<unknown>>();

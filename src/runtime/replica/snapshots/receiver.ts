@@ -75,7 +75,7 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Deletes the rest of an interrupted transfer once a purge has passed it, because it may hold
+   * Deletes a partly received snapshot if it ends before the newest purge, because it may hold
    * values that the purge removes.
    */
   applied(): void {

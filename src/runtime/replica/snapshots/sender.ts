@@ -168,8 +168,9 @@ export class SnapshotSender {
   }
 
   /**
-   * Returns the size of the entries that the next compaction may add to this snapshot. With them,
-   * a pin covers all that the follower lacks now, and a fast enough link never lets that grow.
+   * Returns the size of the entries after the snapshot, if the log is compacted by key. The next
+   * snapshot may grow by that much. So a pin may keep all that the follower lacks now, and ends
+   * only if the follower falls further behind.
    */
   #bytesToCompact({ last }: SnapshotContent): number {
     const { log, state } = this.#context;

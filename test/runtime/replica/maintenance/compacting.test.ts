@@ -60,8 +60,9 @@ describe("compaction", () => {
 
   it("waits while the disk is low on space, and then continues", async () => {
     const cluster = await SmallCluster.started(17, { ...settings, minCleanableDirtyRatio: 0.01 });
-    const { maintenance, settings } = (await cluster.leader()).defaultLog.replica();
-    await cluster.result(settings.change({ snapshotMaxRecordBytes: 1e9 }));
+    const replica = (await cluster.leader()).defaultLog.replica();
+    const { maintenance } = replica;
+    await cluster.result(replica.settings.change({ snapshotMaxRecordBytes: 1e9 }));
     for (let i = 0; i < 100; i++) await cluster.append(`k${i}`, "x".repeat(1000));
     await cluster.agreed();
     const host = cluster.host((await cluster.leader()).nodeId);

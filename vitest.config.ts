@@ -4,6 +4,7 @@ import { defineConfig } from "vitest/config";
 import { BaseSequencer, type Reporter, type TestSpecification } from "vitest/node";
 import { ENGINE_FLAGS } from "./scripts/support/engine-flags.ts";
 import { LONG_TESTS, LONGEST_TESTS } from "./test/long-tests.ts";
+import { testsThatUseNode } from "./test/node-versions.ts";
 import { builtSource } from "./test/support/built-source.ts";
 
 /** They install packages from PyPI: `npm run tool -- python`. */
@@ -35,6 +36,19 @@ const onBuiltSource = (name: string, include: string[]) => ({
   extends: true as const,
   plugins: [builtSource],
   test: { name, include, ...limits(30) },
+});
+
+const shortTests = (name: string, include: readonly string[]) => ({
+  extends: true as const,
+  plugins: [builtSource],
+  test: {
+    name,
+    include: [...include],
+    exclude: [...long, ...PYTHON, ...GO],
+    // Loading the source again for each file would take more time than the tests.
+    isolate: false,
+    ...limits(5),
+  },
 });
 
 /** A long file that began last would leave the other cores idle. */
@@ -82,27 +96,29 @@ const listFailures: Reporter = {
   onTestRunEnd: (_modules, unhandled) => listFailure("unhandled", unhandled),
 };
 
+/** `.ci/run` prints the slowest files of this list. */
+const listDurations: Reporter = {
+  onTestModuleEnd(module) {
+    const file = process.env["DURATIONS_FILE"];
+    if (file === undefined) return;
+    const seconds = Math.round(module.diagnostic().duration / 1000);
+    const where = `${module.project.name}, Node ${process.versions.node}`;
+    appendFileSync(file, `${seconds} s  ${module.relativeModuleId} (${where})\n`);
+  },
+};
+
 export default defineConfig({
   test: {
     pool: "forks",
     maxWorkers: 2,
     execArgv: [...ENGINE_FLAGS],
     sequence: { sequencer: LongestFirst },
-    reporters: ["default", listFailures, ...(mustRunAll ? [failOnSkip] : [])],
+    reporters: ["default", listFailures, listDurations, ...(mustRunAll ? [failOnSkip] : [])],
     setupFiles: ["test/setup.ts"],
     projects: [
-      {
-        extends: true,
-        plugins: [builtSource],
-        test: {
-          name: "short",
-          include: ["test/**/*.test.ts"],
-          exclude: [...long, ...PYTHON, ...GO],
-          // Loading the source again for each file would take more time than the tests.
-          isolate: false,
-          ...limits(5),
-        },
-      },
+      shortTests("short", ["test/**/*.test.ts"]),
+      // This repeats short tests, so it exists only if the command line names it.
+      ...(process.argv.includes("versions") ? [shortTests("versions", testsThatUseNode())] : []),
       onBuiltSource("long", long),
       onBuiltSource("macos", MACOS),
       onBuiltSource("python", PYTHON),

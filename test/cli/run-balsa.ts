@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import { eventually } from "../support/until.ts";
 
-/** The built program. Processes under test run from `dist/`, which `pretest` builds. */
+/** The built program. Processes under test run from `dist/`, which `npm test` builds first. */
 export const BALSA = fileURLToPath(new URL("../../dist/bin/balsa.js", import.meta.url));
 
 export interface RunOptions {
@@ -63,11 +63,10 @@ export class RunningBalsa {
   async says(text: string): Promise<void> {
     let ended = false;
     void this.finished.then(() => (ended = true));
-    await eventually(`"${text}" in the output:\n${this.output}`, () => {
-      if (this.output.includes(text)) return true;
-      if (ended) throw new Error(`it ended without saying "${text}":\n${this.output}`);
-      return false;
-    });
+    const hasSaid = (): boolean => this.output.includes(text);
+    await eventually("the text or the end", () => hasSaid() || ended).catch(() => undefined);
+    if (hasSaid()) return;
+    throw new Error(`it ${ended ? "ended" : "hangs"} without saying "${text}":\n${this.output}`);
   }
 }
 

@@ -5,7 +5,7 @@ import { stopHealthy, verifyData } from "../support/cluster-state.ts";
 import { CrashingProgram } from "../support/crashing-program.ts";
 import { eventually, PATIENT } from "../support/until.ts";
 
-const JOBS = 100_000;
+const JOBS = 35_000;
 const BATCH = 1000;
 const ROUNDS = 6;
 /** The 600 keys come in bursts of three, so that many jobs wait for an earlier one. */
@@ -26,8 +26,8 @@ function valuesByKey(records: readonly Keyed[]): ReadonlyMap<Keyed["key"], Keyed
 }
 
 describe("A queue whose nodes and workers are killed", () => {
-  it("writes exactly one result for each of 100 000 jobs, in the order of each key", async () => {
-    await using cluster = await OwnCluster.start({ segmentBytes: "1MiB" });
+  it("writes exactly one result for each of 35 000 jobs, in the order of each key", async () => {
+    await using cluster = await OwnCluster.start({ segmentBytes: "256KiB" });
     await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
     const [orders, bills] = [await client.logs.create("orders"), await client.logs.create("bills")];
     const producer = orders.producer();

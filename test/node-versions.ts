@@ -1,0 +1,49 @@
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { type Import, importsOf } from "./support/tidy/imports.ts";
+import { readTree } from "./support/tidy/source-file.ts";
+
+const ROOT = join(import.meta.dirname, "..");
+
+/** These modules and functions give the same results on every version of Node. */
+const NEUTRAL = /^(vitest|fast-check|zod|node:(assert.*|buffer|path|url))$/;
+const CHECKSUMS = /^import \{ (crc32|createHash) \} from "node:\w+";$/gm;
+
+function valueImportsOf(path: string): readonly Import[] {
+  if (!existsSync(join(ROOT, path))) return [];
+  const text = readFileSync(join(ROOT, path), "utf8").replaceAll(CHECKSUMS, "");
+  return importsOf({ path, text }).filter(({ typeOnly }) => !typeOnly);
+}
+
+/** Returns the files that a test and its helpers import, and the test itself. */
+function filesOf(test: string): readonly string[] {
+  const files = new Set([test]);
+  // The loop also visits what it adds.
+  for (const path of files) {
+    if (path.startsWith("src/")) continue;
+    for (const { target } of valueImportsOf(path)) if (target !== undefined) files.add(target);
+  }
+  return [...files];
+}
+
+const isSimulator = (path: string): boolean => path.startsWith("src/sim/");
+
+const usesNode = (path: string): boolean =>
+  valueImportsOf(path).some(({ specifier, target }) => !target && !NEUTRAL.test(specifier));
+
+/**
+ * Tells whether a test can behave differently on another version of Node. It cannot if it runs on
+ * the simulator, and none of its other files uses a module of Node or a package. `.ci/run` compares
+ * the simulator's traces on all versions.
+ */
+function dependsOnNode(test: string): boolean {
+  const files = filesOf(test);
+  return !files.some(isSimulator) || files.some((path) => !isSimulator(path) && usesNode(path));
+}
+
+/** Returns the test files that are worth repeating on other versions of Node. */
+export function testsThatUseNode(): readonly string[] {
+  return readTree(ROOT, "test")
+    .map(({ path }) => path)
+    .filter((path) => path.endsWith(".test.ts") && dependsOnNode(path));
+}

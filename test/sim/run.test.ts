@@ -398,8 +398,10 @@ describe("a simulation of three nodes", () => {
     [7, "default"],
     [5, "everything"],
   ])("is the same run when seed %i of the mix %s is repeated", async (seed, faults) => {
-    const first = await run(seed, faults);
-    const second = await run(seed, faults);
+    const options = { ...DEFAULT_RUN, seed, faults, faultsMs: 8000 };
+    const first = await runSimulation(options);
+    const second = await runSimulation(options);
+    expect(holesIn(first.events)).toEqual([]);
     expect(second.events).toEqual(first.events);
     expect(second.record.appends).toEqual(first.record.appends);
     expect(second.record.reads).toEqual(first.record.reads);

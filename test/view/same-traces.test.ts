@@ -13,6 +13,8 @@ import { sceneOf } from "./support/sandbox-scene.ts";
 
 /** The test runs this one seed for each mix of faults. */
 const SEED = 1;
+/** A difference shows at the first use of a feature, so these runs are short. */
+const FAULTS_MS = 8000;
 
 /** This script imitates a browser without `using`. Chromium's own symbols cannot be deleted. */
 const HIDE_DISPOSE_SYMBOLS = `{
@@ -51,7 +53,7 @@ describe.skipIf(browser === undefined)("the trace of a seed in Chromium", async 
   it.each(["compressed", "encrypted", "everything", "kafka"])(
     "is byte for byte that of `balsa sim run`, with the faults `%s`",
     async (faults) => {
-      const options: RunOptions = { ...DEFAULT_RUN, seed: SEED, faults };
+      const options: RunOptions = { ...DEFAULT_RUN, seed: SEED, faults, faultsMs: FAULTS_MS };
       const trace = writeTrace(traceFileOf(await runSimulation(options)));
       const expected = createHash("sha256").update(trace).digest("hex");
       expect(await page?.evaluate(`traceSum(${JSON.stringify(options)})`)).toBe(expected);

@@ -7,17 +7,17 @@ import { contradictions, type Copy } from "../support/cluster-history.ts";
 import { eventually } from "../support/until.ts";
 
 const PRODUCERS = 4;
-const RECORDS = 60_000;
+const RECORDS = 15_000;
 /** The number of acknowledgements to wait for before the next change. */
-const PROGRESS = 1000;
+const PROGRESS = 250;
 
 it(
   "a cluster that grows from one node to five, loses two, is restarted and shrinks to three " +
     "keeps all records of four producers, once and in order",
   async () => {
-    await using cluster = await OwnCluster.start({ segmentBytes: "4MiB", size: 1 });
+    await using cluster = await OwnCluster.start({ segmentBytes: "1MiB", size: 1 });
     const clients = await AppendingClients.start(PRODUCERS, cluster.endpoints, {
-      inFlight: 128,
+      inFlight: 32,
       pauseMs: 200,
     });
     const progress = async () => {

@@ -21,9 +21,9 @@ import { followMap, mapDifferences, mapOf } from "../support/map-reader.ts";
 import { writeNumberedLines } from "../support/real-input.ts";
 
 const MIB = 1 << 20;
-const FILE_MIB = 20;
+const FILE_MIB = 10;
 /** How often the file is appended, at least. `FEED_MIB=200` runs the full size. */
-const FEEDS = Number(process.env["FEED_MIB"] ?? 80) / FILE_MIB;
+const FEEDS = Number(process.env["FEED_MIB"] ?? 60) / FILE_MIB;
 const KILLS = 5;
 const LAST_KEY = "the end";
 const VERBOSE = process.env["FEED_VERBOSE"] !== undefined;

@@ -21,15 +21,18 @@ const PROGRESS = 50;
  * A segment fills within `PROGRESS`, so the older program meets a checkpoint of the new version.
  */
 const SEGMENT_BYTES = "12KiB";
-/** The load never stops, but is light enough to leave CPU time for the nodes that start. */
-const LOAD = { inFlight: 2, pauseMs: 400 };
+/**
+ * The load never stops, but is light enough to leave CPU time for the nodes that start. Appends in
+ * flight share batches, so `PROGRESS` takes few commits.
+ */
+const LOAD = { inFlight: 8, pauseMs: 400 };
 const SHORT_PAUSE_MS = 30;
 
 /** Runs `work` under so much load that appends are pending while a node stops or is upgraded. */
 async function underLoad<T>(all: readonly AppendingClients[], work: () => Promise<T>): Promise<T> {
   for (const clients of all) clients.pauseMs = SHORT_PAUSE_MS;
   // Wait until every client has finished its last long pause.
-  await acknowledgements(all, 2 * LOAD.inFlight);
+  await acknowledgements(all, LOAD.inFlight + 1);
   const result = await work();
   for (const clients of all) clients.pauseMs = LOAD.pauseMs;
   return result;

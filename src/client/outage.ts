@@ -9,7 +9,7 @@ const FIRST_NOTICE_MS = 3000;
 const NEXT_NOTICE_MS = 60_000;
 
 /**
- * A period in which a running worker reaches no leader. The user is told regularly why it waits.
+ * A period in which a running worker reaches no leader. It regularly reports why it waits.
  */
 export class Outage implements Disposable {
   /** The failure that best explains the outage. */

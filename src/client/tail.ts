@@ -300,7 +300,7 @@ export class TailIterator<V> implements Tail<V> {
           await this.#lookUp({ signal });
           continue;
         }
-        // An answer followed by CORRUPT at the same position is no progress, so the backoff is not
+        // An answer followed by CORRUPT at the same position is not progress, so the backoff is not
         // reset.
         const isStuck = error.code === "CORRUPT" && this.#position === from;
         if (attempt.isServed && !isStuck) retries.reset();

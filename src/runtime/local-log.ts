@@ -196,7 +196,7 @@ export class LocalLog implements LogApi {
   }
 
   readonly unexpected = (thrown: unknown): undefined => {
-    // Work that was in progress when the log stopped may fail on closed files, which is no bug.
+    // Work that was in progress when the log stopped may fail on closed files. That is expected.
     if (!this.context.stopped.aborted) this.#unexpectedErrors.report(thrown);
   };
 

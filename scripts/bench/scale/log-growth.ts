@@ -5,7 +5,7 @@ import {
   originOf,
   restoreState,
   termAt,
-} from "#dist/runtime/replica/maintenance/checkpoints.js";
+} from "#dist/runtime/replica/checkpoints/checkpoints.js";
 import { encodeStateImage } from "#dist/statemachine/log-state.js";
 import {
   type DataDirectory,

@@ -11,7 +11,7 @@ import type { LogWriter } from "./writer.ts";
 
 /**
  * Moves the start of the log, by deleting whole segments or replacing them with a snapshot. The
- * segments are removed first from memory, then from the manifest, and then from the disk.
+ * segments are removed first from memory, then from the hard state, and then from the disk.
  */
 export class LogStartMover {
   readonly #contents: LogContents;

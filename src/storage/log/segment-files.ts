@@ -81,7 +81,8 @@ export interface ResetRecord {
 
 /**
  * The files of the segments in `log/`. Creates, cuts and removes them in the order that keeps the
- * log recoverable after a crash at any point (docs/internals/crash-safety.md).
+ * log recoverable after a crash at any point (docs/internals/crash-safety.md). Here, the manifest
+ * is the part of the hard state that names the first and the active segment.
  */
 export class SegmentFiles {
   readonly fileSystem: FileSystem;
@@ -173,7 +174,7 @@ export class SegmentFiles {
   }
 
   /**
-   * Removes the oldest segments. Once the manifest names `next` as the first segment, every later
+   * Removes the oldest segments. Once the hard state names `next` as the first segment, every later
    * start ignores the older segments and deletes their remaining files.
    */
   async dropPrefix(

@@ -367,7 +367,10 @@ export class Cleaner {
     }
   }
 
-  /** Ensures that the checkpoint at the end of `segment` exists. It may have been pruned. */
+  /**
+   * Ensures that the checkpoint at the end of `segment` exists. The checkpointer saves it when the
+   * segment is sealed, but it may have been pruned since. It is then computed from the log.
+   */
   async #saveCheckpoint(segment: SegmentStatus): Promise<void> {
     const { log, directory } = this.#context;
     const { checkpoints, identity } = directory;

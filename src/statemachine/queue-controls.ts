@@ -79,7 +79,8 @@ export interface LetterLog {
 /** The part of a deal that *opens* jobs, which adds records of the source to the queue's state. */
 export interface Opening {
   /**
-   * The jobs from the queue's `next` up to this offset count as lost: their records are deleted.
+   * The queue skips from its `next` to this offset, because the records in between were deleted.
+   * Their jobs count as lost.
    */
   readonly lostTo?: number | undefined;
   /** The offsets of the opened jobs, ascending. Gaps are records that compaction has removed. */

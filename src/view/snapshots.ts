@@ -95,8 +95,8 @@ function transfersIn(events: readonly EventRecord[]): readonly Transfer[] {
       open.endMs = timeMs;
       open.arrives = ARRIVALS.includes(event);
     }
-    // The transfer is shown until the receiver has installed the snapshot, after the sender has
-    // finished.
+    // The sender finishes before the receiver has installed the snapshot. The transfer is extended,
+    // so that the page shows it until the installation.
     if (event === "snapshot.installed" && open?.arrives && open.lastIndex === facts["lastIndex"])
       open.endMs = timeMs;
     if (!isNew) continue;

@@ -36,8 +36,8 @@ import { foundingOf } from "./log-founding.ts";
 const OPENED_AT_ONCE = { min: 4, max: 16, filesForEach: 16 };
 
 /**
- * Logs that begin their handshakes together share the messages of their handshakes and elections.
- * So the handshakes wait until no log has been opened for `afterLast`, but at most `afterFirst`.
+ * Handshakes are delayed so that many logs start together and share messages. They start
+ * `afterLast` ms after the last log was opened, but at most `afterFirst` ms after the first.
  */
 const ANNOUNCE_MS = { afterLast: 250, afterFirst: 5000 };
 

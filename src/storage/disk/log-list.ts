@@ -78,8 +78,8 @@ function byState(logs: LogList["logs"]): JsonFields {
 }
 
 /**
- * Expands the ids by state into `{id, state}` elements. A missing list yields `undefined`, which
- * the caller rejects as invalid.
+ * Turns the stored lists of ids, one for each state, into `{id, state}` elements. A missing list
+ * becomes the element `undefined`, so that the caller rejects the data as invalid.
  */
 function expandStates(stored: JsonFields): readonly unknown[] {
   return STATES.flatMap((state): readonly unknown[] => {

@@ -75,7 +75,10 @@ export class StoredJournal {
     this.#dataDirectory = dataDirectory;
   }
 
-  /** Uses the data directory's open hard state, so that its files are not read for each log. */
+  /**
+   * Lets {@link isDetached} take the data directory's hard state from memory. Otherwise it would
+   * read the same files again for each log.
+   */
   follow(rootHardState: { readonly current: JournalUse }): void {
     this.#rootHardState = rootHardState;
   }

@@ -279,8 +279,9 @@ export interface WireSegmentOutlook {
   /** The segment's object in remote storage, or empty if it has none. */
   readonly object: string;
   /**
-   * Set from the segment with the oldest unprocessed record on. It is the segment's size without
-   * the entries that have no records, or its whole size if the node has not measured that.
+   * The segment's size without the entries that have no records, or its whole size if the node has
+   * not measured those. It is set for the segment with the oldest unprocessed record, and for all
+   * later ones.
    */
   readonly unprocessedBytes?: number | undefined;
 }

@@ -134,8 +134,9 @@ export interface ProducerOpened {
   readonly barrier: number;
   readonly leaderId: string;
   /**
-   * True if the producer may send further appends before an append with a condition is answered.
-   * They pass that append only if its condition is false or invalid, and may be answered before it.
+   * True if the producer may send further appends before an append with a condition is answered. If
+   * that condition is false or invalid, the later appends may still be written, and may be answered
+   * first. They never overtake it otherwise.
    */
   readonly pipelinesConditions: boolean;
 }
@@ -235,8 +236,8 @@ export interface JoinGroup {
   /** The name under which operators see this member, such as its host and its process id. */
   readonly memberName?: string | undefined;
   /**
-   * If true, and a source with retention.keep.unprocessed has deleted first_offset by now, a new
-   * group begins at the start of the source.
+   * If true, a new group begins at the source's oldest record if the record at first_offset is
+   * already deleted. This applies only to a source with retention.keep.unprocessed.
    */
   readonly firstMayRise?: boolean | undefined;
 }
@@ -300,9 +301,7 @@ export interface WireGroupActivity {
    * the node could not look up that record in time.
    */
   readonly lagMs?: number | undefined;
-  /**
-   * For a minute, records have waited and the group has committed nothing, and it has no member.
-   */
+  /** True if the group has no member, and records have waited for a minute without any commit. */
   readonly unattended: boolean;
 }
 
@@ -458,7 +457,7 @@ export interface JobOutcome {
   readonly letterOffset?: number | undefined;
   /**
    * With `error`: the job runs again after this delay, and the attempt does not count as a failure.
-   * A node before cluster version 9 overlooks this field and the next one.
+   * A node before cluster version 9 ignores this field and give_up.
    */
   readonly retryAfterMs?: number | undefined;
   /** With `error`: the job is dead, however many attempts it has left. */
@@ -490,7 +489,7 @@ export interface QueueJoined {
   /** If this node falls silent, a leader of a later term has replaced it. */
   readonly term: number;
   /**
-   * An older node leaves this unset. It overlooks retry_after_ms, give_up and retry_jitter_percent.
+   * An older node leaves this unset, and ignores retry_after_ms, give_up and retry_jitter_percent.
    */
   readonly knowsVerdicts?: boolean | undefined;
 }
@@ -564,16 +563,16 @@ export interface WireQueue {
   /** Set if more jobs follow the page. It is the jobs_from of the next page. */
   readonly moreJobsFrom?: number | undefined;
   /**
-   * The waiting jobs that are not due: their own time has not come, or that of an earlier job with
-   * their key.
+   * The number of waiting jobs that are not due yet, or wait behind such a job with the same key.
    */
   readonly delayed?: number | undefined;
-  /** The earliest time since which a waiting job is due, in milliseconds since 1970. */
+  /** The time at which the longest-waiting due job became due, in milliseconds since 1970. */
   readonly oldestDueTimestamp?: number | undefined;
   readonly paused?: boolean | undefined;
   readonly rate?: WireQueueRate | null | undefined;
   /**
-   * True if the queue opens no further job, because the queues of the node have too many together.
+   * True if the queue opens no more jobs, because the node's limit of open jobs is reached. All
+   * queues of the node share that limit.
    */
   readonly overBudget?: boolean | undefined;
 }
@@ -612,7 +611,10 @@ export interface WireOpenJob {
   readonly lastError: string;
   /** The time at which the job got its state, in milliseconds since 1970. */
   readonly sinceTimestamp: number;
-  /** How long a waiting job is delayed, counted from that time. It is cut at 2^32 - 1. */
+  /**
+   * How long a waiting job is delayed, counted from since_timestamp. The value is at most 2^32 - 1,
+   * even if the delay is longer.
+   */
   readonly delayMs: number;
   /** The worker that runs the job, or 0. */
   readonly workerId: number;
@@ -634,13 +636,11 @@ export interface RetryJobsRequest {
   readonly queue: string;
   /** The offsets of parked or delayed jobs. If one is neither, nothing changes. */
   readonly offsets: readonly number[];
-  /** If true, all parked jobs are meant. */
+  /** If true, all parked jobs are retried. */
   readonly parked: boolean;
-  /**
-   * If true, all delayed jobs are meant, both those that have failed and those that have never run.
-   */
+  /** If true, all delayed jobs run now, including those that have never run. */
   readonly delayed?: boolean | undefined;
-  /** If true, all jobs are meant that are delayed after an attempt. */
+  /** If true, the delayed jobs that have already had an attempt run now. */
   readonly failed?: boolean | undefined;
 }
 
@@ -648,7 +648,7 @@ export interface DropJobsRequest {
   readonly queue: string;
   /** The offsets of open jobs. If one is not open, nothing changes. A running job is taken away. */
   readonly offsets: readonly number[];
-  /** If true, all parked jobs are meant. */
+  /** If true, all parked jobs are dropped. */
   readonly parked: boolean;
   /**
    * If true, the queue gives up the jobs whose records retention, a restore or a rescue has
@@ -667,7 +667,7 @@ export interface WireQueueRate {
   readonly perMs: number;
 }
 
-/** A field that is unset stays as it is. */
+/** Changes the settings of a queue. A setting whose field is unset keeps its value. */
 export interface ChangeQueueRequest {
   readonly queue: string;
   /** A paused queue starts no job. The running jobs finish. */
@@ -1127,7 +1127,7 @@ export interface ResolveLogResponse {
    * for the default log.
    */
   readonly id: string;
-  /** Set if the log is one of several partitions: their number. */
+  /** The total number of partitions, if the log is one of several. */
   readonly partitions?: number | undefined;
 }
 

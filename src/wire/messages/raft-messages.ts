@@ -103,7 +103,7 @@ export interface WireMeeting {
   readonly wantedPartitions?: number | undefined;
   /** In the answer to such a request: why the topic cannot be created. */
   readonly topicRefusal?: string | undefined;
-  /** How much of the recent time the sender has lost because it handled its events late. */
+  /** The percentage of the recent time for which the sender's event loop was delayed. */
   readonly lostPercent?: number | undefined;
 }
 
@@ -191,7 +191,10 @@ export interface AppendEntriesResponse {
   readonly matchIndex: number;
   readonly readRound: number;
   readonly conflict: WireConflict | null;
-  /** The follower's disk is low and has no allowance left. Until then, `handicap` reports it. */
+  /**
+   * True if the follower's disk is so full that it takes no more entries. A disk that is low, but
+   * still takes some entries, is reported only in `handicap`.
+   */
   readonly diskLow: boolean;
   /** The follower's first corrupt entry. If the leader has deleted it, it sends a snapshot. */
   readonly firstFaulty?: number | undefined;
@@ -199,7 +202,9 @@ export interface AppendEntriesResponse {
   readonly wallMs: number;
   /** True if readers are waiting at the follower, so that the leader reports commits at once. */
   readonly readersWait?: boolean | undefined;
-  /** What else keeps the follower from serving as a leader, with one bit for each cause. */
+  /**
+   * The problems that would make the follower a poor leader, apart from disk_low. Each has one bit.
+   */
   readonly handicap?: number | undefined;
 }
 

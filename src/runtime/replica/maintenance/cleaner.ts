@@ -98,7 +98,10 @@ export class Cleaner {
     if (!this.#suspended) this.#task.wake();
   }
 
-  /** Starts a pass because time has passed: a pin may have ended, or space may be free again. */
+  /**
+   * Starts a periodic pass, because a follower may no longer need the segments that were kept for
+   * it, or disk space may be free again.
+   */
   tick(): void {
     const { clock, rest } = this.#context;
     if (rest.isResting && clock.nowMs() < this.#passAtRestMs) return;

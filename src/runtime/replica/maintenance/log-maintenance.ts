@@ -49,7 +49,10 @@ const SEGMENTS_PER_SKIPPED_CHECK = 500;
 /** How often a triggered snapshot looks whether the cleaner has finished. */
 const CLEANUP_POLL_MS = 50;
 
-/** A consumer that holds the same segment beyond the limits for this long is a problem. */
+/**
+ * A problem is reported once a consumer has kept retention from deleting the same segment for this
+ * long. Shorter delays are normal.
+ */
 const LASTING_HOLD_MS = 10_000;
 
 interface Parts {

@@ -58,7 +58,8 @@ function* retry(queue: Queue, command: Retry, { logMs, name, roundJobs }: Comman
   const select = parked || delayed || failed ? canRun : undefined;
   let isFirst = true;
   for (const { isLast, jobs } of pagesOf(queue, named, select, roundJobs)) {
-    // Jobs whose records were deleted are skipped. If no other job is selected, report them.
+    // A job whose record was deleted cannot run again. If only such jobs are selected, `checkRetry`
+    // throws, so that the caller learns why nothing was retried.
     if (isFirst && jobs.length === 0)
       for (const job of queue.jobs.values())
         if (isSelected(job)) checkRetry(job, logStartOffset, name);
@@ -112,8 +113,8 @@ function* drop(queue: Queue, command: Drop, { name, roundJobs }: CommandLimits):
 }
 
 /**
- * Yields the `named` jobs and those that `select` accepts, one page for each log entry. Jobs that
- * are opened after the first page are left out.
+ * Yields the `named` jobs and those that `select` accepts, in pages that each fit one log entry.
+ * Jobs that enter the queue after the first page are left out, so that the command ends.
  */
 function* pagesOf(
   queue: Queue,

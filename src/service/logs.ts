@@ -128,8 +128,8 @@ export async function resolveLog(
 
 /** Returns how many partitions of a named topic this node knows. */
 export async function countPartitions(node: NodeApi, topic: string): Promise<number> {
-  // Both sources are needed: the open logs may include deleted partitions, and this node's copy of
-  // the catalogue may lack new ones.
+  // Two lists are checked, because the logs that run on this node may include deleted partitions,
+  // and this node's copy of the catalogue (the list of all logs) may lack new ones.
   const listed = new Set((await node.catalogue.list("local")).map((log) => log.id));
   return partitionsOf(await namedLogs(node, "local"), topic).filter(
     (log) => listed.has(log.id) || node.named(log.name) !== undefined,
@@ -164,7 +164,10 @@ export async function listLogs(
   return { logs: await Promise.all(logs), hidden: all.length - shown.length };
 }
 
-/** Returns the leader's status of a log that this node has closed, if the leader answers. */
+/**
+ * Asks the leader for the status of a log that this node has closed. Returns undefined if the
+ * leader does not answer.
+ */
 async function statusFromLeader(
   { members, node }: ServiceContext,
   id: LogId,
@@ -223,7 +226,10 @@ export async function createLog(
   };
 }
 
-/** Creates a log for a caller that has the right, and waits until its partitions have leaders. */
+/**
+ * Checks that the caller may create the log, creates it, and waits until its partitions have
+ * leaders.
+ */
 export async function createNamedLog(
   context: ServiceContext,
   name: string,
@@ -278,9 +284,10 @@ const FIRST_PAUSE_MS = 5;
 const LAST_PAUSE_MS = 100;
 
 /**
- * Waits until all partitions of a new log accept appends, or have been deleted. If this node stops
- * leading the default log, it may be cut off and never see that happen. It then fails the call so
- * that the client retries at the new leader, provided that a token makes the retry safe.
+ * Waits until all partitions of a new log accept appends, or have been deleted. A node that stops
+ * leading the default log may be cut off from the others, and would wait forever. So the call then
+ * fails and the client retries at the new leader, but only if the request has a token that makes a
+ * retry safe.
  */
 async function waitForLeaders(
   { node, scheduler }: ServiceContext,
@@ -307,7 +314,9 @@ async function waitForLeaders(
   }
 }
 
-/** Handles `DeleteLog`: deletes the named log with the given id, and its further partitions. */
+/**
+ * Handles `DeleteLog`: deletes the named log with this id, and the other partitions of its topic.
+ */
 export async function deleteLog(
   { node }: ServiceContext,
   { id }: DeleteLogRequest,

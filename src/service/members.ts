@@ -108,8 +108,8 @@ export async function changeMember(
   // change, and no client waits for an election.
   if (!wanted.voters.includes(log.nodeId))
     await replica.transfer.request().catch((thrown: unknown) => {
-      // ABORTED means that no other node can take over. This node then steps down when it is
-      // removed.
+      // ABORTED means that no other node can take over the leadership. In that case, this node
+      // stays the leader until its removal makes it step down.
       if (LogError.from(thrown).code !== "ABORTED") throw thrown;
     });
   await replica.members.change(wanted);

@@ -1,7 +1,10 @@
 import { LogError } from "../common/errors.ts";
 import type { NodeLimits } from "../common/node-limits.ts";
 
-/** The memory counted for an append besides its batch. It bounds a flood of empty records. */
+/**
+ * The memory counted for each append in addition to its batch, so that a flood of empty records
+ * also reaches the limit.
+ */
 const APPEND_OVERHEAD_BYTES = 128;
 
 /**
@@ -9,7 +12,7 @@ const APPEND_OVERHEAD_BYTES = 128;
  */
 export type Release = () => void;
 
-/** The part of the unanswered appends that belongs to one stream. */
+/** Counts the bytes of one stream's unanswered appends. */
 export interface PendingShare {
   bytes: number;
 }
@@ -43,7 +46,7 @@ export class PendingAppends {
     return share.bytes >= this.#limits.streamPendingBytes;
   }
 
-  /** Counts a batch, even beyond the limits, because it is in memory already. */
+  /** Adds a batch to the count, even if that exceeds a limit, because it is in memory already. */
   reserve(batch: Uint8Array, share: PendingShare = { bytes: 0 }): Release {
     let bytes = batch.length + APPEND_OVERHEAD_BYTES;
     this.#bytes += bytes;
@@ -58,8 +61,8 @@ export class PendingAppends {
 
   /**
    * Reserves the bytes of an append that came as a unary call. Unlike a stream, such a call cannot
-   * be paused, so busy streams would starve it. Unary appends may therefore together use one
-   * stream's share even when the node is full.
+   * be paused, so busy streams would starve it. So even when the node is at its limit, all unary
+   * appends together may use as many bytes as one stream may.
    * @throws LogError BACKPRESSURE
    */
   reserveSingle(batch: Uint8Array): Release {
@@ -70,7 +73,7 @@ export class PendingAppends {
     return this.reserve(batch, this.#singles);
   }
 
-  /** Calls `proceed` once, when the node has room again. The node must be full now. */
+  /** Calls `proceed` once, when the count falls below the limit. Call this only at the limit. */
   whenRoom(proceed: () => void): void {
     this.#waiting.add(proceed);
   }

@@ -2,10 +2,14 @@ import type { Cancel, Scheduler } from "../common/ports.ts";
 
 const TICK_MS = 50;
 /**
- * The number of tails that each tick wakes. Sending their positions takes well under a millisecond.
+ * The number of tails that each tick wakes. This many tails send their current offsets to their
+ * clients in well under a millisecond.
  */
 const TAILS_PER_TICK = 10;
-/** If so many tails wait that one would wait longer than this, each tick wakes more of them. */
+/**
+ * The longest time that a tail waits to be woken. If many tails wait, each tick wakes more of them
+ * to stay within this time.
+ */
 export const MAX_POSITION_DELAY_MS = 10_000;
 
 interface Sleeper {

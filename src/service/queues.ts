@@ -114,7 +114,10 @@ async function describe(
   };
 }
 
-/** Handles `RetryJobs`: lets parked jobs run again, and makes delayed jobs due at once. */
+/**
+ * Handles `RetryJobs`: lets parked jobs (failed jobs that wait for an operator) run again, and ends
+ * the delay of delayed jobs.
+ */
 export async function retryJobs(
   context: ServiceContext,
   { delayed = false, failed = false, offsets, parked, queue }: RetryJobsRequest,

@@ -30,7 +30,8 @@ export async function changeTopicSettings(
   const changed = await settings.change(changes);
   const untilMs = clock.nowMs() + PARTITIONS_PATIENCE_MS;
   for (;;) {
-    // The current settings are compared, because a later change may have replaced this one.
+    // The partitions are compared with the current settings and not with `changed`, because a later
+    // change may have replaced this one.
     const wanted = settings.current() ?? changed;
     const late = furtherPartitions(node, log).find(({ recoveredReplica }) => {
       const copied = recoveredReplica?.settings.current();
@@ -80,7 +81,7 @@ export function toWireSettings(settings: Partial<LogSettings>): WireLogSettings 
   return { ...same, minCleanableDirtyRatioMillionths: millionths };
 }
 
-/** Returns the request from which {@link requestedChanges} reads these changes. */
+/** Builds the request for these changes. It is the inverse of {@link requestedChanges}. */
 export function requestOf(changes: Partial<LogSettings>): ChangeSettingsRequest {
   const unlimited = Object.entries(changes).flatMap(([key, value]) =>
     value === undefined ? (UNLIMITED_SETTINGS.get(key) ?? []) : [],

@@ -115,8 +115,9 @@ export async function* tailMessages(
         continue;
       }
       const answer = (history && (await history.read(from, maxBytes))) ?? (await search(from));
-      // Compaction has dropped tombstones among the skipped records, which have other keys. The
-      // position is sent first, or a watching client would think that it had missed a deletion.
+      // The tail has skipped records of other keys, and compaction has dropped tombstones among
+      // them. The new position is sent first, because a watching client would otherwise think that
+      // it had missed a deletion.
       if (from > position && (answer.deletionsDroppedTo ?? 0) > position) {
         yield positionMessage(replica.reader, from);
         position = from;
@@ -129,8 +130,8 @@ export async function* tailMessages(
         context.metrics.fetched(Math.max(0, position - from), answer.run.byteLength);
     }
   } catch (thrown) {
-    // The position is sent before the error. The client resumes at another node, where the skipped
-    // records may soon be trimmed.
+    // The position is sent before the error, so that the client resumes after the records that the
+    // tail has skipped. The node at which it resumes may soon delete those records.
     if (subscription !== undefined && subscription.position > position)
       yield positionMessage(replica.reader, subscription.position);
     throw thrown;

@@ -108,7 +108,10 @@ export function inRange(field: string, value: number, min: number, max: number):
   });
 }
 
-/** Only this much of an error is split into lines, so that a huge one costs the leader little. */
+/**
+ * Only this many bytes of an error message are split into lines, so that a huge message costs the
+ * leader little time.
+ */
 const EXAMINED_ERROR_BYTES = 16 << 10;
 
 function storedError(text: string): string {

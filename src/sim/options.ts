@@ -22,8 +22,8 @@ export interface SimulationOptions {
   readonly maxAppendEntriesBytes: number;
   readonly maxUncommittedBytes: number;
   /**
-   * The free space that a node reserves in addition to that for uncommitted entries. Default: 64
-   * KiB.
+   * The disk space that a node reserves beyond the space for uncommitted entries. The default is
+   * 64 KiB.
    */
   readonly spareBytes?: number;
   /**
@@ -124,7 +124,8 @@ export function drawSimulationOptions(random: Random, nodes: number): Simulation
 }
 
 /**
- * Draws limits so small that a few records reach them. The return type forces new limits in here.
+ * Draws limits so small that a few records reach them. A limit that is added to `NodeLimits` must
+ * be added here too, which the return type enforces.
  */
 export function drawLimits(random: Random): DrawnLimits {
   const oneOf = chooser(random);
@@ -136,7 +137,7 @@ export function drawLimits(random: Random): DrawnLimits {
     outcomeBytes: oneOf(256, 1024, 8192),
     roundBytes: oneOf(512, 2048, 16_384),
     jobRecordBytes: oneOf(2048, 8192, 65_536),
-    // A small limit would have no effect, because each queue may open 1024 jobs beyond it.
+    // A small limit would have no effect, because each queue may track 1024 jobs beyond the limit.
     openJobs: 1_000_000,
     unappliedBytes: oneOf(256, 4096, 65_536),
     elections: oneOf(1, 3),

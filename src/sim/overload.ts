@@ -21,7 +21,10 @@ const UTILIZATION = { min: 40, max: 55 } as const;
  */
 const SETTINGS = { ...KEEPING_SETTINGS, segmentMs: null } as const;
 
-/** The time limit for each step of the preparation, for the disturbance, and for the last calls. */
+/**
+ * The time limit for each preparation step, for the disturbance, and for the calls that are
+ * unanswered at the end.
+ */
 const LIMIT_MS = 120_000;
 const MEASURE_MS = 5000;
 const STEADY_MS = 6000;

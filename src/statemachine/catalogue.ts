@@ -40,8 +40,8 @@ export interface Catalogue {
 }
 
 /**
- * A record of deleted Kafka topics. A Kafka producer may continue its sequence numbers from a
- * deleted topic in a new topic of the same name.
+ * Remembers which Kafka topics were deleted. This is needed because a Kafka producer may continue
+ * its sequence numbers from a deleted topic in a new topic of the same name.
  */
 export interface Deletions {
   readonly count: number;

@@ -12,7 +12,10 @@ import {
 } from "./kafka-generations.ts";
 import { KafkaUsage } from "./kafka-usage.ts";
 
-/** A log stores at most this many cursors of each kind. Kafka's groups have their own limits. */
+/**
+ * A log stores at most this many cursors (named positions in a log) of each kind. Kafka groups have
+ * their own limits.
+ */
 export const MAX_NAMES = 2048;
 /**
  * When the table is full, a new named producer replaces one that was not used for this long (7

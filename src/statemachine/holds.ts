@@ -1,5 +1,6 @@
-// This file has the replicated state with which retention keeps records that a queue or a consumer
-// group has not processed yet (docs/internals/log-maintenance.md#unprocessed-records).
+// This file defines the replicated state that keeps retention from deleting records which a queue
+// or a consumer group has not processed yet
+// (docs/internals/log-maintenance.md#unprocessed-records).
 import { isCount, isPlainObject, type JsonFields } from "../common/json-fields.ts";
 import { DEFAULT_LOG, isLogId, type LogId } from "../common/log-id.ts";
 import type { LogSettings } from "./settings.ts";
@@ -16,8 +17,9 @@ export interface Hold {
 }
 
 /**
- * Another log that stores queues or groups which read this log. The leader of this log deletes
- * records only after it has applied the other log up to `index`, so that it knows those consumers.
+ * Another log that stores the state of consumers (queues or groups) of this log. This log's leader
+ * deletes records only after its node has applied the other log up to `index`, so that it knows
+ * those consumers.
  */
 export interface ConsumerLog {
   readonly id: LogId;
@@ -25,7 +27,10 @@ export interface ConsumerLog {
 }
 
 export interface ConsumerLogs {
-  /** False until all logs were searched for consumers from before `retention.keep.unprocessed`. */
+  /**
+   * False until all logs have been searched for consumers that already existed when
+   * `retention.keep.unprocessed` was switched on.
+   */
   readonly complete: boolean;
   readonly logs: readonly ConsumerLog[];
 }
@@ -37,7 +42,10 @@ export interface ConsumerLogs {
 export interface Holds {
   /** The logs that store consumers of this log. Undefined unless the setting is on for this log. */
   readonly consumerLogs: ConsumerLogs | undefined;
-  /** The holds that consumers stored in this log have taken, at most one for each log they read. */
+  /**
+   * Each {@link Hold} that a consumer stored in this log has taken. There is at most one per source
+   * log.
+   */
   readonly taken: readonly Hold[];
 }
 
@@ -78,8 +86,8 @@ export function holdsUnder(holds: Holds, settings: LogSettings, areFirst: boolea
 }
 
 /**
- * Returns the entry with which a restore or a rescue resets the list of consumer logs. The list may
- * name indexes that the other logs have lost.
+ * Returns the entry that resets the list of consumer logs after a restore or a rescue. The reset is
+ * needed because the list may name indexes that the other logs have lost.
  */
 export function renewalsOfHolds({ consumerLogs }: Holds): readonly HoldControl[] {
   return consumerLogs === undefined ? [] : [{ control: "consumerLogs", complete: false, logs: [] }];

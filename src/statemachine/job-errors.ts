@@ -4,7 +4,8 @@ import type { StoredText } from "./queue-controls.ts";
 export const NO_ERROR = 0;
 
 /**
- * The error messages of a queue's open jobs. Each distinct message is stored once, under a number.
+ * The error messages of a queue's unfinished jobs. Each distinct message is stored once, and jobs
+ * refer to it by a number.
  */
 export class JobErrors {
   #numbers = new Map<string, number>();
@@ -34,7 +35,7 @@ export class JobErrors {
     return this.#uses[this.#numbers.get(keyOf(text)) ?? NO_ERROR] ?? 0;
   }
 
-  /** Adds `jobs` uses of an error message, and returns the number of that message. */
+  /** Records that `jobs` more jobs have this error message, and returns the message's number. */
   add(text: StoredText | undefined, jobs = 1): number {
     if (text === undefined) return NO_ERROR;
     const key = keyOf(text);

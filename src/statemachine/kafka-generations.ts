@@ -10,7 +10,9 @@ export interface StoredText {
   readonly text: string;
 }
 
-/** The members of a Kafka group. The text is empty if they exceeded the limits of size. */
+/**
+ * The members of a Kafka group. The text is empty if the list of members was too large to store.
+ */
 export interface StoredGeneration extends StoredText {
   /** The hash of the group's name. The cursors of the group have the same hash. */
   readonly hash: string;

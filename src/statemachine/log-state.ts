@@ -343,7 +343,10 @@ export interface StateImage extends LogOrigin {
   readonly queues?: QueueTable | undefined;
   /** Undefined if the cluster has never had a named log. */
   readonly catalogue?: Catalogue | undefined;
-  /** Undefined unless the log has `retention.keep.unprocessed`, or a consumer in it has a hold. */
+  /**
+   * The state that keeps retention from deleting unprocessed records. Undefined unless the log has
+   * `retention.keep.unprocessed`, or a consumer stored in it has a `Hold` on some records.
+   */
   readonly holds?: Holds | undefined;
 }
 
@@ -391,7 +394,9 @@ export function encodeStateImage(image: StateImage): Uint8Array {
   return rows.length === 0 ? json : concatenate([json, Uint8Array.of(0), ...rows]);
 }
 
-/** Splits an encoded image into its JSON and the binary rows of its open jobs. */
+/**
+ * Splits an encoded checkpoint of the state into its JSON and the binary rows of its queues' jobs.
+ */
 export function imageParts(bytes: Uint8Array): Record<"json" | "rows", Uint8Array> {
   const jsonEnd = bytes.includes(0) ? bytes.indexOf(0) : bytes.length;
   return { json: bytes.subarray(0, jsonEnd), rows: bytes.subarray(jsonEnd + 1) };

@@ -9,22 +9,32 @@ import {
 } from "./queue-controls.ts";
 import { type Row, RowPages } from "./row-pages.ts";
 
-/** A job that the queue tracks: it is waiting, running or parked. A closed job has no state. */
+/**
+ * An *open* job is one that the queue tracks: it is waiting, running, or parked (set aside for an
+ * operator). The queue stores nothing about a job that it has finished, or *closed*.
+ */
 export interface OpenJob extends Release {
-  /** How often the job was given to a worker to run. It never falls, so it fences old attempts. */
+  /**
+   * How often the job was given to a worker. The number never decreases, so it can be used to
+   * reject the outcome of an earlier attempt.
+   */
   readonly attempt: number;
-  /** The worker that holds the job, if one does. */
+  /** The worker to which the job is assigned, if there is one. */
   readonly holder?: Holder | undefined;
   /** The timestamp of the entry that last changed the job. */
   readonly sinceMs: number;
-  /** The hash of the job's key under the queue's secret, or `NO_KEY`, or `UNKNOWN_KEY`. */
+  /**
+   * The hash of the job's key, computed with the queue's secret. It may also be `NO_KEY` or
+   * `UNKNOWN_KEY`.
+   */
   readonly keyHash: number;
 }
 
 export type JobKey = Pick<OpenJob, "keyHash" | "offset">;
 
 /**
- * The `keyHash` of a job in an unordered queue, or of one that is older than the queue's secret.
+ * The `keyHash` of a job whose queue does not order jobs by key, or of a job that is older than the
+ * secret with which its queue hashes keys.
  */
 export const UNKNOWN_KEY = 0;
 export const NO_KEY = 1;
@@ -38,7 +48,10 @@ const KEY_HASH = 24;
 const ATTEMPT = 32;
 const FAILURES = 36;
 const CRASHES = 40;
-/** The lowest two bits of this field are the next step. The rest is a number in `JobErrors`. */
+/**
+ * The position in a row of a field with two parts. The lowest two bits are the job's next step, and
+ * the other bits are the number of its error message in `JobErrors`.
+ */
 const STEP_AND_ERROR = 44;
 const FLOATS = [OFFSET, SINCE, DELAY, KEY_HASH];
 
@@ -51,8 +64,8 @@ export interface StoredRows {
 export type ReadonlyOpenJobs = Omit<OpenJobs, "delete" | "set">;
 
 /**
- * The open jobs of a queue, by offset. Hundreds of thousands may wait, so a job that no worker
- * holds is stored as a compact binary row, and not as an object.
+ * The unfinished (*open*) jobs of a queue, by offset. Hundreds of thousands may wait, so a job that
+ * is not assigned to a worker is stored as a compact binary row, and not as an object.
  */
 export class OpenJobs {
   #rows = new RowPages(JOB_ROW_BYTES);
@@ -68,12 +81,12 @@ export class OpenJobs {
     return this.#parked;
   }
 
-  /** The jobs that workers hold, in no particular order. */
+  /** The jobs that are assigned to workers, in no particular order. */
   get held(): ReadonlyMap<number, OpenJob> {
     return this.#held;
   }
 
-  /** The errors of the jobs that no worker holds. */
+  /** The error messages of the jobs that are not assigned to a worker. */
   get errors(): Pick<JobErrors, "size" | "usesOf"> {
     return this.#errors;
   }
@@ -131,7 +144,7 @@ export class OpenJobs {
     setStepAndError(row, job.step, error);
   }
 
-  /** Removes a job, and returns whether it was open. */
+  /** Removes a job, and returns whether it was present. */
   delete(offset: number): boolean {
     if (this.#held.delete(offset)) return true;
     const row = this.#rows.find(offset);
@@ -142,8 +155,9 @@ export class OpenJobs {
   }
 
   /**
-   * Returns the rows of the jobs that no worker holds, for a checkpoint. The errors are numbered by
-   * first use, so that equal jobs give equal bytes on every node.
+   * Returns the rows of the jobs that are not assigned to a worker, for a checkpoint. The errors
+   * are numbered in the order of their first use, so that equal jobs give equal bytes on every
+   * node.
    */
   storedRows(): StoredRows {
     const rows = this.#rows.toBytes();

@@ -16,13 +16,15 @@ export interface PurgeMark {
   /** The timestamp of the first purge that covered all records below `nextOffset`. */
   readonly coveredMs: number;
   /**
-   * The index at which the time period of `timestamp` and `coveredMs` begins, or 0 for the first.
+   * The log's clock may jump, and each jump begins a new {@link TimePeriod}. This is the index at
+   * which the period of `timestamp` and `coveredMs` begins, or 0 for the first period.
    */
   readonly period: LogIndex;
 }
 
 /**
- * Returns the mark of a new purge. `before` is the previous mark, and `newest` the current period.
+ * Describes a new purge. `before` describes the previous purge, and `newest` is the period since
+ * the last jump of the log's clock.
  */
 export function nextPurge(
   before: PurgeMark | undefined,
@@ -35,7 +37,7 @@ export function nextPurge(
   return { coveredMs, index, nextOffset, period: newest?.index ?? LogIndex(0), timestamp };
 }
 
-/** Reads a mark from a checkpoint. Returns undefined if the fields are not valid. */
+/** Reads a {@link PurgeMark} from a checkpoint. Returns undefined if the fields are not valid. */
 export function purgeOfFields(fields: JsonFields): PurgeMark | undefined {
   const { coveredMs, index, nextOffset, period, timestamp } = fields;
   const mark = { coveredMs, index, nextOffset, period, timestamp };

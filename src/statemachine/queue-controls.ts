@@ -10,7 +10,7 @@ export interface QueueDefinition {
   readonly source?: LogId | undefined;
   /** Whether a job waits until all earlier jobs with its key are closed. */
   readonly byKey: boolean;
-  /** The limit of open jobs with which the queue was created. */
+  /** The most jobs that the queue tracks at once, as set when the queue was created. */
   readonly window: number;
 }
 
@@ -19,7 +19,7 @@ export interface QueueSettings {
   /** The most jobs that can be open at once. */
   readonly window: number;
   readonly paused: boolean;
-  /** At most this many jobs start within any period of this length. */
+  /** The rate limit: at most `jobs` jobs start within any period of `perMs`. */
   readonly rate?: { readonly jobs: number; readonly perMs: number } | undefined;
 }
 
@@ -35,7 +35,7 @@ export interface Holder {
   readonly deadLetters?: LogId | undefined;
 }
 
-/** The failures of a job since it was opened, or since an operator retried it. */
+/** The failures of a job since the queue first read it, or since an operator retried it. */
 interface Faults {
   /** How often its handler has failed or run out of time. */
   readonly failures: number;
@@ -76,28 +76,34 @@ export interface LetterLog {
   readonly end: number;
 }
 
-/** The part of a deal that *opens* jobs, which adds records of the source to the queue's state. */
+/**
+ * The part of a {@link Deal} that *opens* jobs: the queue starts to track further records of its
+ * source log as jobs.
+ */
 export interface Opening {
   /**
-   * The queue skips from its `next` to this offset, because the records in between were deleted.
-   * Their jobs count as lost.
+   * The queue skips from its `next` offset to this one, because the records in between were
+   * deleted. The jobs in those records are counted as lost.
    */
   readonly lostTo?: number | undefined;
-  /** The offsets of the opened jobs, ascending. Gaps are records that compaction has removed. */
+  /** The offsets of the new jobs, ascending. Gaps are records that compaction has removed. */
   readonly open: readonly number[];
-  /** The queue's new `next`: the offset of the first record that is not opened yet. */
+  /** The queue's new `next`: the offset of the first record that has not become a job yet. */
   readonly next: number;
-  /** A new secret for hashing keys. It invalidates the key hashes of the jobs already open. */
+  /** A new secret for hashing keys. It invalidates the key hashes of the existing jobs. */
   readonly secret?: StoredText | undefined;
-  /** For each opened job, the hash of its key. */
+  /** For each new job, the hash of its key. */
   readonly keyHashes?: readonly number[] | undefined;
-  /** For each opened job, its earliest start time, or an error message with which it is parked. */
+  /**
+   * For each new job, its earliest start time. A string is an error message instead, and the job is
+   * parked (set aside for an operator) with that error.
+   */
   readonly runAt?: readonly (number | string)[] | undefined;
 }
 
 /**
- * The leader's decisions about one queue in one round. They are applied in this order: close jobs,
- * release jobs from their workers, open new jobs, and give jobs to workers.
+ * A batch of the leader's decisions about one queue. They are applied in this order: remove
+ * finished jobs, take jobs back from their workers, add new jobs, and give jobs to workers.
  */
 export interface Deal extends Opening {
   readonly control: "deal";
@@ -108,7 +114,7 @@ export interface Deal extends Opening {
   readonly letters?: readonly LetterLog[] | undefined;
   readonly release: readonly Release[];
   readonly give: readonly { readonly holder: Holder; readonly offsets: readonly number[] }[];
-  /** The earliest time at which the rate limit lets the next job start. It need not be whole. */
+  /** The earliest time at which the rate limit lets the next job start. It may be fractional. */
   readonly nextStartMs?: number | undefined;
   /** Set if an operator lets a stopped queue continue. */
   readonly resume?: true | undefined;
@@ -118,7 +124,10 @@ export interface Deal extends Opening {
 export interface Renewal {
   readonly control: "renewQueue";
   readonly id: number;
-  /** Set if the source log now ends at this offset, below the queue's `next`. The queue stops. */
+  /**
+   * Set if the source log was cut back to this offset, which is below the queue's `next`. The queue
+   * then stops.
+   */
   readonly end?: number | undefined;
 }
 
@@ -128,8 +137,9 @@ interface Creation {
   readonly queue: QueueDefinition;
   readonly next: number;
   /**
-   * Set from cluster version 9 on: the windows of a log's queues no longer share one limit. The
-   * flag is in the entry, because a restore applies entries without knowing the log's version.
+   * If set, the queue's `window` (the most jobs that it tracks at once) does not count against a
+   * limit that all queues of the log share. It is set from cluster version 9 on. The flag is in the
+   * entry, because a restore applies entries without knowing the log's version.
    */
   readonly unreserved?: true;
 }

@@ -16,8 +16,8 @@ import {
 import { firstSettings, type Queue, QueueTable, type QueueTotals } from "./queues.ts";
 
 /**
- * The queues as a checkpoint stores them. From cluster version 9 on, the jobs that no worker holds
- * are not in the JSON `fields`, but in binary `rows`.
+ * The queues as a checkpoint stores them. From cluster version 9 on, the jobs that are not assigned
+ * to a worker are in the binary `rows` instead of the JSON `fields`.
  */
 export interface QueuesImage {
   readonly fields: object;

@@ -26,7 +26,10 @@ import {
   type StoredText,
 } from "./queue-controls.ts";
 
-/** A queue remembers this many dead-letter logs, so that a backup copies them after the queue. */
+/**
+ * A queue remembers up to this many of its dead-letter logs, so that a backup can copy those logs
+ * after it has copied the queue's log.
+ */
 const REMEMBERED_DEAD_LETTER_LOGS = 8;
 
 /** How many jobs were closed in each way, and how many attempts have failed. */
@@ -104,14 +107,17 @@ export class QueueTable {
     return count;
   }
 
-  /** About how many bytes the open jobs take in a checkpoint, from cluster version 9 on. */
+  /** About how many bytes the unfinished jobs take in a checkpoint, from cluster version 9 on. */
   get imageBytes(): number {
     let texts = 0;
     for (const { jobs } of this.#queues.values()) texts += jobs.errors.size + jobs.held.size;
     return JOB_ROW_BYTES * this.openJobs + MAX_JOB_ERROR_BYTES * texts;
   }
 
-  /** Returns the largest window that a new queue can have, or 0 if the log has too many queues. */
+  /**
+   * Returns the largest `window` (the most jobs tracked at once) that a new queue can have, or 0 if
+   * the log has too many queues.
+   */
   room(isUnreserved = false): number {
     if (this.#queues.size >= MAX_QUEUES) return 0;
     if (isUnreserved) return MAX_QUEUE_WINDOW;
@@ -213,7 +219,8 @@ function applyDeal(queue: QueueState, deal: Deal, sinceMs: number): void {
   const from = Math.max(queue.next, deal.lostTo ?? 0);
   totals.lost += from - queue.next;
   if (deal.secret !== undefined) changeSecret(queue, deal.secret);
-  // Most jobs go to a worker in the deal that opens them, so their binary rows are not written.
+  // New jobs are collected here first. Most of them go to a worker in this same entry, and so never
+  // need to be written as binary rows.
   const opened = new Map(deal.open.map((offset, at) => [offset, newJob(deal, at, sinceMs)]));
   queue.next = Math.max(from, deal.next);
   totals.compacted += Math.max(0, queue.next - from - deal.open.length);

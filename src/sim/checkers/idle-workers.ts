@@ -5,7 +5,8 @@ import { defineCheck, type Findings } from "./check.ts";
 import { isDead, type JobHistory, type QueueHistory, queueHistories } from "./job-histories.ts";
 
 /**
- * A runnable job may wait this long while a worker has spare capacity, enough for a leader change.
+ * A runnable job may wait this long while a worker has spare capacity. The time is long enough for
+ * a leader change.
  */
 const WAIT_LIMIT_MS = 4000;
 const OUTCOME_LIMIT_MS = 500;
@@ -14,7 +15,10 @@ const OUTCOME_LIMIT_MS = 500;
  * jobs.
  */
 const LOOK_EVERY_MS = 97;
-/** A job is suspected of crashing its workers when this many have disappeared while running it. */
+/**
+ * A job is suspected of crashing its workers once this many workers have disappeared while running
+ * it.
+ */
 const SUSPICIOUS_CRASHES = 2;
 
 /** A period in which a job could have run, but was not given to a worker. */
@@ -75,7 +79,7 @@ function waitsIn(
   { byKey, jobs, source }: QueueHistory,
   entries: readonly CommittedEntry[],
 ): readonly Wait[] {
-  /** For each key, the time at which all its jobs so far were closed. */
+  /** For each key, the time at which the last of its jobs so far was finished. */
   const freeMs = new Map<string | undefined, number>();
   return source.flatMap(({ committedMs, name, offset, runAt = 0 }) => {
     const { closed, releases = [], turns = [] } = jobs.get(offset) ?? {};
@@ -88,8 +92,9 @@ function waitsIn(
       fromMs: Math.max(fromMs, keyFreeMs),
       untilMs: turns.find(({ given }) => given.index >= index)?.given.timeMs ?? closedMs,
     });
-    // A delayed job is due at the first entry whose timestamp reaches its time. Timestamps follow
-    // the leaders' clocks, which may have been ahead of the simulated time.
+    // A delayed job may run from the first entry whose timestamp reaches the job's start time. The
+    // simulated time cannot be used, because timestamps follow the leaders' clocks, which may have
+    // been ahead of it.
     const dueMs =
       entries.find(
         ({ timeMs, timestamp }) => timeMs >= committedMs && timestamp >= (runAt ?? Infinity),
@@ -134,7 +139,8 @@ function placesAt(
 }
 
 /**
- * Whether an operator holds jobs back: by a pause, a rate limit, or a lowered limit of open jobs.
+ * Whether an operator restricts the queue at `timeMs`: by a pause, a rate limit, or a lower limit
+ * on the number of jobs that the queue tracks at once.
  */
 function isHeldBack({ settings }: QueueHistory, timeMs: number): boolean {
   const [first, now] = [settings[0], settings.findLast(({ entry }) => entry.timeMs <= timeMs)];

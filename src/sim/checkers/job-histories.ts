@@ -28,7 +28,8 @@ export interface JobRelease extends Release {
   /** The turn that the entry ended, if a worker held the job. */
   readonly turn: Turn | undefined;
   /**
-   * True if the job was parked as soon as it was opened, because its start time could not be used.
+   * True if the queue parked the job (set it aside for an operator) as soon as it read the job's
+   * record, because the start time was not usable.
    */
   readonly isOpening?: true;
 }

@@ -4,7 +4,10 @@ import { defineQueueCheck, type Judged, runOf } from "./queues.ts";
 
 /** Timestamps are rounded to milliseconds. */
 const ROUNDING_MS = 2;
-/** A start time that is at most this far in the future is valid, so its job must not be parked. */
+/**
+ * A start time that is at most this far in the future is valid, so the queue must not park its job
+ * (set it aside for an operator).
+ */
 const NEAR_MS = 86_400_000;
 
 export const jobTimes = defineQueueCheck(
@@ -30,7 +33,8 @@ function checkRunAt(judged: Judged, { offset, releases, turns }: JobHistory): vo
   const [[release], [turn]] = [releases, turns];
   if (release?.isOpening === true && runAt !== null && runAt < release.entry.timestamp + NEAR_MS)
     add(`entry ${release.entry.index} parks job ${offset}, whose time is right`, offset);
-  // If the job was released before it ever ran, an operator has retried it, and it may run early.
+  // A job with a `release` from before its first run was retried by an operator, so it may run
+  // before its start time.
   if (turn === undefined || (release !== undefined && release.turn === undefined)) return;
   const { index, timeMs, timestamp } = turn.given;
   if (runAt === null) add(`entry ${index} deals job ${offset}, whose time is wrong`, offset);
@@ -75,9 +79,9 @@ function checkPace(judged: Judged): void {
 }
 
 /**
- * Returns true if less than `ms` have passed between two entries. Leaders' clocks differ, so each
- * gap between entries counts as the larger of two: that of their timestamps, and the simulated
- * time.
+ * Returns true if less than `ms` have passed between two entries. The leaders' clocks differ, so
+ * each gap between entries is measured both by timestamps and in simulated time, and the larger
+ * value counts.
  */
 function isSooner(
   judged: Judged,
@@ -95,7 +99,8 @@ function isSooner(
 }
 
 /**
- * Whether a clock jumped in this period. A job that was due before a jump back may then look early.
+ * Whether a clock jumped in this period. After a jump back, a job that started on time may seem to
+ * have started early.
  */
 function hasJumped({ record }: Judged, fromMs: number, untilMs: number): boolean {
   return record.jumpsMs.some((jumpMs) => jumpMs >= fromMs && jumpMs <= untilMs);

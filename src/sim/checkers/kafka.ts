@@ -41,7 +41,8 @@ export function checkKafkaGroup({ programs, trace }: RunRecord, found: Findings)
       timeMs: acknowledgedMs,
     });
   }
-  // A coordinator with a full disk does not store the members, so they may be dismissed early.
+  // A coordinator with a full disk does not store a group's members, so they may be removed from
+  // the group before their session timeout.
   if (!trace.some(({ event }) => event === "disk.low"))
     for (const { client, timeMs } of programs?.kafka?.earlyDismissals ?? [])
       found.add(`${client} lost its membership before its session was over`, { timeMs });

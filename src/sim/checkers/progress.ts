@@ -2,7 +2,8 @@ import type { ClientProgress, ProgressRecord } from "../observations/progress-re
 import { defineCheck, type Findings } from "./check.ts";
 
 /**
- * The elections allowed per log: a first one, one for the preferred leader, and some for the fault.
+ * The number of elections allowed per log: the initial one, one that moves the leadership to the
+ * preferred node, and a few that the fault may cause.
  */
 const MAX_ELECTIONS = 5;
 

@@ -151,7 +151,8 @@ function checkRuns({ add, queue, runs }: Judged): void {
 }
 
 /**
- * The attempts of a job since it was opened, or since an operator last retried it as a dead job.
+ * The attempts of a job since the queue first read it, or since an operator last retried it as a
+ * dead job.
  */
 interface Tries {
   turns: number;
@@ -284,7 +285,8 @@ const CAUSES: Readonly<Record<Closing, Cause>> = {
     is({ queue, record }, { closed, offset, turns }, closedMs) {
       const { buries = false } = turns.at(-1) ?? {};
       const { bytes, name } = queue.source[offset] ?? {};
-      // The log of dead letters may have been recreated, so its id is taken from the closing entry.
+      // The dead-letter log may have been recreated, so its id is taken from the entry that
+      // finished the job.
       const { control } = closed?.entry ?? {};
       const named = (buries && control?.control === "deal" && control.letters) || [];
       const entries = named.flatMap(({ log }) => record.logs.get(log) ?? []);

@@ -141,7 +141,8 @@ function checkNeedless(record: RunRecord, found: Findings): void {
         ({ atMs: fromMs, untilMs = Infinity, mayHalt }) =>
           fromMs <= atMs && (untilMs >= atMs - settleMs || mayHalt !== undefined),
       );
-    // A leader with a handicap may transfer its leadership well after the fault that caused it.
+    // A leader that has found itself unfit to lead may transfer its leadership long after the fault
+    // that made it unfit.
     const wasUnfit = trace.some((one) => one.event === "leader.unfit" && one.term === leader.term);
     if (wasUnfit || shaken || atMs - sinceMs <= settleMs) continue;
     found.add(
@@ -209,7 +210,7 @@ function hasMajority(nodes: readonly NodeId[], stretch: Stretch): boolean {
 
 /** A leader must be elected within this many election timeouts after the last fault. */
 const LEADER_DUE_TIMEOUTS = 3;
-/** Without faults, a node reads from a paused stream again within this time. */
+/** Without faults, a node resumes reading a paused stream within this time. */
 const LONGEST_PAUSE_MS = 10_000;
 
 export const liveness = defineCheck({

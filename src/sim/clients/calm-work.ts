@@ -29,7 +29,7 @@ const CALM_WORK_MS = 20_000;
  * parked and delayed ones. Meanwhile the leader of the queue's log hands over.
  */
 export class CalmWorkers {
-  /** The time within which the workers must close all jobs. */
+  /** The time within which the workers must finish all jobs. */
   readonly limitMs: number;
   readonly #work: QueueWork;
   readonly #home: Operations;
@@ -134,7 +134,10 @@ export function runHealthyWorker(
   });
 }
 
-/** Lifts the pause and the rate limit of a queue, and retries its parked and delayed jobs. */
+/**
+ * Ends the queue's pause and rate limit, and retries its delayed jobs and its parked jobs (those
+ * that wait for an operator).
+ */
 export async function unblock(
   work: QueueWork,
   home: Operations,

@@ -66,12 +66,14 @@ export class ConditionalWriter extends Writer {
       const kind = this.oneOf("plain", "end", "known", "known", "known", "absent");
       if (kind === "plain") void this.#append(session, drawn, undefined);
       else if (kind === "end" || key === undefined)
-        // An expected offset that is too high now may have become right when the append is retried.
+        // The expected offset is sometimes too high on purpose. Such a condition is false at first,
+        // but may be true when the append is retried.
         void this.#append(session, drawn, { nextOffset: end + this.oneOf(0, 0, 1, 2) });
       else if (kind === "known")
         void this.#append(session, drawn, { lastKeyOffset: this.#newest.get(key) ?? null });
       else {
-        // The deletion that follows would make this condition true, so it must not overtake it.
+        // This append expects the key to be absent. The deletion that is sent next would make that
+        // true, so the deletion must not overtake the append.
         void this.#append(session, drawn, { lastKeyOffset: null });
         const deletion = tombstoneBatch(`${this.name}.del-${++this.#deletions}-0`, key);
         void this.#append(session, deletion, undefined);

@@ -10,7 +10,8 @@ import { append, type SteadyProgram, type SteadyRun } from "./steady-programs.ts
 /** The fraction of the calls that read the end of a log. The others append. */
 const READ_SHARE = 0.2;
 /**
- * A burst has this many times the steady rate, which is about three times the cluster's capacity.
+ * A burst has this many times the steady rate of calls. A burst then needs about three times the
+ * cluster's capacity.
  */
 const EXCESS_FACTOR = 6;
 /** The timeouts of an impatient caller, which retries as soon as an attempt has timed out. */
@@ -97,7 +98,9 @@ export class OpenLoad {
   }
 }
 
-/** Calls the targets in turn until the run's signal aborts, and then waits for the open calls. */
+/**
+ * Calls the targets in turn until the run's signal aborts, and then waits for the unanswered calls.
+ */
 async function issue(
   { host, random, signal }: SteadyRun,
   targets: readonly Target[],

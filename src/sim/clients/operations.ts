@@ -47,7 +47,7 @@ export class Operations {
     return { appends, reads, keyReads, programs };
   }
 
-  /** The time that a consumer may need for all acknowledged records. */
+  /** The time that a consumer is allowed for reading all acknowledged records. */
   get backlogMs(): number {
     return this.acknowledgedEnd * BACKLOG_MS_PER_RECORD;
   }

@@ -28,7 +28,7 @@ export interface SteadyRun extends Run {
 export type SteadyProgram = (run: SteadyRun) => Promise<void>;
 
 export const STEADY_PAUSE_MS_MAX = 2000;
-/** The name of the writer for whose records `consume` appends results. */
+/** The name of one writer. `consume` appends a result for each record of this writer. */
 export const STEADY_WRITER = "steady-writer";
 
 /** Repeats `work` with random pauses until the run's signal aborts. */
@@ -60,8 +60,8 @@ export async function append(
   } catch (thrown) {
     const error = LogError.from(thrown);
     operations.reject(operation, error);
-    // Two errors are expected: a false condition, and a trim of the records in which the producer
-    // would have looked up whether an unanswered append was written.
+    // Two errors are expected. The append's condition may be false. Or retention may have deleted
+    // the records that the producer needs to find out whether an unanswered append was written.
     if (error.code !== "OFFSET_TRIMMED" && error.code !== "EXPECTATION_FAILED") throw thrown;
   }
 }
@@ -144,8 +144,8 @@ export function workOn(queue: QueueWork): SteadyProgram {
         await unblock(queue, operations, log.admin, found).catch(unlessDeleted);
     };
     const work = () => runHealthyWorker(queue, operations, run, signal, async () => step());
-    // The operator from the phase of random faults may still be deleting the queue. That ends the
-    // worker, which then starts again.
+    // The operator that ran during the random faults may still be deleting the queue. The deletion
+    // ends this worker, so the worker is started again.
     const afterDeletion = (thrown: unknown): Promise<void> => {
       const isDeleted = LogError.from(thrown).message.includes(deletedQueue(QUEUE_NAME).message);
       if (!isDeleted || !mayBeDeleted()) throw thrown;
@@ -158,7 +158,10 @@ export function workOn(queue: QueueWork): SteadyProgram {
   };
 }
 
-/** The operator creates a log with this name in this round, when the permanent fault has begun. */
+/**
+ * The name of a log that `operate` creates during the permanent fault, and the iteration of its
+ * loop in which it does so.
+ */
 const LATE_LOG = { name: "late", round: 9 } as const;
 
 export const operate: SteadyProgram = (run) =>

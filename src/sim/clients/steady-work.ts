@@ -13,9 +13,9 @@ import type { Workload } from "./workload.ts";
  */
 const STEP_LIMIT_MS = 10_000;
 /**
- * Workers get more time. A queue may have to wait until the lease of a dead worker expires. Its
- * leader also needs up to 15 s to notice that its copy of the source log is stuck, and to hand
- * over.
+ * Workers get more time than other clients, because a queue may have to wait until the lease of a
+ * dead worker expires. The queue's leader also needs up to 15 s to notice that its copy of the
+ * source log is stuck, and to transfer its leadership.
  */
 const WORKER_LIMIT_MS = 20_000;
 /** Kafka clients get more time: they ask random nodes for the leader, often the broken one. */

@@ -21,7 +21,8 @@ const MAX_ATTEMPTS = 5;
 const BACKLOG_JOBS = 200;
 const BATCH_JOBS = 50;
 /**
- * A job takes this long, rounded up to a multiple of `TICK_MS`, so that outcomes share log entries.
+ * A job takes about this long. Its end is rounded up to a multiple of `TICK_MS`, so that several
+ * jobs end together and their outcomes share a log entry.
  */
 const JOB_MS = 1000;
 const TICK_MS = 500;
@@ -29,7 +30,8 @@ const FAILURE_TICK_MS = 100;
 
 const FAILING_KEY = "failing";
 /**
- * The jobs of the failing key exceed the 1024 open jobs that a queue had before cluster version 9.
+ * The number of jobs with the failing key. It exceeds 1024, the most jobs that a queue tracks at
+ * once below cluster version 9.
  */
 const FAILING_JOBS = 1100;
 /**
@@ -40,8 +42,8 @@ const RETRY_DELAY_MS = { long: 600_000, short: 100 } as const;
 
 const DEPLOYMENTS = 2;
 /**
- * A simulated deployment kills all workers after this time, before they finish a job. Their
- * successors start after the same time again.
+ * A simulated deployment kills all workers after this time, before they finish a job. After the
+ * same time again, it starts new workers.
  */
 const DEPLOYMENT_STEP_MS = 800;
 
@@ -174,7 +176,7 @@ export class TroubledQueue {
     });
   }
 
-  /** In most runs, an operator moves the leadership or holds the queue back for a while. */
+  /** In most runs, an operator transfers the leadership or restricts the queue for a while. */
   async #intervene({ host, log, operations, random }: SteadyRun, faults: Fault[]): Promise<void> {
     const { admin } = log;
     const describe = () => admin.describeQueue(QUEUE_NAME, { maxJobs: 1 });

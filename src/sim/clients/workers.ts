@@ -147,7 +147,10 @@ const PAUSE_MS_MAX = 3000;
 /** The fraction of the operator's visits that delete the queue. */
 const DELETE_SHARE = 0.02;
 
-/** Now and then changes the queue's settings, retries and drops jobs, and accepts losses. */
+/**
+ * Now and then changes the queue's settings, retries and drops jobs, and lets the queue skip jobs
+ * whose records were deleted.
+ */
 export class QueueOperator extends QueueProgram {
   protected async main(run: Run): Promise<void> {
     for (await this.think(run); !this.operations.stopped; await this.think(run))
@@ -186,7 +189,8 @@ export class QueueOperator extends QueueProgram {
   }
 
   /**
-   * Changes a random setting. A pause or a rate limit is lifted at the next call, so it is brief.
+   * Changes a random setting. A pause or a rate limit is brief, because the next call of this
+   * method removes it.
    */
   async #changeSettings(admin: Admin, queue: QueueDetails): Promise<void> {
     if (await liftLimits(admin, queue)) return;

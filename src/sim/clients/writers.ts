@@ -90,7 +90,9 @@ export class PlainWriter extends Writer {
 
 /** The fraction of a quiet writer's appends after which it takes a long pause. */
 const REST_SHARE = 0.3;
-/** The range of the long pauses includes the time after which a producer closes an idle stream. */
+/**
+ * A long pause may be shorter or longer than the time after which a producer closes an idle stream.
+ */
 const REST_MS_MIN = 4000;
 const REST_MS_MAX = 8000;
 

@@ -30,14 +30,16 @@ const KEEP_UNPROCESSED_SHARE = 1 / 3;
 const KAFKA_TOPIC_SHARE = 3 / 4;
 const KAFKA_TOPIC = { messageTimestampType: "CreateTime", compactionKeepLastRecord: true } as const;
 /**
- * The disk reserve for runs with a queue and remote storage. Queues must keep working on low disks,
- * but each upload of a tiny segment writes a checkpoint, which would use up the usual reserve.
+ * The disk reserve for runs with a queue and remote storage. Queues must keep working when a disk
+ * is nearly full. The usual reserve is too small for that, because each upload of a tiny segment
+ * writes a checkpoint.
  */
 const SPARE_BYTES_FOR_UPLOADS = 1 << 20;
 /**
- * The least `maxUncommittedBytes` in runs with a permanent fault. Flooding producers are served
- * fairly only if backpressure stops them before the leader refuses them (`limitsBelow`). So this
- * exceeds what the drawn limits admit, plus one message per producer.
+ * The smallest `maxUncommittedBytes` in runs with a permanent fault. Producers that flood a log are
+ * served fairly only if backpressure stops them before the leader refuses their appends (see
+ * `limitsBelow`). So this value exceeds the bytes that the run's random limits let in, plus one
+ * message per producer.
  */
 const FLOODED_UNCOMMITTED_BYTES = 32 << 10;
 

@@ -10,7 +10,7 @@ export type Phase = (typeof PHASES)[number];
  */
 export const COSTS_MS = {
   timer: 0.05,
-  /** A message or the answer to a file call arrives. */
+  /** Handling an incoming message, or the result of a file operation. */
   io: 0.15,
   deferred: 0.02,
   /** The Raft core handles an event. */

@@ -20,7 +20,10 @@ export interface OutcomeLimits {
    * With up to this many pending changes, every subset is tried. With more, only some subsets are.
    */
   readonly maxSubsetOf?: number;
-  /** Selects the power losses to try by their labels, which saves copying the disk for the rest. */
+  /**
+   * Selects by label which power losses are tried. The disk is not copied for the others, which
+   * saves time.
+   */
   readonly isTried?: (label: string) => boolean;
 }
 

@@ -133,7 +133,7 @@ function answerInstead(injection: FaultInjection, other: Simulation, addresses: 
   const { random, simulation } = injection;
   const host = other.members[0] as SimHost;
   const served = (name: string, clusterId: string | undefined): void => {
-    // A client that already belongs to the other cluster rightly asks it for its members.
+    // A client that already belongs to the other cluster may ask that cluster for its members.
     if (name === "Members" && clusterId === other.clusterId) return;
     // Clients ask for the status to find out which cluster answers.
     if (name !== "Status")

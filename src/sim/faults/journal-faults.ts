@@ -41,13 +41,14 @@ function corruptOneCopy(injection: FaultInjection): void {
   injection.flipBit(host, JOURNAL_PATH, copy + randomInteger(random, 0, JOURNAL_COPY_BYTES - 1));
 }
 
-/** Cuts the power of a node without which the cluster keeps its majority, if there is one. */
+/** Cuts the power of a node, if there is one that the cluster does not need for its majority. */
 function crashExpendableHost(injection: FaultInjection): SimHost | undefined {
   const { simulation } = injection;
   const host = simulation.running.find((one) => mayEndForGood(simulation, one));
   if (host === undefined || hasLostDisk(simulation)) return undefined;
-  // This is a power loss and not a kill, so that no unsynced record remains. A later power loss
-  // could drop such a record, which may be the only proof that the corrupted one was synced.
+  // The node loses power instead of being killed, so that no unsynced journal record remains. Such
+  // a record may be the only proof that the corrupted record was synced, and a later power loss
+  // could drop it.
   injection.endProcess(host, "power loss");
   injection.restartSoon(host);
   return host;
@@ -57,9 +58,9 @@ function crashExpendableHost(injection: FaultInjection): SimHost | undefined {
 const MAX_OLDER_SLOTS = 4;
 
 /**
- * Cuts the power, and overwrites the journal's newest slots with zeros or garbage. The range is
- * longer than the next write that the last intact slot announces. So it cannot be a torn write, and
- * the node must halt.
+ * Cuts the power, and overwrites the journal's newest slots with zeros or garbage. The last intact
+ * slot announces how long the next write can be, and the overwritten range is longer. So the damage
+ * cannot be a torn write, and the node must halt.
  */
 function corruptExtent(injection: FaultInjection): void {
   const { simulation, random } = injection;

@@ -146,10 +146,12 @@ export class Nemesis {
   }
 
   /**
-   * Injects the final fault, after `stop` has ended the random ones. Another `stop` ends it too.
+   * Injects the final fault, after `stop` has ended the random faults. A second call of `stop` ends
+   * the final fault.
    */
   injectLast(): void {
-    // An overload trigger is ended by timers, which would not run while `stopped` is true.
+    // The fault that triggers an overload is ended by timers, which do not run while `stopped` is
+    // true.
     if (this.#last[0]?.trigger === true) this.stopped = false;
     this.#inject(++this.injections, this.#last);
   }
@@ -196,8 +198,8 @@ export class Nemesis {
   }
 
   /**
-   * Returns the candidates for the final fault: either all that need a queue's backlog, or all that
-   * do not. The choice is made early, because the two groups need different clients.
+   * Returns the candidates for the final fault: either all faults that need a queue with a backlog,
+   * or all other faults. The choice is made early, because the two groups need different clients.
    */
   #chooseLast(kinds: readonly FaultKind[]): readonly FaultKind[] {
     const hasBacklog = seededRandom(this.#options.seed ^ 0x0bac_1085).next() < BACKLOG_SHARE;

@@ -146,7 +146,7 @@ function slowReader(injection: FaultInjection): void {
   injection.after(durationMs(injection.random), end);
 }
 
-/** Narrows the links to a node until the returned function is called. */
+/** Limits the bandwidth of the links to a node, until the returned function is called. */
 export function narrowLinksTo(
   injection: FaultInjection,
   reader: SimHost,

@@ -17,7 +17,10 @@ export const OVERLOAD_TRIGGERS: readonly FaultKind[] = [
 /** A node gets little processor time for a while. */
 export const THROTTLE: FaultKind = { name: "throttle", weight: 4, inject: throttleOne };
 
-/** The CPU shares of a starved node. With one log and a few clients, it needs about the largest. */
+/**
+ * The shares of a CPU core that a starved node may get. A node with one log and a few clients needs
+ * about the largest of these shares.
+ */
 const STARVING_SHARES = [0.002, 0.005, 0.02, 0.05] as const;
 
 /** Gives a node too little CPU time, until the returned function is called. */
@@ -85,7 +88,10 @@ function slowDown(injection: FaultInjection): void {
     injection.after(forMs, throttle(injection, host, (host.processorShare ?? 1) / factor));
 }
 
-/** Returns a fault that only names a kind of extra calls. `OpenLoad` makes them while it lasts. */
+/**
+ * Returns a fault that injects nothing itself. While it lasts, `OpenLoad` makes extra calls of the
+ * kind `excess`.
+ */
 function excessCalls(excess: Excess): FaultKind {
   const inject = (injection: FaultInjection): void =>
     injection.after(randomInteger(injection.random, 3000, 8000), injection.begin({ excess }));

@@ -31,7 +31,7 @@ export const PERMANENT_FAULTS: readonly FaultKind[] = [
   queueFault("full-disks", fillAllDisks),
 ];
 
-/** Returns a permanent fault that names a problem for the workers of `TroubledQueue`. */
+/** Returns a permanent fault during which the workers of `TroubledQueue` face `trouble`. */
 function queueFault(trouble: QueueTrouble, begin?: FaultKind["inject"]): FaultKind {
   const inject = (injection: FaultInjection): void => {
     begin?.(injection);
@@ -62,7 +62,10 @@ function pause(injection: FaultInjection, { nodeId, process }: SimHost): void {
   injection.begin({ stopped: [nodeId] }, () => process.resume());
 }
 
-/** Cuts the node off from one or all of its peers. Clients still reach it, and can be misled. */
+/**
+ * Cuts the node off from one or all of its peers. Clients still reach the node, and may get
+ * outdated answers from it.
+ */
 function cutOff(injection: FaultInjection, { nodeId }: SimHost): void {
   const { random, simulation } = injection;
   const links = linksOf(simulation, nodeId, pick(random, ["both", "in", "out"] as const));
@@ -72,8 +75,8 @@ function cutOff(injection: FaultInjection, { nodeId }: SimHost): void {
 }
 
 /**
- * A leader gets this long to notice that its own link is slow, because the answers that show it are
- * delayed on that link too.
+ * A leader gets this long to notice that its own link is slow. It needs the time because the
+ * answers that reveal the problem travel over the same slow link.
  */
 const SLOW_LINK_FOUND_MS = 10_000;
 
@@ -93,8 +96,8 @@ function hangDisk(injection: FaultInjection, host: SimHost): void {
 
 const REFILL_EVERY_MS = 20;
 /**
- * The free space of a full disk, as a fraction of the limit below which a disk is low. Above half
- * of that limit, a node still accepts the entries of queues and groups.
+ * The free space that `fillDisk` leaves, as a fraction of the threshold for low disk space. With
+ * more than half of that threshold free, a node still accepts the entries of queues and groups.
  */
 const FREE = { withAllowance: 0.75, withoutAllowance: 0.5 };
 

@@ -3,8 +3,8 @@ import { nameOfRecord } from "../observations/read-log.ts";
 
 /**
  * Returns the timestamp that a Kafka writer gives a record, or undefined for another client's
- * record. It is a hash of the record's name, so any reader can check it, and timestamps are
- * unordered.
+ * record. The timestamp is a hash of the record's name, so any reader can check it, and the
+ * timestamps in a log are not in order.
  */
 export function createTimeOf(record: BatchRecord): number | undefined {
   const name = nameOfRecord(record);

@@ -50,8 +50,8 @@ const REJOIN: ReadonlySet<KafkaCode | undefined> = new Set([
 const STATIC_JOIN = { ...JOIN_GROUP, versions: [5, JOIN_GROUP.versions[1]] } as const;
 
 /**
- * The metadata of a join. The members for all partitions form one group, so each member names the
- * partition that it wants in its user data.
+ * The metadata of a JoinGroup request. The consumers of all partitions are in one group, so each
+ * member uses `userData` to name the partition that it wants.
  */
 const joinMetadata = struct({ subscription, userData: bytes });
 const assignment = struct({ version: fixed(int16, 0), topics: byTopic(int32) });
@@ -68,16 +68,16 @@ export class GroupClient {
    */
   #settledMs = -Infinity;
   /**
-   * The last accepted heartbeat. It counts only once a commit proves that its node still
-   * coordinated.
+   * The last accepted heartbeat. It counts for `#settledMs` only after an offset commit has proved
+   * that the node which accepted it was still the coordinator.
    */
   #heard: { readonly sentMs: number; readonly by: SimHost | undefined } | undefined;
   /** The coordinator that answered the last SyncGroup request. */
   #assigner: SimHost | undefined;
 
   /**
-   * @param coordinator By default, the client asks any node for it.
-   * @param instanceId makes the client a static member
+   * @param coordinator The group's coordinator. If omitted, the client asks any node for it.
+   * @param instanceId If set, the client is a static member.
    */
   constructor(client: KafkaClient, coordinator?: SimHost, instanceId: string | null = null) {
     this.#client = client;
@@ -155,8 +155,8 @@ export class GroupClient {
   }
 
   /**
-   * Resolves with whether the commit was acknowledged.
-   * @param claim By default, the client commits as itself.
+   * Commits an offset, and resolves with whether the commit was acknowledged.
+   * @param claim The member id and generation to send. By default, the client sends its own.
    */
   async commit(turn: GroupTurn, position: number, claim = this.#claim): Promise<boolean> {
     const { topic } = this.#client;
@@ -229,8 +229,9 @@ export class GroupClient {
   #dismissed(): void {
     const { name, topic } = this.#client;
     const { log, nowMs } = topic.operations;
-    // A delayed join of an earlier run may take the place of a static member at any time, and
-    // a named log may be replaced.
+    // An early removal from the group is an error only for a dynamic member on the default log. A
+    // static member may be replaced at any time by a delayed join of its earlier instance, and a
+    // named log may be deleted and recreated.
     const isProtected = this.#claim.instanceId === null && isDefaultLog(log);
     if (isProtected && nowMs < this.#settledMs + 0.9 * SESSION_MS)
       topic.record.earlyDismissals.push({ client: name, timeMs: nowMs });

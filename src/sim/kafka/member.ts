@@ -41,8 +41,8 @@ export class KafkaMember extends KafkaProgram {
   }
 
   /**
-   * Consumes until the member must rejoin. If it restarts, the result repeats the old instance's
-   * commit.
+   * Consumes until the member must rejoin. If the member restarts instead, this returns a function
+   * that tries a commit as the old instance, which must be refused.
    */
   async #work(
     client: KafkaClient,

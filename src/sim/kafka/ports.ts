@@ -20,7 +20,8 @@ export class KafkaPorts {
   readonly #ports = new WeakMap<NodeService, SimKafkaPort>();
 
   constructor({ options, seed }: Simulation) {
-    // Only runs with partitions create topics on first use, or clients would revive deleted logs.
+    // Only runs with partitions create topics on first use. In other runs, clients would otherwise
+    // recreate deleted logs.
     this.#topics = { autoCreate: options.partitions === true, partitions: FIRST_PARTITIONS };
     this.#random = seededRandom(seed ^ 0x0ca_f4a);
   }

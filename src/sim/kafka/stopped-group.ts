@@ -13,7 +13,10 @@ export class StoppedGroup {
   hasCommitted = false;
   readonly #name: string;
 
-  /** @param owner the topic of the default log, in whose record the wrong trims are noted */
+  /**
+   * @param owner The topic of the default log. Wrong deletions of unread records are added to its
+   * `record`.
+   */
   constructor(name: string, owner: KafkaTopic) {
     this.#name = name;
     owner.operations.simulation.watchers.push({ logCreated: (log) => this.#watch(log, owner) });

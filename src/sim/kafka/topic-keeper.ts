@@ -11,9 +11,12 @@ import { StoppedGroup } from "./stopped-group.ts";
 import type { KafkaTopic } from "./topic.ts";
 
 const TOPIC = "_events";
-/** The topic stays small, because each log costs as much as a small cluster. */
+/**
+ * The topic's final number of partitions. It is small, because simulating a log costs as much as
+ * simulating a small cluster.
+ */
 const LAST_PARTITIONS = 3;
-/** Each change begins within this time, so that it meets faults. */
+/** Each change begins within this time, so that it happens while faults are injected. */
 const PAUSE_MS_MAX = 6000;
 
 /**

@@ -22,12 +22,13 @@ export interface ExtentFault extends Extent {
 }
 
 /**
- * A file is divided into `parts` equal parts, and each overwritten range covers `lengths` of them.
+ * A file is divided into `parts` equal parts. `lengths` lists how many adjacent parts an
+ * overwritten range can cover.
  */
 const FILE_GRID = { parts: 4, lengths: [1, 2, 4] };
 /**
- * The journal's ranges are longer than any record (an eighth of it), so none looks like a torn
- * write.
+ * A journal record takes at most an eighth of the journal. Each overwritten range is longer, so
+ * that it cannot look like a torn write.
  */
 const JOURNAL_GRID = { parts: 16, lengths: [3, 4, 9, 15, 16] };
 

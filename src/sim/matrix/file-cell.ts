@@ -86,15 +86,15 @@ function everythingWasRead({ simulation }: RestartedCluster): () => boolean {
     );
 }
 
-/** Returns the event with which a node has closed a named log, instead of halting. */
+/** Returns the trace event which shows that a node has closed a named log instead of halting. */
 function closedLogOf({ simulation }: RestartedCluster): TraceEvent | undefined {
   for (const one of simulation.events) if ("event" in one && one.event === "log.closed") return one;
   return undefined;
 }
 
 /**
- * Checks that a node has closed only the log of the corrupt file, has named the log's directory,
- * and still runs. Returns what is wrong, if anything.
+ * Checks that a node has closed only the log with the corrupt file, has reported that log's
+ * directory, and still runs. Returns what is wrong, if anything.
  */
 function whyNotContained(
   cluster: RestartedCluster,

@@ -226,7 +226,8 @@ export class SimNetwork {
     answer: (receiver: Endpoint) => Promise<T>,
     probe?: LinkProbe,
   ): Promise<T> {
-    // A probe of a link's speed gets a fixed delay. A random one would change all later draws.
+    // A probe of a link's speed gets a fixed delay, because drawing a random delay would change all
+    // later random numbers of the run.
     const delayMs = probe && this.conditions.delayMsMin;
     return new Promise((resolve, reject) => {
       let open = true;

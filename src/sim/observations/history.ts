@@ -217,7 +217,9 @@ export interface Fault {
   readonly excess?: Excess | undefined;
   /** The problem that the workers of `TroubledQueue` face during this fault. */
   readonly trouble?: QueueTrouble | undefined;
-  /** The time that the nodes get to find a permanent fault, before progress is judged. */
+  /**
+   * The time that the nodes get to detect a permanent fault, before the clients must make progress.
+   */
   readonly graceMs?: number | undefined;
   /** The nodes that got an older copy of their disk. Once that is noticed, they do not vote. */
   readonly wentBack?: readonly NodeId[] | undefined;
@@ -399,7 +401,8 @@ export interface RunRecord {
   /** The named producers and groups on each node, if the run recorded them. */
   readonly names?: readonly KnownNames[] | undefined;
   /**
-   * The replaced values and overdue compactions that nodes still had after `max.compaction.lag.ms`.
+   * What nodes should have compacted within `max.compaction.lag.ms`, but did not: replaced values
+   * that are still on disk, and overdue compactions.
    */
   readonly unpurged?: readonly { readonly nodeId: NodeId; readonly what: string }[] | undefined;
   /** Undefined if the run did not record nonces. */

@@ -6,9 +6,11 @@ export interface KafkaRecord {
   /** The commits, without those that were refused. */
   readonly commits: GroupCommit[];
   readonly positions: GroupPosition[];
-  /** The members that the coordinator called unknown well before their session timeout. */
+  /** The members that the coordinator rejected as unknown long before their session timeout. */
   readonly earlyDismissals: { readonly client: string; readonly timeMs: number }[];
-  /** The trims of records that a stopped group has not read, with the first lost offset. */
+  /**
+   * The deletions of records that a stopped group has not read, each with the first lost offset.
+   */
   readonly unreadTrims: {
     readonly log: string;
     readonly offset: number;

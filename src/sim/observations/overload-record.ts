@@ -11,7 +11,8 @@ export interface OverloadRecord {
   readonly calmMs: number | undefined;
   readonly calls: readonly LoadCall[];
   /**
-   * The number of elections won since the disturbance. Set only if it paused all nodes together.
+   * The number of elections won since the disturbance began. Set only if the disturbance paused all
+   * nodes together.
    */
   readonly electionsAfterPause: number | undefined;
 }

@@ -19,9 +19,11 @@ export async function searchAfterLag(
 ): Promise<RunRecord["unpurged"]> {
   const { queues, settings } = simulation.options;
   if (settings?.maxCompactionLagMs === undefined) return undefined;
-  // Runs with queues search for no values, because a dead letter rightly keeps a copy of one.
+  // In runs with queues, no values are searched for, because a dead letter may keep a copy of a
+  // replaced value.
   const replaced = new Set(queues === true ? [] : replacedValues(appends));
-  // While the log's time stands still, `min.compaction.lag.ms` does not pass and delays the purge.
+  // While the log's timestamps stand still, `min.compaction.lag.ms` does not elapse, so compaction
+  // is delayed by that time.
   const frozenMs = settings.minCompactionLagMs ? standstillMs(simulation) : 0;
   await simulation.runFor(frozenMs + settings.maxCompactionLagMs);
   const { members, running } = simulation;

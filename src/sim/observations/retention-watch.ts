@@ -144,8 +144,9 @@ export class RetentionWatch implements Watcher {
 
   /**
    * Finds the default log's oldest unprocessed record from `start` on, using the most up-to-date
-   * replica of each log. Returns undefined unless `host` is the leader, because after a crash of
-   * the leader that decided the trim, only outdated replicas may be left.
+   * replica of each log. Returns undefined unless `host` is the leader. A follower may delete
+   * records after the leader that ordered the deletion has crashed, and all remaining replicas may
+   * then be outdated.
    */
   #oldestUnprocessed(host: SimHost, start: number): number | undefined {
     const { proposals, state: own } = host.node?.find(DEFAULT_LOG.id)?.recoveredReplica ?? {};
@@ -169,8 +170,8 @@ export class RetentionWatch implements Watcher {
 
   /**
    * Whether the leader keeps the oldest records because consumers have not processed them. A
-   * follower may see them as expired, because it uses its own clock (seed 63100161 of
-   * `everything`).
+   * follower may see these records as expired, because it uses its own clock. Seed 63100161 of the
+   * fault mix `everything` shows this.
    */
   #awaitsConsumers(): boolean {
     const replica = this.#simulation.running.find(isLeader)?.node?.defaultLog.recoveredReplica;
@@ -209,8 +210,8 @@ export class RetentionWatch implements Watcher {
 }
 
 /**
- * Returns the offsets in the default log that the groups and queues stored in the log `id` still
- * need.
+ * Returns the offsets of the default log that consumers still need. It covers the groups and queues
+ * whose state is stored in the log `id`.
  */
 function unprocessedOffsets(id: LogId, { cursors, queues }: LogState, start: number): number[] {
   const reads = (source = id): boolean => source === DEFAULT_LOG.id;

@@ -1,7 +1,7 @@
 import type { Cancel, Scheduler } from "../common/ports.ts";
 
 export const CHECK_EVERY_MS = 1000;
-/** A quiet log, which is idle and has no pending work, is checked once in this many rounds. */
+/** A quiet log (idle and without pending work) is checked once in this many timer ticks. */
 const ROUNDS_PER_QUIET_CHECK = 10;
 /** An idle log counts as quiet after this many checks in a row have found no pending work. */
 const QUIET_AFTER_CHECKS = 3;
@@ -11,12 +11,15 @@ const CHECKS_PER_TURN = 8;
 /** A log with periodic work, such as retention by age. */
 export interface CheckedLog {
   readonly isResting: boolean;
-  /** Does the work that is due. Returns whether work is pending, so the next check is urgent. */
+  /** Does the periodic work. Returns true if work is pending, so the next check must be soon. */
   check(): boolean;
 }
 
 interface Schedule {
-  /** The round in which this log is checked while it is quiet. It spreads logs over the rounds. */
+  /**
+   * The timer tick at which this log is checked while it is quiet. It differs between logs, to
+   * spread their checks over time.
+   */
   readonly phase: number;
   idleChecks: number;
 }

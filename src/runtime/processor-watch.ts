@@ -3,8 +3,8 @@ import type { Cancel, Clock, Scheduler } from "../common/ports.ts";
 /** A node that is merely busy runs its timers this late. Only lateness beyond it is a delay. */
 const USUAL_DELAY_MS = 25;
 /**
- * Each `DELAY_MS_PER_TIMEOUT` of recent delay lengthens the node's timeouts by their normal length,
- * up to `MAX_PATIENCE` times that length.
+ * Each `DELAY_MS_PER_TIMEOUT` of recent delay adds one normal length to the node's timeouts. A
+ * timeout grows to at most `MAX_PATIENCE` times its normal length.
  */
 const DELAY_MS_PER_TIMEOUT = 50;
 const MAX_PATIENCE = 4;
@@ -19,7 +19,7 @@ const MAX_SAMPLE_MS = 1000;
 /** A shortage of processor time begins and ends at these shares of lost time (hysteresis). */
 const SHORT_SHARE = { begins: 0.3, ends: 0.15 };
 
-/** The probes of about the last half minute are kept. No timeout looks back further. */
+/** How many delay measurements are kept: about half a minute, which no timeout exceeds. */
 const KEPT_PROBES = 200;
 
 interface Probe {

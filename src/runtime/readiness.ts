@@ -46,8 +46,9 @@ const NO_LEADER = "no leader is known";
 
 function whyNotIn(log: ReadinessOfLog | undefined, mustVote: boolean): string | undefined {
   const { corruption, raft, voter, waiting } = log?.status() ?? {};
-  // The log is closed here, or no reachable node has an intact copy of an entry. The node still
-  // counts as ready. Otherwise one corrupt log could take every node out of service.
+  // Corruption has stopped this log: it is closed on this node, or no reachable node has an intact
+  // copy of an entry. The node still counts as ready, because otherwise one corrupt log could take
+  // every node out of service.
   if (corruption?.stopsLog === true) return undefined;
   if (log === undefined || raft === undefined) return "it is not open here yet";
   if (mustVote && !raft.configuration.membership.voters.includes(raft.nodeId))

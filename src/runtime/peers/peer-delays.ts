@@ -26,8 +26,9 @@ export class PeerDelays {
   }
 
   /**
-   * Returns the `voters` that can take over logs from a node that is short of processor time. If
-   * any voter is delayed too, returns none: the load is then the likely cause, and would only move.
+   * Returns the `voters` that can take over logs from a node that is short of processor time.
+   * Returns none if any voter is delayed too, because the load is then the likely cause, and a
+   * handover would only move it.
    */
   relievers(voters: readonly NodeId[]): readonly NodeId[] {
     if (voters.some((voter) => this.isLate(voter))) return [];

@@ -98,7 +98,7 @@ export class PeerValidation {
     const { budgets, members, nodeId: self, policy } = this.#context;
     return {
       identity: this.ours(),
-      // Only the default log learns its founders from a peer.
+      // Only the default log learns the cluster's initial voters from a peer.
       voters: policy.managesCluster ? (cluster?.voters ?? []) : [],
       formed: cluster?.formed ?? false,
       initialVersion: cluster?.initialVersion,
@@ -169,7 +169,8 @@ export class PeerValidation {
       this.#answering.set(nodeId, peer);
       this.marks.processChanged(nodeId);
     }
-    // A named log needs no handshake yet: the restarted peer calls once it has opened the log.
+    // A named log needs no handshake yet, because the restarted peer starts one as soon as it has
+    // opened that log.
     if (!this.#context.policy.managesCluster) return;
     // A new process may have another client address, and it waits to hear that it was reached.
     if (!answered || !this.#hasAnswered(peer) || !this.marks.isSettled(nodeId))

@@ -160,7 +160,10 @@ export class Applier {
     });
   }
 
-  /** Returns undefined if the next entry is corrupt. The log then lists it as faulty. */
+  /**
+   * Reads the next entries. Returns undefined if the first is corrupt, in which case the log lists
+   * it as faulty.
+   */
   async #readPiece(upTo: LogIndex): Promise<Piece | undefined> {
     const { log, state } = this.#context;
     try {
@@ -173,7 +176,10 @@ export class Applier {
     }
   }
 
-  /** Pauses until a read of the log has ended, and then uses its result unless it is outdated. */
+  /**
+   * Suspends applying until `reading` ends, and then passes its result to `use`, unless the result
+   * is outdated.
+   */
   #continueAfter<T>(reading: Promise<T>, use: (result: T) => void): void {
     const generation = this.#generation;
     this.#busy = true;
@@ -203,7 +209,7 @@ export class Applier {
     return { index: LogIndex(faulty.index - 1), term: undefined };
   }
 
-  /** Applies all entries up to `index`, of which `changes` are those that change the state. */
+  /** Applies all entries up to `index`. `changes` lists those of them that change the state. */
   #reach(
     index: LogIndex,
     term: Term | undefined,

@@ -7,11 +7,14 @@ import type { ClusterMembers } from "../cluster-members.ts";
 import type { Leadership } from "./leadership.ts";
 
 /**
- * The longest delay of a campaign. This node may be wrong about which voters are ready, so it then
- * campaigns anyway.
+ * The longest time that a campaign waits for handshakes. After it, this node campaigns anyway,
+ * because it may be wrong about which voters are ready.
  */
 const UNSETTLED_MS = 5000;
-/** After a start, the other voters give the preferred leader this many election timeouts. */
+/**
+ * After a start, the other voters wait this many election timeouts, so that the preferred leader
+ * can campaign first.
+ */
 const HEAD_START_TIMEOUTS = 2;
 
 /** The parts of a replica that its gate uses. */
@@ -56,17 +59,19 @@ export class CampaignGate {
     return !this.#hasHadLeader && members.membership.preferred?.[0] === nodeId;
   }
 
-  /** Returns how much longer a campaign that is due should wait. */
+  /** Returns how much longer this node should wait to campaign after its election timeout. */
   waitMs(): number {
     const { budgets, clock, leader, options } = this.#context;
-    // The campaign also makes the core forget a silent leader.
+    // Do not wait if a leader is known, because only a campaign makes the core forget that leader
+    // after it has gone silent.
     if (leader.leaderId !== undefined) return 0;
     if (!this.#hasSettledMajority)
       return budgets.processor.leftOf(UNSETTLED_MS, (this.#waitingSinceMs ??= clock.nowMs()));
     if (this.#hasHadLeader || this.#majoritySinceMs === undefined || !this.#awaitsPreferred)
       return 0;
     const headStartMs = HEAD_START_TIMEOUTS * options.electionTimeoutMsMax;
-    // The elections of many logs take turns, so the wait goes on while preferred leaders win.
+    // A node holds the elections of its logs a few at a time. So the wait restarts whenever the
+    // preferred leader of some log wins.
     const fromMs = Math.max(this.#majoritySinceMs, budgets.starting.preferredWonMs);
     return budgets.processor.leftOf(headStartMs, fromMs);
   }
@@ -98,7 +103,7 @@ export class CampaignGate {
     return hasMajority(members.membership, counts);
   }
 
-  /** Whether another node is the preferred leader, and runs. */
+  /** Whether the preferred leader is another node, and that node is running. */
   get #awaitsPreferred(): boolean {
     const { defaultLog, members } = this.#context;
     const [preferred] = members.membership.preferred ?? [];

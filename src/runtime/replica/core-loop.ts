@@ -98,7 +98,10 @@ export class CoreLoop implements Core {
     for (const effect of effects) this.#run(effect, payload);
   }
 
-  /** Tells the core when resting peers were last heard, and how long this node has run late. */
+  /**
+   * Tells the core when the peers of an idle log were last heard from, and by how much this node's
+   * event loop has been delayed.
+   */
   #catchUp(nowMs: number): void {
     const excusedMs = this.#context.budgets.processor.excusedUntil(nowMs);
     const ms = excusedMs - (this.#excusedMs ??= excusedMs);

@@ -29,8 +29,8 @@ type FeatureContext = Pick<ReplicaContext, "core" | "defaultLog" | "leader" | "s
 
 /**
  * Refuses a call that needs a newer cluster version than its log has.
- * @throws LogError INVALID_ARGUMENT if the cluster needs an upgrade, and an error that may be
- *   retried if the upgrade may only not have arrived here
+ * @throws LogError INVALID_ARGUMENT if the cluster needs an upgrade, or a retryable error if the
+ *   cluster may be upgraded already and this replica has not learned of it yet
  */
 export function requireFeature(context: FeatureContext, feature: keyof typeof FEATURE_NAMES): void {
   const { core, defaultLog, leader, state } = context;
@@ -47,7 +47,8 @@ export function requireFeature(context: FeatureContext, feature: keyof typeof FE
 }
 
 /**
- * Lets a call be retried if its log lacks a feature that the cluster's version already has.
+ * Throws a retryable error if the cluster's version has a feature. It is called for a log that
+ * lacks the feature, which then means that the upgrade has not reached that log yet.
  * @throws LogError UNAVAILABLE
  */
 export function refuseDuringUpgrade(
@@ -71,14 +72,18 @@ export function configuredSettings(settings: LogSettings, clusterVersion: number
 }
 
 /**
- * Returns how a topic that a Kafka client creates differs from the configured settings. Programs
- * that restore their state from a topic wait for the record at its last offset.
+ * Returns the settings in which a topic created by a Kafka client differs from the configured ones.
+ * Compaction keeps its last record, because programs that restore their state from a topic wait for
+ * the record at the last offset.
  */
 export function kafkaTopicChanges(clusterVersion: number): Partial<LogSettings> {
   return clusterVersion < SINCE_VERSION.keepLastRecord ? {} : { compactionKeepLastRecord: true };
 }
 
-/** Refuses settings that the nodes of the log's version would drop. */
+/**
+ * Throws if a setting needs a newer cluster version than the log has, because nodes of the older
+ * version would drop that setting.
+ */
 export function requireFeaturesOf(context: FeatureContext, settings: Partial<LogSettings>): void {
   const { keyIndex, localRetentionBytes, localRetentionMs, remoteStorageEnable } = settings;
   if (keyIndex === true) requireFeature(context, "keyIndex");

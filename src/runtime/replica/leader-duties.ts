@@ -77,7 +77,7 @@ export class LeaderDuties {
       this.#append([{ control: "version", version }]);
   }
 
-  /** If the entries are refused or lost, the next check finds that they are still due. */
+  /** Appends the entries. If they are refused or lost, the next check appends them again. */
   #append(entries: readonly MaintenanceEntry[]): void {
     this.#proposals.appendMaintenance(entries).catch(exceptLogErrors(this.#context.fail));
   }

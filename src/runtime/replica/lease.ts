@@ -23,7 +23,10 @@ export class Lease {
   #heardMs: number;
   /** The time at which the leader noticed that only the last part of the lease is left. */
   #overdueMs: number | undefined;
-  /** The time at which a silence ended, during which the client may have closed its connection. */
+  /**
+   * The time at which the client was heard again after a silence. The client may have closed its
+   * connection during that silence.
+   */
   #silenceEndMs = Number.NEGATIVE_INFINITY;
 
   constructor(durationMs: number, nowMs: number) {
@@ -38,9 +41,9 @@ export class Lease {
   }
 
   /**
-   * Returns how much of the lease is left once the client's connection has ended. An end between
-   * regular heartbeats means a dead process, so nothing is left. After a silence, either side may
-   * have closed the connection of a living client.
+   * Returns how much of the lease is left once the client's connection has ended. If heartbeats
+   * were arriving regularly, the client's process has died, so nothing is left. After a silence the
+   * client may still be alive, because either side may have closed the connection.
    */
   leftAfterBreakMs(nowMs: number): number {
     const silentMs = nowMs - this.#heardMs;

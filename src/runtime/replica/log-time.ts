@@ -79,7 +79,7 @@ export class LogTime {
     this.#earlierOriginMs = logMs - this.#context.clock.nowMs();
   }
 
-  /** The current log time according to the last message of a leader. */
+  /** The current log time, as derived from the last message that this node got from a leader. */
   get followedMs(): number | undefined {
     const originMs = this.#earlierOriginMs;
     if (originMs === undefined) return undefined;

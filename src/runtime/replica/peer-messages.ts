@@ -25,7 +25,7 @@ export class PeerMessages {
   readonly #leaderCommit = { first: 0, last: 0 };
   /**
    * A commit index that this node has heard of but not applied, and the time when it heard of it. A
-   * newer index replaces it only once it is applied.
+   * higher index is recorded only after this one has been applied.
    */
   #unappliedCommit = { index: 0, sinceMs: 0 };
 
@@ -92,7 +92,8 @@ export class PeerMessages {
     if (frames.length === 0) return true;
     const bytes = byteLengthOf(frames);
     if (!budgets.lowDisk.isLow) return budgets.lowDisk.mayReceive(logRef.id, bytes);
-    // Each segment ends with a checkpoint, which may be larger than a small segment.
+    // Count the space for checkpoints too, because each segment ends with one, and it may be larger
+    // than a small segment.
     const settings = state.settings && withLongerSegments(state.settings, state);
     const segments = bytes / (settings?.segmentBytes ?? Infinity);
     const checkpointBytes = directory.checkpoints.list().at(-1)?.bytes ?? 0;

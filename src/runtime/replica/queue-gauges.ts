@@ -164,8 +164,9 @@ function oldestDueSeconds(status: QueueStatus, { nowMs }: QueueStatistics): numb
 }
 
 /**
- * Whether jobs that are due wait behind the open ones, although at least half of all places
- * are free. More room would not help a queue that is paused, is at its rate, or has busy workers.
+ * Whether jobs that could run are blocked because the queue's window is filled with delayed or
+ * parked jobs, although at least half of the workers' capacity is free. It is false for a queue
+ * that is paused or at its rate limit, because a larger window would not help there.
  */
 function holdsJobsBack(status: QueueStatus, { nowMs, queue, range }: QueueStatistics): boolean {
   const { jobs, next, settings } = queue;

@@ -78,8 +78,8 @@ export class Admission {
   }
 
   /**
-   * Begins to check a group of appends that will be stamped together, after all entries stamped so
-   * far.
+   * Begins to check a group of appends that will be stamped (given offsets and timestamps)
+   * together, after all entries stamped so far.
    * @param entries the group, to which the caller adds each append that enters the log
    */
   group(entries: readonly ProposedEntry[]): AppendChecks {

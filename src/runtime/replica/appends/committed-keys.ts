@@ -10,8 +10,8 @@ import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 /** The appends whose keys are read from the disk together. */
 const APPENDS_AT_ONCE = 128;
 /**
- * The number of waiting appends that are searched for keys to look up in advance. It is large,
- * because few new keys need a read from the disk.
+ * How many waiting appends are scanned for keys that can be looked up in advance. The number is
+ * large, because only a few of the new keys need a read from the disk.
  */
 const LOOK_AHEAD = 1024;
 /** The longest time that appends wait for the disk. Then their conditions are refused. */
@@ -32,7 +32,10 @@ export class CommittedKeys {
   #search: KeySearch | undefined;
   /** The appends for which the disk was read. None waits twice, so the queue always moves. */
   readonly #loaded = new WeakSet<ProposedEntry>();
-  /** How many of the next conditions were looked up in advance. A wrong count costs only time. */
+  /**
+   * The number of upcoming conditional appends whose keys were looked up in advance. A wrong count
+   * costs only time.
+   */
   #prefetched = 0;
 
   constructor({ scheduler }: ReplicaContext, { keyIndex, compactedKeys }: KeyIndexes) {
@@ -41,7 +44,10 @@ export class CommittedKeys {
     this.#keyIndex = keyIndex;
   }
 
-  /** Like {@link problem}, but it creates no error while the index is merely behind. */
+  /**
+   * Whether the index knows all records below `offset`. Unlike {@link problem}, it creates no error
+   * object while the index is merely behind.
+   */
   hasReached(offset: Offset): boolean {
     const index = this.#keyIndex.isOn ? this.#keyIndex : this.#compacted;
     return index.position >= offset && index.problem(offset) === undefined;

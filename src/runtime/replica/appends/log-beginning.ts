@@ -58,8 +58,8 @@ export class LogBeginning {
       keyIndex,
       remoteStorageEnable,
       ...(state.clusterVersion < SINCE_VERSION.purges && { maxCompactionLagMs: undefined }),
-      // Without the unsupported setting, the size and age limits would delete records that the
-      // configuration wants to keep.
+      // This cluster version lacks `retention.keep.unprocessed`. So turn off the size and age
+      // limits too, or they would delete records that the configuration wants to keep.
       ...(cannotWait && {
         retentionKeepUnprocessed: false,
         retentionBytes: undefined,

@@ -44,13 +44,13 @@ const GROUP_BYTES = MAX_APPEND_ENTRIES_BYTES;
  */
 const ENCRYPTED_AT_ONCE = { entries: 1024, bytes: GROUP_BYTES } as const;
 
-/** An append that does not enter the log. */
+/** An append that is answered without being written to the log. */
 interface AnsweredAppend {
   readonly append: ProposedEntry;
   readonly answer: DeferredAnswer;
   /**
-   * The number of entries that precede this append in its group. Its answer is valid only if the
-   * core accepts them.
+   * The number of entries that precede this append in its group. The append's answer is valid only
+   * if the Raft core accepts those entries.
    */
   readonly after: number;
 }
@@ -109,7 +109,7 @@ export class ProposalQueue {
     return this.#changing !== undefined;
   }
 
-  /** On the leader, the producers and groups as they are after all stamped entries. */
+  /** On the leader, the producers and groups as they will be once all appended entries apply. */
   get stampedCursors(): CursorTable {
     return this.#admission.cursors;
   }
@@ -233,7 +233,7 @@ export class ProposalQueue {
     return changed.promise;
   }
 
-  /** Unlike the other calls, this one also works on a follower. */
+  /** Returns the longest safe delay of a job. Unlike the other calls, it works on a follower. */
   async delayLimitMs(): Promise<number | undefined> {
     await this.#gate.pass();
     requireFeature(this.#context, "delayedJobs");
@@ -246,7 +246,10 @@ export class ProposalQueue {
     return leader.role === "leader" ? time.nowMs(log.tail.timestamp) : time.followedMs;
   }
 
-  /** Returns the error with which this leader would refuse an entry that may use this space. */
+  /**
+   * Returns the error, if any, with which this leader would refuse an entry for lack of space.
+   * @param space the part of the disk space that the entry may use
+   */
   lackOfSpace(space: Exclude<Space, "all">): LogError | undefined {
     const { core, leader } = this.#context;
     const isLacking = core.lacksSpaceFor({ bytes: 0, usesAllowance: space === "allowance" });
@@ -318,7 +321,8 @@ export class ProposalQueue {
 
   /** Refuses an append that its producer may send again. */
   #refuseForNow({ producer, settle }: ProposedEntry, error: LogError): void {
-    // Later appends of the same producer may be gathered already, and must not overtake this one.
+    // Later appends of the same producer may be waiting already. Fence the producer, so that they
+    // cannot overtake this one.
     if (producer !== undefined) this.#fences.close(producer.id);
     settle?.(error);
   }
@@ -430,7 +434,8 @@ export class ProposalQueue {
     };
     const taken = this.#queue.takeGathered(isEncrypted ? ENCRYPTED_AT_ONCE : undefined);
     for (const [at, append] of taken.entries()) {
-      // On full disks the core accepts a group only if all its entries make room.
+      // On full disks, the core accepts a group only if all its entries help to free space. So such
+      // entries get a group of their own.
       if (group.length > 0 && append.makesRoom !== group[0]?.makesRoom) proposeGroup();
       const asksKey = this.#open && append.expect?.lastKeyOffset !== undefined;
       const loading = asksKey ? this.#admission.load(taken, at) : undefined;
@@ -528,8 +533,9 @@ function ownEntry(entry: Control | "noop", settle: Settle | undefined): Proposed
 }
 
 /**
- * The disk space that an entry may use: only the space above the low mark, also the allowance for
- * consumers below that mark, or also the reserve.
+ * The disk space that an entry may use. `ordinary` is the free space above the low-disk threshold.
+ * `allowance` adds some space below that threshold, which is set aside for consumers. `all` also
+ * includes the last reserve.
  */
 type Space = "ordinary" | "allowance" | "all";
 

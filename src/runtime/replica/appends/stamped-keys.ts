@@ -79,14 +79,15 @@ export class StampedKeys {
 }
 
 /**
- * Finds the newest record of each key as it will be when a group is stamped. So appends with
- * conditions can share a group, and with it a sync and a message to each follower.
+ * Finds the newest record of each key, including the records in the group of appends that is being
+ * built. So conditional appends can share a group, and with it one sync and one message to each
+ * follower.
  */
 export class GroupKeys {
   readonly #stamped: () => StampedKeys;
   readonly #entries: readonly ProposedEntry[];
   readonly #newest = new Map<string, NewestRecord>();
-  /** The number of entries whose keys are in `#newest`, and the offset after them. */
+  /** How many of the group's entries have their keys in `#newest`. `#end` is the next offset. */
   #read = 0;
   #end: Offset;
 
@@ -101,7 +102,10 @@ export class GroupKeys {
     this.#end = nextOffset;
   }
 
-  /** Fails like {@link StampedKeys.newest}, even if the group has the key. */
+  /**
+   * Returns the newest record of a key. If {@link StampedKeys.newest} returns an error, so does
+   * this method, even if the group contains the key.
+   */
   newest(key: Uint8Array): NewestRecord | LogError | undefined {
     const before = this.#stamped().newest(key);
     if (before instanceof LogError) return before;

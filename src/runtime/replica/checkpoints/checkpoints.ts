@@ -29,8 +29,8 @@ import type { ReplicaContext } from "../replica-context.ts";
 import { UnappliedChanges } from "../unapplied-changes.ts";
 
 /**
- * The memory in which one starting log keeps its unapplied entries. It is small, because all logs
- * start together. If the entries fit, the log need not read them again when they are committed.
+ * The most memory in which one starting log keeps its unapplied entries. If they fit, the log need
+ * not read them again when they are committed. The limit is small, because all logs start together.
  */
 const MAX_RESTORED_BYTES = 64 << 10;
 
@@ -180,7 +180,7 @@ export interface RestoredState {
    * The entries up to this index are missing in `changes`, because they did not fit into memory.
    */
   readonly droppedUpTo: LogIndex;
-  /** The keys of `state`, followed by those that later entries name. */
+  /** The encryption keys of `state`, followed by those that later entries introduce. */
   readonly keys: readonly KeyInForce[];
   /** The highest log start offset that a trim after `committed` sets, or 0. */
   readonly trimmedTo: number;
@@ -188,7 +188,7 @@ export interface RestoredState {
   readonly configurations: readonly Configuration[];
   /** The corrupt entries after `committed` that may change the membership. */
   readonly unread: readonly LogIndex[];
-  /** The states of the corrupt checkpoints, to be saved again. */
+  /** The states of the corrupt checkpoints, recomputed from the log so that they can be saved. */
   readonly captured: readonly { readonly index: LogIndex; readonly image: StateImage }[];
   readonly corrupt: readonly CheckpointStatus[];
 }
@@ -225,7 +225,10 @@ function unlessCorrupt(thrown: unknown): undefined {
   throw thrown;
 }
 
-/** Reads the entries after `state` for what a node must know before they are committed. */
+/**
+ * Scans the entries after `state` for what a node must know even before they are committed, such as
+ * configurations, encryption keys and trims.
+ */
 async function survey(
   log: WriteAheadLog,
   state: LogState,

@@ -1,26 +1,31 @@
-// Each segment ends with a checkpoint, and each remote object has one. So a log with a large state
-// gets longer segments, and its checkpoints stay proportional to its entries.
+// A checkpoint is written at the end of each segment, and in each remote object. So a log with a
+// large state gets longer segments, to keep its checkpoints from taking more space than its
+// entries.
 import type { LogState } from "../../../statemachine/log-state.ts";
 import { type LogSettings, segmentLimit } from "../../../statemachine/settings.ts";
 import type { CheckpointStore } from "../../../storage/snapshots/checkpoints.ts";
 import type { RollSettings, SegmentStatus } from "../../../storage/types.ts";
 
-/** A smaller checkpoint costs little more than the syncs that end a segment. */
+/**
+ * A state counts as large above this size. A smaller checkpoint costs little more than the syncs
+ * that end a segment.
+ */
 const LARGE_STATE_BYTES = 64 << 10;
 /**
- * The limit on the checkpoint bytes per millisecond that a log writes for segments that end by age.
+ * Segments that end by age must last long enough that their checkpoints average at most this many
+ * bytes per millisecond.
  */
 const BYTES_PER_MS = 4;
 
 type State = Pick<LogState, "cursors" | "queues">;
 
-/** Returns about the size of a checkpoint of this state, or 0 if that is small. */
+/** Returns the approximate size of a checkpoint of this state, or 0 if the state is small. */
 function largeBytes({ cursors, queues }: State): number {
   const imageBytes = queues.imageBytes + cursors.kafkaUsage.imageBytes;
   return imageBytes > LARGE_STATE_BYTES ? imageBytes : 0;
 }
 
-/** Returns the settings with the limits at which a segment of this state really ends. */
+/** Returns the settings with the segment size and age limits raised to suit a large state. */
 export function withLongerSegments(
   settings: LogSettings,
   state: State,
@@ -38,7 +43,10 @@ export function withLongerSegments(
   };
 }
 
-/** Whether the active segment is large or old enough for retention or compaction to end it. */
+/**
+ * Whether the active segment is large or old enough to justify the checkpoint that is written if
+ * retention or compaction ends the segment early.
+ */
 export function isWorthCheckpoint(
   state: State,
   { bytes, firstTimestamp }: SegmentStatus,

@@ -66,22 +66,22 @@ export interface CursorStatus extends Omit<Cursor, "encrypted" | "hash" | "holde
 }
 
 /**
- * Describes which program opens a name, and where the name continues. By default a known name
- * continues where it was, and a new one begins at 0.
+ * Options for opening a named producer or a group: which program opens it, and at which position.
+ * By default an existing one continues where it was, and a new one begins at 0.
  */
 export interface CursorOpening {
   /** A random number that identifies the program. */
   readonly holder?: number | undefined;
   /**
-   * Set if the program has held the name before. It must then not take the name from another
-   * program that holds it now.
+   * Set if the program has opened this name before. The call then fails if another program has
+   * taken over the name since.
    */
   readonly resumes?: boolean | undefined;
-  /** The position at which a new name begins. */
+  /** The position at which the producer or group begins if it is new. */
   readonly first?: number | undefined;
   /** If true and the record at `first` is deleted, a new group begins at the oldest record. */
   readonly firstMayRise?: boolean | undefined;
-  /** The position at which the name continues, whether it is new or not. */
+  /** The position at which the producer or group continues, whether it is new or not. */
   readonly next?: number | undefined;
   /** The log that a group reads. If omitted, the group reads this log. */
   readonly source?: SourceId | undefined;
@@ -96,8 +96,9 @@ export interface GroupMember {
    */
   readonly leaseMs: number;
   /**
-   * The epoch in which the member was active until it lost its leader, or 0 if it was not active.
-   * The member continues, or ends with `PRODUCER_FENCED` if another member has been active since.
+   * The epoch in which the member was active until it lost its leader, or 0 if it was not active. A
+   * member that was active becomes active again, unless another member has been active since. In
+   * that case it ends with `PRODUCER_FENCED`.
    */
   readonly epoch: number;
   /** The offset at which the group begins if it is new. */

@@ -221,7 +221,8 @@ export class Cursors implements CursorsApi {
     const nowMs = this.#context.clock.wallMs();
     const timestamp = this.#unread.timestampOf(id, group.next + lost);
     const lagMs = timestamp === undefined ? undefined : Math.max(0, Math.round(nowMs - timestamp));
-    // A recent commit counts too, because a Kafka consumer can read without joining the group.
+    // A recent offset commit also counts as activity, because a Kafka consumer can read without
+    // joining the group.
     const idleMs = Math.min(nowMs - group.usedMs, lagMs ?? Number.POSITIVE_INFINITY);
     return { members, lagMs, unattended: !isPresent && idleMs >= UNATTENDED_AFTER_MS };
   }

@@ -135,7 +135,8 @@ export class GroupCoordinator {
     if (this.#next !== undefined) return;
     const { epoch } = this.#cursors.find("group", this.#name) ?? {};
     const waiting = this.#leases.filter((lease) => lease !== this.#active);
-    // Prefer the member that was active before it reconnected, and else the shortest lease.
+    // Prefer the member that was active before it reconnected. Otherwise choose the member with the
+    // shortest lease.
     const shortestLease = waiting.toSorted((a, b) => a.member.leaseMs - b.member.leaseMs)[0];
     const next = waiting.find(({ member }) => member.epoch === epoch) ?? shortestLease;
     if (next === undefined) return;

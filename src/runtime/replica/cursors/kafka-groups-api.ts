@@ -22,7 +22,10 @@ export type CommitRefusal = "stopped" | "full" | "metadataFull";
 export interface CommitOptions {
   /** The metadata to store with each offset. It is dropped before cluster version 9. */
   readonly metadata?: ReadonlyMap<LogId, string>;
-  /** Checks the commit again after it has waited for a retention hold. Throws to refuse it. */
+  /**
+   * Called to check the commit again after it has waited for retention to be stopped at its
+   * offsets. Throws to refuse the commit.
+   */
   readonly confirm?: () => void;
 }
 
@@ -53,11 +56,11 @@ export interface KafkaGroupsApi {
     options?: CommitOptions,
   ): Promise<ReadonlyMap<LogId, CommitRefusal>>;
   /**
-   * Returns a function that tells whether the group has room for a position in one more log. Each
-   * successful call counts against the room of later calls.
+   * Returns a function that tells whether the limit on stored positions lets the group have a
+   * position in one more log. Each call that returns true counts one position against that limit.
    */
   roomFor(group: string): (source: LogId) => boolean;
-  /** Stores the group's members. Afterwards no new coordinator can start from older ones. */
+  /** Stores the group's members in the log, so that no new coordinator starts from older ones. */
   storeMembers(group: string): Promise<void>;
   /** Returns the stored members of all groups, with which a new coordinator begins. */
   rosters(): readonly Roster[];

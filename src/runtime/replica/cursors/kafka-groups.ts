@@ -93,7 +93,8 @@ export class KafkaGroups implements KafkaGroupsApi {
     };
     const held = this.#positionsToHold(group, offsets);
     if (held.length === 0) return commit(offsets);
-    // Commit the positions that need no hold first, so that an unavailable topic cannot block them.
+    // A position that is new or moves back must first stop retention in its topic (a *hold*).
+    // Commit the other positions first, so that an unavailable topic cannot block them.
     const others = new Map(offsets);
     for (const { source } of held) others.delete(source);
     const refusals = others.size > 0 ? await commit(others) : [];
@@ -113,7 +114,10 @@ export class KafkaGroups implements KafkaGroupsApi {
     return this.#consumers.whileTopicsHeld(held, own, change);
   }
 
-  /** Returns the positions that need a retention hold, because they are new or move back. */
+  /**
+   * Returns the positions that are new or move back. Retention must be stopped at their offsets
+   * before they are committed.
+   */
   #positionsToHold(
     group: string,
     offsets: ReadonlyMap<LogId, number | undefined>,
@@ -156,7 +160,10 @@ export class KafkaGroups implements KafkaGroupsApi {
     return changes;
   }
 
-  /** Returns the metadata to store. Unchanged text gives the same object, which `#move` detects. */
+  /**
+   * Returns the metadata to store. If the text is unchanged, it returns the stored object, so that
+   * `#move` can see that nothing has changed.
+   */
   #storedMetadata(hash: string, known: Cursor | undefined, text = ""): StoredText | undefined {
     if (text === "" || !this.#isUpgraded) return undefined;
     if (known !== undefined && this.#metadataOf(known) === text) return known.metadata;
@@ -172,7 +179,8 @@ export class KafkaGroups implements KafkaGroupsApi {
   }
 
   roomFor(group: string): (source: LogId) => boolean {
-    // Before cluster version 9, a group may read even without room, as older releases allow.
+    // Before cluster version 9, a group may read even if no more positions can be stored, because
+    // older releases allow that.
     return this.#isUpgraded ? this.#roomIn(this.#context.state.cursors, group) : () => true;
   }
 
@@ -211,7 +219,8 @@ export class KafkaGroups implements KafkaGroupsApi {
 
   /** Returns the entry that deletes a group's stored members. It works without a coordinator. */
   #membersRemoval(cursors: CursorTable, group: string): readonly CursorControl[] {
-    // A new coordinator may have loaded the stored members since the call was accepted.
+    // Reset the coordinator's members too, because a new coordinator may have loaded the stored
+    // ones since the call was accepted.
     this.#coordinator?.reset(group);
     return rosterChanges(this.#context, cursors, hashOf(KIND, group), undefined);
   }
@@ -285,7 +294,8 @@ export class KafkaGroups implements KafkaGroupsApi {
     if (this.#mayHoldRecords(source)) return [];
     // Nothing expires by a time that no majority confirms.
     const nowMs = time.confirmedMs(log.tail.timestamp) ?? 0;
-    // Without its stopped position, a group would begin wherever its client chooses.
+    // A stopped position never expires, because the group would then restart wherever its client
+    // chooses.
     const isOld = byAge && known.stopped !== true && hasExpired(known, nowMs);
     return isOld ? this.#move(known, undefined) : [];
   }
@@ -298,7 +308,10 @@ export class KafkaGroups implements KafkaGroupsApi {
     return this.#coordinator?.membersOf(group) ?? [];
   }
 
-  /** Whether the log may keep unprocessed records for its groups, so positions must not expire. */
+  /**
+   * Whether `source` may keep unprocessed records for groups. If so, their positions in it must not
+   * expire.
+   */
   #mayHoldRecords(source: LogId): boolean {
     const { neighbour, whyUnreadable } = this.#context;
     const keeps = neighbour(source)?.state.settings?.retentionKeepUnprocessed === true;

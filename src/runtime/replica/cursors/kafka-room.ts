@@ -3,9 +3,15 @@ import type { LogId } from "../../../common/log-id.ts";
 import { type CursorTable, MAX_NAMES } from "../../../statemachine/cursors.ts";
 import type { LogState } from "../../../statemachine/log-state.ts";
 
-/** The most committed offsets (*positions*) of all Kafka groups. Before version 9: `MAX_NAMES`. */
+/**
+ * The maximum number of committed offsets (*positions*) of all Kafka groups together. Before
+ * cluster version 9, the limit is `MAX_NAMES`.
+ */
 export const MAX_KAFKA_POSITIONS = 16_384;
-/** The limit on the group and log names of all positions, so that a list fits into one message. */
+/**
+ * The limit on the total size of the group names and log names in all positions, so that the list
+ * of positions fits into one message.
+ */
 const MAX_POSITION_NAME_BYTES = 2 << 20;
 /** New groups may fill only this share of the limits, so that existing groups can still grow. */
 export const NEW_GROUPS_SHARE = 7 / 8;
@@ -24,7 +30,9 @@ export class PositionRoom {
       this.#add(source, positions, nameBytes);
   }
 
-  /** The used share of the limit for new groups. Existing groups can push it above 1. */
+  /**
+   * How much of the limit for new groups is used, as a ratio. Existing groups can push it above 1.
+   */
   get useRatio(): number {
     return this.#usedShare / (this.#isLarge ? NEW_GROUPS_SHARE : 1);
   }

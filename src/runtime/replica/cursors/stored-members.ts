@@ -25,8 +25,9 @@ export function storedRosters(context: ReplicaContext, cursors: CursorTable): re
 }
 
 /**
- * Returns the entry, if one is needed, that stores a group's members, or deletes the stored ones if
- * these cannot be stored. Deleting is safe, because the next coordinator fences unknown members.
+ * Returns the entry, if one is needed, that stores a group's members. If they cannot be stored, the
+ * entry deletes the previously stored members instead. That is safe, because the next coordinator
+ * fences unknown members.
  * @param hasSpace false if the disks are so full that they take only entries which free space
  */
 export function rosterChanges(

@@ -28,7 +28,10 @@ const SLOW_DISK_MS = 600_000;
  * new leader.
  */
 const STEP_DOWN_WITHIN_MS = 3000;
-/** Appends wait during a handover, so the pause between two attempts doubles, up to this time. */
+/**
+ * The pause between two handover attempts doubles, up to this time, because each attempt makes
+ * appends wait.
+ */
 const MAX_PAUSE_MS = 30_000;
 
 /** The parts of a replica whose faults its clients would notice. */
@@ -41,9 +44,9 @@ interface Parts extends KeyIndexes {
 }
 
 /**
- * Decides whether this replica can do all that a leader is asked for, and hands the leadership to a
- * fitter one if it cannot (docs/internals/raft.md#fitness). It also sends away the readers of a
- * follower that stands still.
+ * Decides whether this replica can do all the work of a leader, and hands the leadership to a
+ * fitter one if it cannot (docs/internals/raft.md#fitness). On a follower that has stopped making
+ * progress, it also makes the readers move to another node.
  */
 export class Fitness implements FitnessApi {
   readonly #context: ReplicaContext;
@@ -51,9 +54,12 @@ export class Fitness implements FitnessApi {
   readonly #tier: RemoteTier;
   readonly #disk = new SlowDiskWatch();
   readonly #index = new IndexWatch();
-  /** The other logs that calls have needed, for as long as this node cannot read them. */
+  /**
+   * The other logs that calls have needed but that this node cannot read. A log is removed once it
+   * is readable.
+   */
   readonly #missedSources = new Set<LogId>();
-  /** For each present cause, the number of checks in a row that have found it. */
+  /** For each current fault, the number of checks in a row that have found it. */
   #checksByCause = new Map<HandicapCause, number>();
   #handicap = FIT;
   #slowUntilMs = Number.NEGATIVE_INFINITY;
@@ -80,7 +86,8 @@ export class Fitness implements FitnessApi {
     this.#considerHandOver();
     const { reader, standstill } = this.#parts;
     if (standstill !== undefined) reader.leftBehind(standstill);
-    // The source of a queue may fail without an event in this log.
+    // A log with queues is always checked soon, because the log from which a queue reads its jobs
+    // may fail without causing an event in this log.
     const hasQueues = this.#context.state.queues.all().length > 0;
     return this.#checksByCause.size > 0 || this.#hadSuccessor || hasQueues;
   }
@@ -89,7 +96,10 @@ export class Fitness implements FitnessApi {
     this.#isStopped = true;
   }
 
-  /** Makes this replica unfit for good, and resolves when it has handed over or given that up. */
+  /**
+   * Marks this replica as permanently unfit to lead. Resolves when it has handed over the
+   * leadership, or has given up trying.
+   */
   resign(): Promise<void> {
     this.stop();
     this.#context.core.post({ type: "handicapChanged", handicap: HANDICAPS.stopping.bit });
@@ -103,8 +113,8 @@ export class Fitness implements FitnessApi {
   /** Called when a majority has the entries up to `index` on disk. */
   applied(index: LogIndex): void {
     const { budgets, leader } = this.#context;
-    // On a follower, a late sync may be due to the link. So it counts only if this node had already
-    // found its disk slow as the leader.
+    // On a follower, a late sync may be caused by the network and not by the disk. So it counts
+    // only if this node had already found its disk slow while it was the leader.
     if (leader.role === "leader" || this.#isDiskSlow)
       this.#disk.applied(index, budgets.processor.listenedMs());
   }
@@ -130,7 +140,10 @@ export class Fitness implements FitnessApi {
     return this.#context.clock.nowMs() < this.#slowUntilMs;
   }
 
-  /** Returns what this replica cannot do now. The core knows of a low disk by itself. */
+  /**
+   * Returns the faults that this replica has now, except for low disk space, which the core already
+   * knows of.
+   */
   #causes(): readonly HandicapCause[] {
     const { embedded, state, unrepaired, validation } = this.#context;
     const { compactedKeys, fileRepair, keyIndex } = this.#parts;
@@ -181,7 +194,10 @@ export class Fitness implements FitnessApi {
     core.post({ type: "handicapChanged", handicap });
   }
 
-  /** A transfer needs timely answers, so a leader behind a saturated link steps down instead. */
+  /**
+   * Makes a leader step down if its network link is saturated. A leadership transfer would not
+   * work, because it needs timely answers.
+   */
   #watchLink(): void {
     const { budgets, clock, core, leader, validation } = this.#context;
     const before = this.#statusAsLeader;
@@ -198,7 +214,8 @@ export class Fitness implements FitnessApi {
   #considerHandOver(): void {
     const { budgets, clock, policy, validation } = this.#context;
     const { isShort } = budgets.processor;
-    // The handshakes of the default log tell all logs whether the other nodes run late too.
+    // Start handshakes, because their answers tell whether the other nodes are delayed too. Only
+    // the default log does so, and all logs use the result.
     if (isShort && policy.managesCluster) validation.handshakes.askAll();
     const status = this.#context.core.status();
     if (status.handicap === FIT && !isShort) this.#attempts = 0;
@@ -223,7 +240,7 @@ export class Fitness implements FitnessApi {
 
   async #handOver(): Promise<void> {
     const { clock, core, tracer } = this.#context;
-    // The handovers of all logs take turns, so the successor may have changed during the wait.
+    // Choose the successor again, because this handover may have waited for those of other logs.
     const successor = this.#successor(core.status());
     if (successor !== undefined && !this.#isStopped) {
       tracer.trace("leader.unfit", { reason: successor.reason, to: successor.to });

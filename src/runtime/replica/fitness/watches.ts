@@ -9,14 +9,14 @@ const SLOW_MS = 10_000;
 const LATE_SYNCS_MIN = 10;
 
 /**
- * Compares a leader's disk with those of the others: an entry may be committed, and applied, before
- * the leader itself has it on disk (thesis 10.2.1).
+ * Detects that a leader's disk is slower than those of its followers. This shows because an entry
+ * may be committed and applied before the leader itself has it on disk (Raft thesis, 10.2.1).
  */
 export class SlowDiskWatch {
   #persisted = 0;
   /**
-   * An entry that a majority has on disk and this node does not, with the time since which that is
-   * so.
+   * An entry that a majority has on disk but this node does not, and the time since which this node
+   * has lagged behind on it.
    */
   #awaited: { readonly index: LogIndex; readonly sinceMs: number } | undefined;
   #slowSinceMs: number | undefined;
@@ -38,8 +38,8 @@ export class SlowDiskWatch {
       if (hasArrived) this.reset();
       return false;
     }
-    // The syncs of earlier entries count too. Otherwise a disk with a longer backlog would be found
-    // later.
+    // Syncs that have not reached the awaited entry count as late too. Otherwise, the longer the
+    // backlog of a slow disk, the later it would be detected.
     this.#slowSinceMs ??= awaited.sinceMs;
     this.#lateSyncs++;
     if (nowMs - this.#slowSinceMs < SLOW_MS || this.#lateSyncs < LATE_SYNCS_MIN) return false;

@@ -10,24 +10,30 @@ import type { ConsumerLog, ConsumerLogs, HoldControl } from "../../../statemachi
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Consumer, Unprocessed } from "./consumers.ts";
 
-/** The list of logs that store consumers is updated this often, or at once for a new hold. */
+/**
+ * The list of logs that store consumers is updated this often. It is updated at once for a new
+ * *hold*, which stops retention while a consumer is being created or moved back.
+ */
 const REVIEW_EVERY_MS = 10_000;
 /**
- * Without `retention.keep.unprocessed`, all records count as unprocessed after a start until the
- * other logs are replayed, but at most for this long.
+ * After a start, all records count as unprocessed until this node has replayed the other logs,
+ * which may store consumers. Without `retention.keep.unprocessed`, that lasts at most this long.
  */
 const REPLAY_MS = 30_000;
 
 /**
- * Finds the queues and groups that read this log, in this node's replicas of all logs. A replica
- * may lag, which is safe: before a consumer is created or moved back, this log records the index up
- * to which the consumer's log must be applied
+ * Finds the queues and groups that read this log, by looking at this node's replicas of all logs. A
+ * replica that lags cannot hide a consumer, because before a consumer is created or moved back,
+ * this log records the index up to which the consumer's log must be applied
  * (docs/internals/log-maintenance.md#unprocessed-records).
  */
 export class ConsumerWatch {
   readonly #context: ReplicaContext;
   readonly #startedMs: number;
-  /** The result of `#searchLogs`: each log's commit index, read after the list `after` applied. */
+  /**
+   * The result of `#searchLogs`. `logs` has the commit index of each log. `after` is the list of
+   * consumer logs that was current when the search began.
+   */
   #search: { readonly after: ConsumerLogs; readonly logs: readonly ConsumerLog[] } | undefined;
   #isSearching = false;
   #reviewAtMs = 0;
@@ -50,7 +56,10 @@ export class ConsumerWatch {
     return { offset: Math.max(start, slowest.offset), by: slowest };
   }
 
-  /** Returns the entry, if needed, that confirms new holds or updates the list of consumer logs. */
+  /**
+   * Returns the entry, if one is needed, that updates the list of logs that store consumers. That
+   * entry also confirms their new requests to stop retention (*holds*).
+   */
   review(): readonly HoldControl[] {
     const { clock, state } = this.#context;
     const { consumerLogs: known } = state.holds;
@@ -75,7 +84,10 @@ export class ConsumerWatch {
     });
   }
 
-  /** Lists the logs that store consumers of this log. A listed log stays if its replica lags. */
+  /**
+   * Lists the logs that store consumers of this log. A log in `listed` stays in the list while this
+   * node's replica of it lags.
+   */
   #updated(listed: readonly ConsumerLog[]): readonly ConsumerLog[] {
     return this.#logIds(listed).flatMap((id) => {
       const log = { id, index: indexIn(listed, id) };
@@ -120,8 +132,9 @@ export class ConsumerWatch {
   }
 
   /**
-   * Whether this node may not know all Kafka groups that read this partition. Groups older than the
-   * partition took no hold on it. They are known once the local catalogue lists the partition.
+   * Whether this node may not know all Kafka groups that read this partition. Groups that are older
+   * than the partition never announced themselves to it. This node knows them once its catalogue of
+   * logs lists the partition.
    */
   #mayMissGroups(): boolean {
     const { logRef, state } = this.#context;
@@ -139,8 +152,8 @@ export class ConsumerWatch {
   }
 
   /**
-   * Whether this node has applied the other logs as far as it had stored them at its start. Until
-   * then, it knows only the consumers in their checkpoints.
+   * Whether this node has applied all entries that the other logs had on disk when it started.
+   * Until then, it knows only the consumers in the checkpoints of those logs.
    */
   #areOthersReplayed(): boolean {
     const { clock, logRef, neighbour } = this.#context;

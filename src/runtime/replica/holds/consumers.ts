@@ -3,7 +3,7 @@ import type { LogId, LogRef } from "../../../common/log-id.ts";
 import type { LogState } from "../../../statemachine/log-state.ts";
 
 export interface Consumer {
-  /** A `hold` stands for a consumer that is being created or moved back. */
+  /** A `hold` is a placeholder that stops retention while a consumer is created or moved back. */
   readonly kind: "queue" | "group" | "Kafka group" | "hold";
   /** The log that stores the consumer. */
   readonly log: LogRef;
@@ -22,7 +22,10 @@ export interface Unprocessed {
   readonly by: Consumer | "no consumer" | "unknown";
 }
 
-/** A replica on the same node, as other logs use it to find consumers and to take holds. */
+/**
+ * The view that a log has of another log's replica on the same node. It serves to find consumers,
+ * and to stop retention for them.
+ */
 export interface Neighbour {
   readonly state: LogState;
   /** Whether `state` has reached the last entry that this node found at its start. */
@@ -31,7 +34,10 @@ export interface Neighbour {
   catchUp(limitMs?: number): Promise<void>;
   /** Lists the consumers of `source` that this log stores. Jobs below `start` do not count. */
   consumersOf(source: LogId, start: number): readonly Consumer[];
-  /** Called when this node has applied an entry that takes a retention hold on this log. */
+  /**
+   * Called when this node has applied another log's entry that asks this log to stop retention at
+   * an offset (a *hold*).
+   */
   holdTaken(): void;
 }
 

@@ -19,8 +19,8 @@ import type { Consumer, Neighbour } from "./consumers.ts";
 /** A log counts as unavailable if this node cannot catch up with it within this time. */
 const CATCH_UP_MS = 1000;
 /**
- * How long a call waits for the leader of the consumed log to confirm a hold. That normally takes
- * two heartbeats, but a link may be slow.
+ * How long a call waits for the leader of the consumed log to confirm that it has stopped retention
+ * at an offset. That normally takes two heartbeats, but a link may be slow.
  */
 const CONFIRMATION_MS = 5000;
 const POLL_MS = 10;
@@ -34,7 +34,10 @@ interface Position {
 export type WantedHold = Omit<Hold, "index">;
 
 interface Listener extends Pick<Neighbour, "holdTaken"> {
-  /** Reports that this leader needs the log `id`, so it can hand over if it cannot read it. */
+  /**
+   * Reports that this leader needs the log `id`, so that it hands over the leadership if it cannot
+   * read that log.
+   */
   needsSource(id: LogId): void;
 }
 
@@ -135,7 +138,8 @@ export class StoredConsumers implements Neighbour {
 
   /**
    * Works like {@link whileHeld} for a Kafka group. A group's first position in a topic makes it a
-   * consumer of all partitions, so this holds all of them, even those added during the wait.
+   * consumer of all partitions. So this method stops retention in all of them, even in those added
+   * during the wait.
    * @param own returns the cursors that the group has now
    */
   whileTopicsHeld<T>(
@@ -159,7 +163,8 @@ export class StoredConsumers implements Neighbour {
   }
 
   /**
-   * Returns all partitions of `source`'s topic if the group has no position in it yet. Without
+   * Returns the extra logs in which retention must be stopped for a group: all partitions of
+   * `source`'s topic, if the group has no position in that topic yet. Without
    * `retention.keep.unprocessed` it returns none, so that other partitions cannot delay a commit.
    */
   #partitionsToHold(source: LogId, read: ReadonlySet<LogId | undefined>): readonly LogId[] {
@@ -199,14 +204,20 @@ export class StoredConsumers implements Neighbour {
     return this.#context.neighbour(source)?.state.settings?.retentionKeepUnprocessed === true;
   }
 
-  /** Returns the entries that end the holds of finished calls, and those of earlier leaders. */
+  /**
+   * Returns the entries that release the retention holds of finished calls and of earlier leaders,
+   * so that retention can continue.
+   */
   endedHolds(): readonly HoldControl[] {
     return this.state.holds.taken
       .filter(({ source }) => this.#offsetsWanted(source).length === 0)
       .map(({ source }) => ({ control: "endHold", source }));
   }
 
-  /** Notifies the local replicas of the held logs, so that a leader among them confirms at once. */
+  /**
+   * Notifies this node's replica of each log that is asked to stop retention. If that replica is
+   * the leader, it can then confirm the request at once.
+   */
   applied(): void {
     const { taken } = this.state.holds;
     if (taken === this.#announced) return;
@@ -218,7 +229,10 @@ export class StoredConsumers implements Neighbour {
     return [...this.#wanted].filter((hold) => hold.source === source).map(({ offset }) => offset);
   }
 
-  /** Catches up with another log, because a stale replica may not show that it needs a hold. */
+  /**
+   * Catches up with another log, because a stale replica may not show yet that the log has
+   * `retention.keep.unprocessed`.
+   */
   async #learnSettings(source: LogId): Promise<void> {
     const { defaultLog, neighbour, unexpected } = this.#context;
     const version = Math.max(this.state.clusterVersion, defaultLog?.clusterVersion() ?? 0);
@@ -230,7 +244,8 @@ export class StoredConsumers implements Neighbour {
   }
 
   /**
-   * Commits a hold, waits until the held log's leader confirms it, and returns that log's start.
+   * Commits a request to stop retention in the consumed log, and waits until that log's leader
+   * confirms it. Returns that log's start offset.
    */
   async #take(hold: WantedHold): Promise<number> {
     const { clock, logRef, neighbour, scheduler, stopped } = this.#context;
@@ -261,7 +276,7 @@ export function needsHold(group: Cursor | undefined, offset: number): boolean {
   return group === undefined || offset < group.next;
 }
 
-/** Returns the offset of the oldest job from `start` on that is not closed. */
+/** Returns the offset of the oldest unfinished job at or after `start`. */
 function oldestJob({ jobs, next }: Queue, start: number): number {
   const [oldest] = jobs.values(start);
   return oldest?.offset ?? next;

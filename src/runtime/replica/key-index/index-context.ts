@@ -44,7 +44,7 @@ export function isFault(thrown: unknown): thrown is Error {
 }
 
 /**
- * Counts the space for a file of so many pairs.
+ * Claims disk space for an index file with this many key-offset pairs.
  * @throws LogError STORAGE_FULL if the file would take space that the log needs
  */
 export function needRoom({ replica }: IndexContext, pairs: number): void {

@@ -12,7 +12,10 @@ const RETRY_MS = 200;
 /** The pause of a task that nobody waits for. */
 const SLOW_RETRY_MS = 5000;
 
-/** Tasks that take turns, because they use the same part of the index. Each fails by itself. */
+/**
+ * A set of tasks that run one at a time, because they use the same part of the index. The failure
+ * of one does not affect the others.
+ */
 interface Lane {
   readonly tasks: BackgroundTask[];
   readonly turns: Sequencer;
@@ -84,7 +87,7 @@ export class IndexTasks {
     if (!this.#context.signal.aborted) for (const task of tasks) task.wake();
   }
 
-  /** Wakes the maintenance lane only if its inputs changed, because it looks at all files. */
+  /** Wakes the maintenance tasks only if their inputs changed, because they look at all files. */
   #wakeMaintenance(): void {
     const { keys, reader, replica } = this.#context;
     const { leader, state } = replica;

@@ -16,9 +16,9 @@ import { bytesOf, MAX_HELD_BACK_SEGMENTS } from "./retention.ts";
 import type { TransferPins } from "./transfer-pins.ts";
 import { countCovered } from "./truncation.ts";
 
-/** How long the cleaner pauses after corruption or a full disk has ended a pass. */
+/** How long the cleaner pauses after corruption or a full disk has interrupted its work. */
 const RETRY_MS = 1000;
-/** A resting log gives the cleaner no new work, so a tick starts a pass only this often. */
+/** While the log is idle, `tick` runs the cleaner only this often, since there is no new work. */
 const PASS_AT_REST_EVERY_MS = 9500;
 /** The length of a window of the compaction strategy `time-window`. */
 const COMPACTION_WINDOW_MS = 86_400_000;
@@ -99,8 +99,8 @@ export class Cleaner {
   }
 
   /**
-   * Starts a periodic pass, because a follower may no longer need the segments that were kept for
-   * it, or disk space may be free again.
+   * Runs the cleaner periodically, because a follower may no longer need the segments that were
+   * kept for it, or disk space may be free again.
    */
   tick(): void {
     const { clock, rest } = this.#context;
@@ -126,7 +126,7 @@ export class Cleaner {
 
   /** Why the cleaner leaves work undone that the newest snapshot allows. */
   get obstacle(): CleanupReason | undefined {
-    // The running pass may succeed where the last one failed.
+    // Report nothing while the cleaner runs, because it may succeed where it failed last time.
     if (this.#task.isRunning) return undefined;
     const { compacted, state } = this.#context;
     const [corrupt] = compacted.corruption;
@@ -195,7 +195,8 @@ export class Cleaner {
 
   #isHeldTooMuch(): boolean {
     const { settings } = this.#context.state;
-    // Pinned segments would stay even without the compaction.
+    // Leave out the segments that are kept for a follower, because they would stay even if they did
+    // not wait for the compaction.
     const { pinnedFrom = Number.POSITIVE_INFINITY } = this.pins;
     const waiting = this.#deletable().filter(({ lastIndex }) => lastIndex < pinnedFrom);
     return bytesOf(waiting) > this.#patience * (settings ? segmentLimit(settings) : 0);
@@ -396,7 +397,8 @@ function orderOf(state: LogState, settings: LogSettings, compactedTo: LogIndex):
     keyId: state.encryptionKeys.at(-1)?.keyId,
     periodStarts: state.periods.map(({ index }) => index),
     logStartOffset,
-    // If this node has missed a purge, its compaction for a later snapshot counts as that purge.
+    // A purge is a compaction that the leader has made mandatory. If this node has missed one, its
+    // compaction for a later snapshot takes the place of that purge.
     isPurge: (purge?.index ?? 0) > compactedTo,
     cover: purge && {
       nextOffset: purge.nextOffset,

@@ -37,7 +37,10 @@ import {
 import type { Rolls } from "./rolls.ts";
 import { cleanupOf } from "./snapshot-cleanup.ts";
 
-/** A rule with a time limit of this length or more may be checked some seconds late. */
+/**
+ * A retention or compaction rule whose time limit is at least this long may be checked a few
+ * seconds late.
+ */
 const LONG_LIMIT_MS = 3_600_000;
 
 /**
@@ -93,8 +96,9 @@ export class LogMaintenance implements MaintenanceApi {
   /** True if another check must follow as soon as those entries are applied. */
   #isCheckQueued = false;
   /**
-   * The segments that retention keeps only because consumers have not processed their records:
-   * their first entry, the time since which that entry has been the first, and their size.
+   * Describes the segments that retention keeps only because consumers have not processed their
+   * records. `from` is their first index, `sinceMs` the time since which `from` has not changed,
+   * and `bytes` their size.
    */
   #held: { readonly from: LogIndex; readonly sinceMs: number; readonly bytes: number } | undefined;
   /** True while the record bytes of all segments are known, or are being measured. */
@@ -145,7 +149,7 @@ export class LogMaintenance implements MaintenanceApi {
    */
   checkRetention(): void {
     if (this.#isProposing || this.#stopped || !this.#proposals.open) return;
-    // A trim must not follow settings that forbid it.
+    // Wait while new settings are being appended, because they may forbid the trim.
     if (this.#context.state.settings === undefined || this.#proposals.isChangingSettings) return;
     if (this.#settings.differFromTopic) return;
     const input = this.#retentionInput();
@@ -173,7 +177,7 @@ export class LogMaintenance implements MaintenanceApi {
     });
   }
 
-  /** Whether a check that comes some seconds late would delay something that a user waits for. */
+  /** Whether the next check must be on time, because a user may be waiting for its effect. */
   get isUrgent(): boolean {
     const { state } = this.#context;
     const { settings } = this.#proposals;
@@ -239,7 +243,10 @@ export class LogMaintenance implements MaintenanceApi {
     });
   }
 
-  /** On the leader, a message if consumers have long kept the log beyond its retention limits. */
+  /**
+   * On the leader, a message if slow consumers have long kept retention from deleting segments that
+   * exceed its size or age limit.
+   */
   get lastingHold(): string | undefined {
     if (this.#held === undefined) return undefined;
     const { bytes, sinceMs } = this.#held;

@@ -5,7 +5,7 @@ import type { ReplicaContext } from "../replica-context.ts";
 import type { Cleaner } from "./cleaner.ts";
 import { hasRecords } from "./retention.ts";
 
-/** A record that may have replaced a value that is still in this node's files. */
+/** A record that may supersede an older value of its key which is still in this node's files. */
 interface Unpurged {
   readonly offset: number;
   /** The record was written at this time of the monotonic clock, or earlier. */
@@ -13,8 +13,9 @@ interface Unpurged {
 }
 
 /**
- * Notices when this node misses `max.compaction.lag.ms`. It judges the node's own files and not the
- * leader's orders, because without a majority there are no orders.
+ * Notices when this node misses `max.compaction.lag.ms`. It looks at the node's own files, and not
+ * at the purges (forced compactions) that the leader has ordered, because without a majority the
+ * leader can order none.
  */
 export class PurgeDeadline {
   readonly #context: ReplicaContext;
@@ -65,7 +66,8 @@ export class PurgeDeadline {
     const uncompared = compacted.segments().find(({ nextOffset }) => nextOffset > from);
     const file = uncompared ?? log.segments().find(hasRecords);
     if (file === undefined) return undefined;
-    // This node's wall clock may be ahead of the log time without counting as wrong.
+    // Subtract the tolerated clock skew, because this node's wall clock may be that far ahead of
+    // the log time.
     const reachedMs = Math.max(log.tail.timestamp, clock.wallMs() - 2 * MAX_SKEW_MS);
     const ageMs = reachedMs - writtenMs(state.period, file.lastIndex, file.lastTimestamp);
     return {
@@ -96,7 +98,8 @@ export class PurgeDeadline {
     const { log, state } = this.#context;
     const { coveredMs = 0, index = 0 } = state.purge ?? {};
     const isYoung = log.tail.timestamp < coveredMs + (state.settings?.minCompactionLagMs ?? 0);
-    // Without a majority the time stands still too, but then the leader does not repeat its order.
+    // The log time also stands still when there is no majority. A second purge order rules that
+    // case out, because an order needs a majority.
     return isYoung && index > (this.#firstPurgeIndex ?? index);
   }
 }

@@ -48,7 +48,10 @@ export class Purges {
     return isPurgeUseful(settings, state, time.nowMs(log.tail.timestamp));
   }
 
-  /** Whether a pending purge may need this index, so that no ordinary snapshot must take it. */
+  /**
+   * Whether a purge in preparation may need its snapshot at this index. If so, no ordinary snapshot
+   * may be taken there.
+   */
   reserves(index: number): boolean {
     return [...this.#pending].some(({ from }) => from <= index);
   }
@@ -102,7 +105,8 @@ export class Purges {
 
 /**
  * Returns the log time at which `max.compaction.lag.ms` requires the next purge, or undefined if it
- * requires none. A record waits for half of the available time, and the nodes get the other half.
+ * requires none. The purge is ordered after half of the available time, so that the nodes have the
+ * other half to compact.
  */
 function purgeDueMs(
   settings: LogSettings,
@@ -115,7 +119,8 @@ function purgeDueMs(
   const { coveredMs, lastMs } = timesOf(state);
   const due: number[] = [];
   if (hasNewRecords(state)) due.push(Math.max(lastMs, firstNewMs(state, segments)) + waitMs);
-  // The last purge had to keep young records, which newer ones may have replaced.
+  // The last purge had to keep records younger than `min.compaction.lag.ms`, even superseded ones,
+  // so another purge must follow.
   if (lastMs < coveredMs + minCompactionLagMs) due.push(lastMs + waitMs);
   // The last purge also had to keep young tombstones, and a quiet log may never compact again.
   if (lastMs < coveredMs + deleteRetentionMs)
@@ -147,7 +152,7 @@ function timesOf({ period, purge }: State): Record<"coveredMs" | "lastMs", numbe
   };
 }
 
-/** Returns a time that is not later than the first record after the newest purge. */
+/** Returns a lower bound for the time of the first record that the newest purge does not cover. */
 function firstNewMs({ period, purge }: State, segments: readonly SegmentStatus[]): number {
   const from = purge?.nextOffset ?? 0;
   const first = segments.find(({ nextOffset }) => nextOffset > from);

@@ -38,8 +38,8 @@ const REPLACE_AGAIN_MS = 600_000;
  */
 const LASTING_FAILURES = 6;
 /**
- * How long a node counts as unable to use the store. It must end, because only a leader writes to
- * the store, and so can find out that it works again.
+ * How long a node counts as unable to use the store. The time is limited, because the node can find
+ * out that the store works again only by becoming the leader and writing to it.
  */
 const UNUSABLE_MS = 600_000;
 /** How often a leader lists the store, to find the loss of objects that nobody reads. */
@@ -81,7 +81,10 @@ export class RemoteTier {
   readonly #tasks: readonly BackgroundTask[];
   /** Lets only one job use the store at a time. */
   readonly #turns = new Sequencer();
-  /** For each failing job, its failures in a row while this node led, and the time of the last. */
+  /**
+   * For each failing job, how often it has failed in a row while this node was the leader, and when
+   * it last failed.
+   */
   readonly #failures = new Map<Job, { readonly count: number; readonly lastMs: number }>();
   /**
    * For each object that is missing or corrupt, or whose replacement failed, the earliest time to
@@ -181,11 +184,15 @@ export class RemoteTier {
     return "it kept failing to move old segments within the last ten minutes";
   }
 
-  /** Whether the log needs a store that this node lacks, or kept failing to use as leader. */
+  /**
+   * Whether the log needs a remote store, and this node either has none or has repeatedly failed to
+   * use it as the leader.
+   */
   get isUnusable(): boolean {
     const { clock, remote, state } = this.#context;
     const isOn = state.settings?.remoteStorageEnable === true;
-    // Without a store, this node could not even copy that setting from the topic.
+    // Check the topic's setting too, because a node without a store cannot copy
+    // `remoteStorageEnable` from the topic to this log.
     if (remote.store === undefined)
       return isOn || this.#settings.ofTopic?.remoteStorageEnable === true;
     if (!isOn) return false;

@@ -54,7 +54,7 @@ export interface RetentionInput {
   readonly followers: readonly FollowerPosition[];
   /** Finds the oldest unprocessed record. It looks at all logs, so it is called only if needed. */
   readonly unprocessed: () => Unprocessed | undefined;
-  /** Returns the size of a segment without the entries that have no records, if it is known. */
+  /** Returns the size of those entries of a segment that contain records, if it is known. */
   readonly recordBytes: (segment: SegmentStatus) => number | undefined;
 }
 
@@ -75,7 +75,10 @@ export interface RetentionDecision {
    */
   readonly goes: number;
   readonly heldFor: NodeId | undefined;
-  /** The segments after `expired` that are beyond the limits, but stay for unprocessed records. */
+  /**
+   * The segments after `expired` that exceed the size or age limit, but are kept because they have
+   * unprocessed records.
+   */
   readonly awaited: readonly SegmentStatus[];
 }
 
@@ -160,7 +163,7 @@ function isCompacted({ compacted }: RetentionInput, segment: SegmentStatus): boo
   return compacted.includes(segment);
 }
 
-/** Returns the oldest segments, stopping at the first that is within the limits. */
+/** Returns the oldest segments that exceed the size or age limit, up to the first that does not. */
 function beyondLimits(input: RetentionInput): RetentionDecision["expired"] {
   const all = retained(input);
   const { retentionBytes } = input.settings;
@@ -176,10 +179,10 @@ function beyondLimits(input: RetentionInput): RetentionDecision["expired"] {
 }
 
 /**
- * Returns how many of the segments beyond the limits need not wait for a queue or a consumer group.
- * Without `retention.keep.unprocessed`, unprocessed records are deleted too. In that case only the
- * bytes of newer records count towards `retention.bytes`, and not the control entries that
- * consumers write about their progress.
+ * Returns how many of the segments that exceed the size or age limit can be deleted without waiting
+ * for a queue or a consumer group. Without `retention.keep.unprocessed`, unprocessed records are
+ * deleted too. In that case only the bytes of newer records count towards `retention.bytes`, and
+ * not the control entries that consumers write about their progress.
  */
 function countReleased(input: RetentionInput, beyond: RetentionDecision["expired"]): number {
   const unprocessed = beyond.length > 0 ? input.unprocessed() : undefined;

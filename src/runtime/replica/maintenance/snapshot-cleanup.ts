@@ -10,7 +10,7 @@ export interface CleanupInput extends RetentionStatusInput {
   /** Why the cleaner does not do the work that the snapshot allows. */
   readonly obstacle: CleanupReason | undefined;
   readonly isEmbedded: boolean;
-  /** True if the snapshot has ordered a purge. */
+  /** True if the snapshot is a purge, which forces every node to compact up to it. */
   readonly isPurged: boolean;
 }
 
@@ -33,7 +33,7 @@ export function cleanupOf(index: LogIndex, before: Files, now: CleanupInput): Sn
     freedBytes: Math.max(0, deletedBytes + diskBytes(before.compacted) - compactedBytes),
     keptSegments: kept.length,
     keptBytes: diskBytes(kept),
-    // Segments are deleted in order, so the oldest one holds back the others.
+    // Segments are deleted in order, so the reason for keeping the oldest one applies to all.
     ...(kept[0] === undefined ? whyNoneIsKept(index, deleted, now) : whyKept(kept[0], now)),
   };
 }

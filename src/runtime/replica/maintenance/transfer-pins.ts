@@ -1,6 +1,6 @@
 import { LogIndex } from "../../../common/brand.ts";
 
-/** Keeps the entries that one follower needs after its snapshot. */
+/** Keeps the entries that one follower needs after its snapshot from being deleted. */
 export interface Pin {
   /** Returns the last entry that the follower has, or gets with its snapshot. */
   last: () => LogIndex;

@@ -271,7 +271,10 @@ export class MemberChanges implements MembersApi {
     );
   }
 
-  /** Returns whether the next check is urgent, because another voter should lead. */
+  /**
+   * Does the periodic work. Returns true if this node leads although another voter is the preferred
+   * leader, so that the next check must come soon.
+   */
   check(): boolean {
     // A member may have announced another client address.
     this.advance();
@@ -280,7 +283,10 @@ export class MemberChanges implements MembersApi {
     return leader.role === "leader" && preferred !== nodeId;
   }
 
-  /** Does the work that is due on a leader, and schedules another check if more may become due. */
+  /**
+   * On the leader, starts the next pending step: correcting a member's details, promoting a
+   * learner, or handing over to the preferred leader. Schedules another call if one may be needed.
+   */
   advance(): void {
     const { core, nodeId, scheduler } = this.#context;
     this.#cancel?.();
@@ -359,7 +365,8 @@ export class MemberChanges implements MembersApi {
 
   #preferLeader(preferred: readonly NodeId[], { commitIndex, handicap, peers }: RaftStatus): void {
     const { budgets, clock, nodeId, options } = this.#context;
-    // A handover to the preferred leader costs an election, and is not urgent.
+    // A node whose event loop is delayed postpones the handover to the preferred leader, because it
+    // costs an election and is not urgent.
     if (runsLate(budgets.processor.lostShare)) return;
     const nowMs = clock.nowMs();
     const own = preferred.indexOf(nodeId);

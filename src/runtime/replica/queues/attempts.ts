@@ -52,8 +52,8 @@ export function afterCrash(job: OpenJob, holder: Holder, ranAlone: boolean): Rel
 }
 
 /**
- * Returns the next step of a job that an operator retries. A delayed job runs at once, and a parked
- * job starts again with no failures.
+ * Returns the next step of a job that an operator retries. A delayed job runs at once. A parked job
+ * (one set aside after its last attempt) starts again with no failures.
  */
 export function afterRetry(job: OpenJob): Release {
   if (job.step !== "park") return unchanged(job);
@@ -81,9 +81,9 @@ export function isSuspect({ crashes, step }: OpenJob): boolean {
 }
 
 /**
- * Returns how many jobs a worker may run at once while it runs this job. Each crash of a suspect
- * halves that number, so a job that kills its workers eventually runs alone. A harmless job that
- * was merely caught in two restarts reduces the number only once.
+ * Returns how many jobs a worker may run at once while it runs this job. Once the job is suspected
+ * of causing crashes, each crash halves that number, so a job that kills its workers eventually
+ * runs alone. A harmless job that was merely caught in two restarts halves it only once.
  */
 export function capacityWith(job: OpenJob, { places }: WorkerOptions): number {
   if (!isSuspect(job)) return places;

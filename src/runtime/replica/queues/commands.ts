@@ -23,7 +23,10 @@ export interface CommandLimits {
   readonly name: string;
   /** The time of the log when the command was given. */
   readonly logMs: number;
-  /** One entry changes all jobs that the operator named, and other jobs up to this total. */
+  /**
+   * The most jobs that one log entry changes. The jobs that the operator named all go into one
+   * entry, even if there are more.
+   */
   readonly roundJobs: number;
 }
 

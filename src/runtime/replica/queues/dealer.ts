@@ -24,11 +24,11 @@ import { planRound } from "./round.ts";
 const REFUSED_PAUSE_MS = 20;
 
 /**
- * The dealer wakes at least this often while it waits for a time, because the log's clock may jump,
- * and other queues may free part of the node's budget of open jobs.
+ * The dealer sleeps at most this long, because the log's clock may jump, and other queues may free
+ * part of the node's limit on jobs in progress.
  */
 const LONGEST_SLEEP_MS = 5000;
-/** One step adds at most this multiple of a round's job limit to the `JobSchedule`. */
+/** One step adds at most this many times `#roundJobs` jobs to the `JobSchedule`. */
 const SCHEDULED_ROUNDS = 2;
 
 /** An operator's command in progress. A command for many jobs takes several log entries. */
@@ -67,7 +67,7 @@ export class Dealer {
   #reader: SourceReader | undefined;
   /** The records of the jobs. Undefined while no worker is connected. */
   #records: JobRecords | undefined;
-  /** The outcomes that the latest round has committed, and whose workers await the answer. */
+  /** The job outcomes that were committed last, and whose workers still await the confirmation. */
   #committed = NO_OUTCOMES;
   #hasBegun = false;
   #isBusy = false;
@@ -102,9 +102,10 @@ export class Dealer {
   }
 
   /**
-   * Called when the leader has appended entries. If they are jobs of this queue, they are dealt
-   * before they are committed, so that jobs and deal replicate together. That is safe: the deal
-   * follows the jobs in the same term, so it cannot be committed without them.
+   * Called when the leader has appended entries. If they are jobs of this queue, they are assigned
+   * to workers before they are committed, so that the jobs and the assignment replicate together.
+   * That is safe, because the assignment follows the jobs in the same term, and so cannot be
+   * committed without them.
    */
   stamped(frames: FrameBlock): void {
     const isOwnLog = this.#queue.definition.source === undefined;
@@ -136,7 +137,10 @@ export class Dealer {
     for (const command of this.#commands.splice(0)) abandon(command, reason);
   }
 
-  /** Schedules a step for the end of this event-loop turn, so that its events share one deal. */
+  /**
+   * Schedules a step for the end of this event-loop turn, so that one step handles all events of
+   * the turn.
+   */
   #wake(): void {
     if (this.#isWoken) return;
     this.#isWoken = true;
@@ -168,7 +172,8 @@ export class Dealer {
     if (state.appliedIndex < this.#awaitedIndex) return this.#wakeAfter(REFUSED_PAUSE_MS);
     if (state.queues.get(this.#queue.id) === undefined) return this.end(deletedQueue(this.#name));
     const nowMs = clock.nowMs();
-    // Only now is it known which workers hold jobs: an earlier deal may have been in flight.
+    // Which workers have jobs is known only at this point, because an earlier entry that assigns
+    // jobs may not have been applied before.
     if (!this.#hasBegun) this.pool.awaitHolders(nowMs);
     this.#hasBegun = true;
     const leaseLookMs = this.pool.checkLeases(nowMs);
@@ -225,8 +230,8 @@ export class Dealer {
   }
 
   /**
-   * Appends the next entry of a command. The command is out of `#commands` until that entry has
-   * succeeded or failed.
+   * Appends the next entry of a command. The command is absent from `#commands` until that entry
+   * has succeeded or failed.
    */
   #continueCommand(command: RunningCommand): void {
     try {

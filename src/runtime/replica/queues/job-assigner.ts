@@ -5,7 +5,10 @@ import type { WorkerHealth } from "./worker-health.ts";
 import type { Lane } from "./job-schedule.ts";
 import type { JoinedWorker } from "./joined-worker.ts";
 
-/** A retry waits up to this long for a worker with a better record before it takes another. */
+/**
+ * A retry waits up to this long for a worker that is less likely to fail it, before it goes to a
+ * riskier one.
+ */
 const BETTER_WORKER_WAIT_MS = 5000;
 /** A last attempt waits up to this long before it goes to a worker that may be broken. */
 const LAST_ATTEMPT_WAIT_MS = 300_000;
@@ -13,20 +16,23 @@ const LAST_ATTEMPT_WAIT_MS = 300_000;
 interface Load {
   readonly worker: JoinedWorker;
   running: number;
-  /** How many jobs the worker may run at once. Suspect jobs reduce this capacity. */
+  /** How many jobs the worker may run at once. Jobs suspected of crashing workers reduce it. */
   places: number;
-  /** Whether the worker is limited to test jobs, because it is failing while another is not. */
+  /**
+   * Whether the worker gets only an occasional job to test it, because its jobs keep failing while
+   * those of another worker do not.
+   */
   readonly isThrottled: boolean;
-  /** The most jobs that the worker may get in this deal. */
+  /** The most jobs that this assigner may give to the worker. */
   readonly maxGiven: number;
   readonly given: number[];
 }
 
 type Candidate = Pick<Load, "isThrottled" | "worker">;
 
-/** Chooses the workers for the jobs of one deal. */
+/** Chooses the workers for the jobs of one *deal*, a log entry that assigns jobs to workers. */
 export class JobAssigner {
-  /** The earliest time at which a wait ends that keeps a job from a worker in this deal. */
+  /** The earliest time at which a job that must wait now may be given to a worker. */
   nextLookMs = Number.POSITIVE_INFINITY;
   readonly #loads: readonly Load[];
   /** The workers that are briefly congested or disconnected. A retry may wait for one of them. */
@@ -80,8 +86,8 @@ export class JobAssigner {
   }
 
   /**
-   * Gives an open job to the least busy worker that suits it.
-   * @returns the lane in which the job must wait, or undefined if it was given
+   * Gives a job that the queue already tracks, such as a retry, to the least busy suitable worker.
+   * @returns the waiting list (*lane*) in which the job must wait, or undefined if a worker got it
    */
   give(job: OpenJob, dueMs: number): Lane | undefined {
     const choices = this.#choices(job, dueMs);
@@ -133,8 +139,8 @@ export class JobAssigner {
   }
 
   /**
-   * Makes room for a suspect job, which must run beside few other jobs. One worker gets no new jobs
-   * until it runs few enough, while the other workers continue.
+   * Makes room for a job that is suspected of crashing workers, and so must run beside few other
+   * jobs. One worker gets no new jobs until it runs few enough, while the other workers continue.
    */
   #drainWorkerFor(job: OpenJob, loads: readonly Load[]): void {
     const load = leastBusy(loads, (one) => !one.isThrottled && this.#mayReduceCapacity(one, job));
@@ -144,8 +150,8 @@ export class JobAssigner {
   }
 
   /**
-   * Whether a suspect job may reduce this worker's capacity. At most half of the workers, but at
-   * least one, may be cut to less than half of their capacity.
+   * Whether a job that is suspected of crashing workers may reduce this worker's capacity. At most
+   * half of the workers, but at least one, may be cut to less than half of their capacity.
    */
   #mayReduceCapacity(load: Load, job: OpenJob): boolean {
     if (!isBelowHalfCapacity(load, capacityAfter(job, load)) || isBelowHalfCapacity(load))

@@ -13,7 +13,10 @@ const LONG_TIMEOUT_MS = 60_000;
 /** This timeout is shorter than most faults, so its producers often get an unknown outcome. */
 const SHORT_TIMEOUT_MS = 800;
 
-/** The clients of an idle log work only at the beginning of each period of this length. */
+/**
+ * On a log that tests idleness, the clients work only at the start of each period of this length,
+ * and pause for the rest of it.
+ */
 const IDLE_PERIOD_MS = 4000;
 const AWAKE_MS = 300;
 
@@ -25,7 +28,9 @@ export interface LoadContext {
   readonly history: RunHistory;
   /** The end of the log when the clients begin. */
   readonly endOffset: number;
-  /** When this signal is aborted, the outcome of unanswered appends stays unknown. */
+  /**
+   * Aborting this signal ends the wait for unanswered appends, whose outcome then stays unknown.
+   */
   readonly closing: AbortSignal;
 }
 
@@ -135,7 +140,10 @@ export class Workload implements Disposable {
 export class Pace {
   readonly stopping: AbortSignal;
   readonly #random: Random;
-  /** The start of the first period of an idle log. Undefined for a busy log. */
+  /**
+   * The time at which the clients began to alternate between working and idling. Undefined if they
+   * never idle.
+   */
   readonly #idlesFromMs: number | undefined;
 
   constructor(random: Random, stopping: AbortSignal, idlesFromMs: number | undefined) {
@@ -148,7 +156,10 @@ export class Pace {
     return this.stopping.aborted;
   }
 
-  /** Waits out the log's idle phase, if any, and then up to `maxMs`. Ends when the clients stop. */
+  /**
+   * Sleeps until the clients' idle phase is over, if they are in one, and then for a random time of
+   * up to `maxMs`. Returns early when the clients stop.
+   */
   async pause(maxMs: number): Promise<void> {
     const ms = this.#idleMsLeft() + this.draw(1, maxMs);
     await sleep(ms, undefined, { signal: this.stopping }).catch(() => undefined);

@@ -36,7 +36,7 @@ export interface ChaosCluster {
   /** Starts the node, unless it is already running. */
   start(nodeId: NodeId): Promise<void> | void;
   /**
-   * Resolves when a node that was started listens, or when `signal` aborts.
+   * Resolves when a starting node accepts connections, or when `signal` aborts.
    * @throws LogError if the node does not come up
    */
   listening?(nodeId: NodeId, signal: AbortSignal): Promise<void>;

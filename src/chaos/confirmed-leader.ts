@@ -67,8 +67,8 @@ export async function confirmedLeader(
 }
 
 /**
- * Whether the node leads. A deposed leader may still claim to, so it must answer a linearizable
- * read.
+ * Whether the node is the leader. A deposed leader may still claim to lead, so the node must prove
+ * it by answering a linearizable read.
  */
 async function leads(
   connections: NodeConnections,

@@ -103,7 +103,8 @@ function install(): void {
   );
   wrap("write", (original, args) => {
     const [fd, bytes, offset, length, position, done] = args;
-    // Only writes with a position go to data files. Writes to stdout have none, and must not fail.
+    // Only writes that give a file position go to data files. Writes to stdout give no position,
+    // and must not fail.
     if (typeof position !== "number" || typeof length !== "number") return original(...args);
     const part = fault?.kind === "short-write" ? Math.ceil(length / 2) : length;
     return aroundWrite(original, [fd, bytes, offset, part, position, done]);

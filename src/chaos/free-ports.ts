@@ -10,7 +10,10 @@ const FIRST_PORT = 20_000;
 const SLICES = 120;
 const SLICE_PORTS = 100;
 
-/** The unreserved ports in the ranges that this process owns, the least recently used first. */
+/**
+ * The ports that this process has claimed and that no caller has reserved. The least recently used
+ * port comes first.
+ */
 const unused: number[] = [];
 const searches = new Sequencer();
 

@@ -32,7 +32,10 @@ interface KeyOfRecord {
 /** An append with the facts that only a chaos run records. */
 export interface ChaosAppend extends AppendOperation {
   error?: LogError["code"];
-  /** If the append is the result of a job, this is the job as the group or queue delivered it. */
+  /**
+   * If this append writes the result of a job, this field has the job as the consumer group or the
+   * queue delivered it.
+   */
   job?: {
     readonly offset: number;
     readonly value: string | null;

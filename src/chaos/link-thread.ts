@@ -65,7 +65,10 @@ export class LinkThread implements Links {
     await this.#worker.terminate();
   }
 
-  /** Blocks until the command has taken effect, so that no later message slips through a cut. */
+  /**
+   * Sends a command to the thread, and blocks until it has taken effect, so that no later message
+   * crosses a link that was just cut.
+   */
   #call(command: Command): void {
     if (this.#isClosed) return;
     const before = Atomics.load(this.#done, 0);

@@ -5,7 +5,8 @@ import { GROUP, JOBS_LOG, QUEUE } from "./pipeline.ts";
 import { jobHistories } from "./pipeline-checks.ts";
 
 /**
- * A log without calls for this long has stopped its heartbeats, which takes one election timeout.
+ * A log stops its heartbeats after one election timeout without calls. After this long without
+ * calls, the report assumes that it has done so.
  */
 const IDLE_MS = 2000;
 
@@ -23,7 +24,8 @@ export interface LoadReport {
 }
 
 /**
- * Counts the conditions, jobs and wake-ups of a run. Returns null if the run had no logs for them.
+ * Counts the conditional appends, the jobs and the calls to idle logs in a run. Returns null if the
+ * run did not create the logs that test these features.
  */
 export function loadReportOf(record: RunRecord): LoadReport | null {
   const ofJobs = logNamed(record, JOBS_LOG)?.record;
@@ -49,7 +51,8 @@ export function loadReportOf(record: RunRecord): LoadReport | null {
 }
 
 function wakeUpsIn({ appends, reads }: RunRecord): number {
-  // Only appends and linearizable reads count, because a waiting tail does not keep a log awake.
+  // Only appends and linearizable reads count, because a log stops its heartbeats even while a tail
+  // waits on it.
   const calls = [...appends, ...reads.filter(({ consistency }) => consistency === "linearizable")];
   calls.sort((a, b) => a.invokedMs - b.invokedMs);
   let wakeUps = 0;

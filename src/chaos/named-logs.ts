@@ -27,7 +27,9 @@ const CREATION_LIMIT_MS = 60_000;
 const RETRY_MS = 200;
 
 export const IDLE_LOG = "chaos-idle";
-/** This log gets the full load while a user's program has the default log to itself. */
+/**
+ * While a user's program is tested on the default log, the run's own clients use this log instead.
+ */
 export const MAIN_LOG = "chaos-main";
 
 /** A named log that a run creates, with its clients and settings. */
@@ -38,7 +40,8 @@ export interface LogPlan {
 }
 
 /**
- * Returns the logs that a run creates before the first fault if it has started the cluster itself.
+ * Returns the logs that a run creates before the first fault. Only a run that has started its own
+ * cluster creates them.
  */
 export function initialLogs(hasProgram: boolean): readonly LogPlan[] {
   return [
@@ -212,7 +215,10 @@ export class NamedLogs implements Disposable {
     return change;
   }
 
-  /** Repeats a request until it succeeds. Returns undefined if the run or the time ends first. */
+  /**
+   * Repeats a request until it succeeds. Returns undefined if the run stops or `deadlineMs` passes
+   * first.
+   */
   async #insist<T>(
     request: (client: Client) => Promise<T>,
     deadlineMs = Infinity,

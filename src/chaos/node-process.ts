@@ -6,7 +6,7 @@ import { driverMs, type UnexpectedExit } from "./cluster.ts";
 import type { Reaper } from "./reaper.ts";
 import { Throttle } from "./throttle.ts";
 
-/** An error message quotes at most this many of the last lines of a node. */
+/** An error message quotes at most this many lines from the end of a node's output. */
 const QUOTED_LINES = 12;
 
 export interface NodeCommand {
@@ -24,8 +24,8 @@ export interface NodeExit extends UnexpectedExit {
 
 /**
  * One child process of a node, from its start to its exit. The child writes directly to its output
- * file, so it never blocks on its parent. It keeps the parent alive only while the parent awaits
- * its exit.
+ * file, so it never blocks on its parent. The child keeps the parent's event loop alive only while
+ * the parent awaits the child's exit.
  */
 export class NodeProcess {
   isRunning = true;
@@ -35,11 +35,13 @@ export class NodeProcess {
   readonly #child: ChildProcess;
   readonly #ended: Promise<number | null>;
   /**
-   * The position in the node's output file at which this process began. Earlier processes share it.
+   * The position in the node's output file at which this process began to write. The bytes before
+   * it come from earlier processes of the same node.
    */
   readonly #firstByte: number;
   /**
-   * The addresses that the node has announced. They are cached, because its output may grow long.
+   * The addresses at which the node has said that it listens. They are cached, because searching a
+   * long output again would be slow.
    */
   readonly #served = new Set<string>();
   #readTo: number;
@@ -108,7 +110,8 @@ export class NodeProcess {
   }
 
   /**
-   * Sends the signal, and waits for the exit. A stopped process is continued, so it sees SIGTERM.
+   * Sends the signal, and waits for the exit. A process that SIGSTOP has paused is resumed, so that
+   * it can handle SIGTERM.
    */
   async end(signal: "SIGKILL" | "SIGTERM"): Promise<void> {
     this.#isEnding = true;

@@ -58,9 +58,9 @@ export interface OwnClusterOptions extends ConfigOptions {
 }
 
 /**
- * Real nodes on free loopback ports, as children of this process, which is called the driver.
+ * Runs real nodes on free loopback ports, as children of this process (the "driver").
  * `startCluster`, `balsa chaos run --own`, the tests and the benchmarks all start their nodes here.
- * No node outlives the driver, and none keeps it from ending.
+ * No node outlives the driver, and no node keeps the driver from exiting.
  */
 export class OwnCluster implements ChaosCluster, AsyncDisposable {
   nodes: readonly OwnNode[] = [];
@@ -115,8 +115,8 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
         await cluster.close();
         const mayLackPort = cluster.unexpectedExits().some(({ code }) => code === EXIT_IO);
         if (!mayLackPort || !isNew || attempt === START_ATTEMPTS) throw thrown;
-        // The next attempt uses other ports, so the data directories with the old addresses must
-        // go.
+        // The next attempt uses other ports. The data directories store the old addresses, so they
+        // are deleted.
         for (const nodeId of cluster.nodeIds) cluster.wipe(nodeId);
       }
     }
@@ -139,7 +139,7 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
     return this.nodes.map(({ nodeId, dataDirectory }) => [nodeId, dataDirectory]);
   }
 
-  /** The files of the client `admin`, if the nodes use TLS. */
+  /** The certificate and key files of the client `admin`, if the nodes use TLS. */
   get tls(): IdentityFiles | undefined {
     const { certificates } = this.#options;
     return certificates === undefined ? undefined : filesOf(certificates, "admin");
@@ -335,7 +335,8 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
   }
 
   /**
-   * Reads the nodes' new trace events. A cluster without faults needs no trace, and skips the work.
+   * Reads the nodes' new trace events. This is skipped in a cluster without fault injection, which
+   * needs no trace.
    */
   #readTrace(): NodeTrace {
     if (!this.#options.faults) return this.#trace;

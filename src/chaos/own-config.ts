@@ -12,8 +12,8 @@ export interface ConfigOptions {
   /** Further configuration keys, by their full names, with their values. */
   readonly settings?: Readonly<Record<string, string | number | boolean>> | undefined;
   /**
-   * A directory made by `balsa certs`. The nodes then use TLS, and are called as the client
-   * `admin`.
+   * A directory made by `balsa certs`. If it is given, the nodes use TLS, and calls to them use the
+   * certificate of the client `admin`.
    */
   readonly certificates?: string | undefined;
   /** Whether the nodes open their HTTP ports. */
@@ -23,7 +23,8 @@ export interface ConfigOptions {
 }
 
 /**
- * The addresses and files of a node. `http` and `kafka` are open only if `ConfigOptions` say so.
+ * The addresses and files of a node. The node listens at `http` and `kafka` only if `ConfigOptions`
+ * enables those ports.
  */
 export interface OwnNode extends ChaosNode {
   readonly peer: string;

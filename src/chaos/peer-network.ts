@@ -35,7 +35,10 @@ export class PeerNetwork {
     return network;
   }
 
-  /** Opens the proxies to and from a node. For a known node, only its address changes. */
+  /**
+   * Starts the proxies to and from a node. If the node already has proxies, they are only pointed
+   * at its new address.
+   */
   async add({ nodeId, peer }: PeerAddress): Promise<void> {
     const others = this.#peers.has(nodeId) ? [] : [...this.#peers.keys()];
     for (const other of others) {
@@ -45,7 +48,7 @@ export class PeerNetwork {
     this.#peers.set(nodeId, peer);
   }
 
-  /** The proxy of each direction between two nodes. */
+  /** The proxies, one for each direction between each pair of nodes. */
   get proxies(): readonly PeerProxy[] {
     const proxies: PeerProxy[] = [];
     for (const from of this.#peers.keys())

@@ -1,6 +1,6 @@
-// This file checks the guarantees of groups and queues in a chaos run, from what their clients saw.
-// The simulator checks the same guarantees from the commits of entries, which real nodes do not
-// show.
+// This file checks the guarantees of groups and queues in a chaos run, using what their clients
+// saw. The simulator checks the same guarantees by watching entries commit, which cannot be
+// observed on real nodes.
 import { type Check, Findings, type Violation } from "../sim/checkers/check.ts";
 import { finalLog } from "../sim/checkers/final-log.ts";
 import type { Verdict } from "../sim/checkers/index.ts";
@@ -16,7 +16,9 @@ import { GROUP, JOBS_LOG, QUEUE, RESULTS_LOG } from "./pipeline.ts";
 /** One record of the log of jobs, and what the group or the queue did with it. */
 interface JobHistory {
   readonly offset: number;
-  /** Undefined if a program got a job that the log does not have. */
+  /**
+   * The value of the job's record. Undefined if a consumer received a job that is not in the log.
+   */
   readonly value: string | undefined;
   /** True if the job was in the log when the run began to wait for the last results. */
   readonly isDue: boolean;
@@ -134,7 +136,8 @@ export function judgePipeline(record: RunRecord, verdict: Verdict): Verdict {
     }
     violations.push(...found.all);
   }
-  // These checks count as skipped for the default log, but they were made on the pipeline's logs.
+  // The verdict lists these checks as skipped, because they do not apply to the default log. They
+  // did run on the logs of jobs and results, so they are taken off that list.
   const made = new Set([newestOfKey.id, ...CHECKS.map(([{ id }]) => id)]);
   return { violations, skipped: verdict.skipped.filter(({ check }) => !made.has(check)) };
 }

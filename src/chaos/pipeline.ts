@@ -1,5 +1,6 @@
-// The pipeline has two logs. Competing writers append jobs to the first one with conditions. A
-// consumer group and a queue each append one result for every job to the second one.
+// The pipeline is a chaos workload with two logs. Competing writers add jobs to the first log with
+// conditional appends. A consumer group and a queue each append one result for every job to the
+// second log.
 import { setTimeout as sleep } from "node:timers/promises";
 import { codecs, connect, type Job, type Log, LogError } from "../client/index.ts";
 import { MAX_JOB_ATTEMPTS } from "../common/limits.ts";
@@ -15,11 +16,14 @@ export const RESULTS_LOG = "chaos-results";
 export const GROUP = "group";
 export const QUEUE = "queue";
 
-/** A client retries for this long. Some faults last longer, so that programs fail and restart. */
+/**
+ * A client retries for this long. Some faults last longer on purpose, so that the writers, group
+ * members and workers fail and restart.
+ */
 const PATIENCE_MS = 3000;
 /** The lease is shorter than most faults, so that group members and workers get replaced. */
 const LEASE_MS = 1000;
-/** Each program ends after at most this time, and starts again. */
+/** Each writer, group member and worker is stopped after at most this time, and started again. */
 const LIFE_MS_MAX = 8000;
 const WRITER_PAUSE_MS_MAX = 150;
 const JOB_MS_MAX = 30;
@@ -52,7 +56,7 @@ export const resultsLoad: Load = {
   },
 };
 
-/** One run of a program. */
+/** One run of a program, which here means a writer, a group member or a queue worker. */
 interface Run {
   readonly log: Log;
   readonly history: RunHistory;
@@ -88,7 +92,10 @@ function restarted(
   };
 }
 
-/** Reads the end of the log or a key, and appends on the condition that it has not changed. */
+/**
+ * Reads the log's end offset or a key's latest record, and then appends a job on the condition that
+ * what was read has not changed.
+ */
 async function writeJobs(name: string, run: Run): Promise<void> {
   const { history, log, pace, signal } = run;
   const producer = log.producer({ codec: codecs.text });
@@ -120,8 +127,9 @@ async function writeJobs(name: string, run: Run): Promise<void> {
 }
 
 /**
- * Appends a result for each job together with the group's position. All members use the same result
- * for a job, so the check `duplicate` finds a job that is committed twice.
+ * Appends a result for each job, and commits the group's position in the same append. All members
+ * write the same result for a given job, so the check `duplicate` finds a job that is committed
+ * twice.
  */
 async function consume(results: Map<number, ChaosAppend>, run: Run): Promise<void> {
   const { history, log, signal } = run;
@@ -145,8 +153,9 @@ async function consume(results: Map<number, ChaosAppend>, run: Run): Promise<voi
 }
 
 /**
- * Runs a worker of the queue. Each attempt returns a distinct result, which the history records
- * with an unknown outcome, because a worker is not told whether its result was committed.
+ * Runs a worker of the queue. Each attempt at a job returns a distinct result. The history records
+ * the outcome of that result's append as unknown, because a worker is not told whether its result
+ * was committed.
  */
 async function work({ history, log, pace, signal }: Run): Promise<void> {
   const handle = async ({ attempt, offset, value }: Job<string>) => {

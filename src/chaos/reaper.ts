@@ -14,10 +14,10 @@ while read -r line; do pids=$line; done
 `;
 
 /**
- * A shell that kills the nodes when their parent process has ended, even by SIGKILL. The nodes
- * cannot end themselves: a paused node does not run, and a node with a hung disk cannot finish its
- * shutdown. `GuardProcess` does the same for a user's commands, but gives them time to end, and
- * costs a Node process.
+ * A shell process that kills the nodes when their parent process has ended, even by SIGKILL. The
+ * nodes cannot be relied on to exit, because a paused node does not run, and a node with a hung
+ * disk cannot finish its shutdown. `GuardProcess` does the same for a user's commands, but it gives
+ * them time to clean up, and needs a whole Node.js process.
  */
 export class Reaper {
   readonly #shell: ChildProcess;
@@ -26,7 +26,7 @@ export class Reaper {
   /** @param directory a temporary directory, which the shell deletes at the end */
   constructor(directory = "") {
     this.#shell = spawn("/bin/sh", ["-c", SCRIPT, "balsa-reaper", directory], {
-      // The shell must survive a signal to the driver's process group.
+      // The shell must survive a signal that is sent to its parent's process group.
       detached: true,
       stdio: ["pipe", "ignore", "ignore"],
     });

@@ -32,13 +32,16 @@ export interface ChaosReport {
   readonly longestWithoutAckMs: number;
   /** The time from the end of the last fault until an append was acknowledged. Null if none was. */
   readonly recoveredMs: number | null;
-  /** The counts of conditions, jobs and wake-ups. Null if the run did not start its own cluster. */
+  /**
+   * The counts of conditional appends, jobs and calls to idle logs. Null if the run did not start
+   * its own cluster.
+   */
   readonly load: LoadReport | null;
   /** How the user's command ended. Null in a run without a command. */
   readonly command: CommandReport | null;
   /**
-   * The results of the named logs. The appends and reads above are those of the default log. If a
-   * user's command had the default log, they are those of the log `chaos-main`.
+   * The results of the named logs. The appends and reads above are those of the default log, or
+   * those of the log `chaos-main` if a user's command was tested on the default log.
    */
   readonly logs: readonly LogReport[];
   /** The violations found in all logs. */

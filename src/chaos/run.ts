@@ -77,7 +77,10 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
   }
 }
 
-/** Starts the program once a fault has begun, or a short program could pass without meeting any. */
+/**
+ * Starts the program only after a fault has begun. Otherwise a short program could pass without
+ * meeting any fault.
+ */
 async function startAtFirstFault(
   program: ChaosProgram,
   faults: readonly Fault[],

@@ -50,7 +50,7 @@ export interface FaultPlan {
   readonly lasts: RangeMs;
   /** The delay, for `delay` and `slow-sync`. */
   readonly by: RangeMs;
-  /** The share of a core, for `throttle`. */
+  /** The range for the share of a CPU core that a `throttle` fault leaves to a node. */
   readonly share: { readonly min: number; readonly max: number };
 }
 

@@ -6,10 +6,14 @@ import { Worker, workerData } from "node:worker_threads";
  */
 const THIS_FILE = new URL("../../dist/chaos/throttle.js", import.meta.url);
 
-/** The length of one cycle of stopping and continuing. Linux uses it for containers' CPU quotas. */
+/**
+ * The length of one cycle of stopping and resuming the process. Linux uses the same period for the
+ * CPU quotas of containers.
+ */
 const PERIOD_MS = 100;
 /**
- * The shortest time for which a process can be let run. A tiny share gets a longer cycle instead.
+ * The process runs for at least this long in each cycle. If its share would give it less, the cycle
+ * is made longer.
  */
 const MIN_TURN_MS = 1;
 
@@ -34,11 +38,12 @@ export class Throttle {
 
   constructor(throttledPid: number, share: number) {
     const data: ThreadData = { throttledPid, share, state: this.#state };
-    // The thread has no error handler: a crash is better than a test that passes without its fault.
+    // The thread has no error handler on purpose, because a crash is better than a test that passes
+    // without ever throttling the process.
     new Worker(THIS_FILE, { workerData: data, execArgv: [], env: {} }).unref();
   }
 
-  /** Ends the signals. The process may be left stopped, so the caller must send it SIGCONT. */
+  /** Stops sending signals. The process may be left stopped, so the caller must send it SIGCONT. */
   end(): void {
     while (Atomics.compareExchange(this.#state, 0, WAITING, ENDED) === SIGNALLING)
       Atomics.wait(this.#state, 0, SIGNALLING, 1);
@@ -64,5 +69,6 @@ function cycle({ throttledPid, share, state }: ThreadData): void {
   while (signalAndWait("SIGSTOP", turnMs / share - turnMs) && signalAndWait("SIGCONT", turnMs));
 }
 
-// Cycle only in the thread that `Throttle` starts. A test runner's thread has other `workerData`.
+// Run the cycle only in the thread that `Throttle` starts. A test runner's thread has other
+// `workerData`.
 if ((workerData as Partial<ThreadData> | null)?.throttledPid) cycle(workerData as ThreadData);

@@ -9,7 +9,7 @@ export const TASKS: Readonly<Record<string, readonly string[]>> = {
   "Set up this command": ["context", "completion", "version"],
 };
 
-/** Sorts the commands of the first help page under headings, as yargs can group only flags. */
+/** Groups the commands in `balsa --help` under headings, because yargs can group only flags. */
 export function groupedByTask(help: string): string {
   return help.replace(/^.*\n( {2}balsa cluster [^]*?)\n\n/m, (whole, list: string) => {
     const rows = list.split(/\n(?= {2}balsa\b)/);

@@ -11,8 +11,8 @@ import { DEFAULT_PATH } from "./queues/find-program.ts";
 import { GuardProcess } from "./queues/guard-process.ts";
 
 /**
- * Matches variables with the context or credentials of another cluster. They would keep the tested
- * program's `balsa` commands from reaching the test nodes.
+ * Matches the environment variables that select another cluster or hold its credentials. They would
+ * keep the tested program's `balsa` commands from reaching the test nodes.
  */
 const OTHER_CLUSTER_VARIABLES = /^BALSA_(CONTEXT|TOKEN_FILE|TLS_(CA|CERT|KEY))$/;
 

@@ -61,7 +61,10 @@ export type CheckpointInfo = WireCheckpoint;
 /** A snapshot that the member is sending or receiving. */
 export type SnapshotTransfer = WireTransfer;
 
-/** The result of `triggerSnapshot`. `cleanup` is null if the leader is too old to report it. */
+/**
+ * The result of `triggerSnapshot`. `cleanup` is null if the leader runs a release that does not
+ * report it.
+ */
 export type TriggeredSnapshot = TriggerSnapshotResponse;
 
 /** What a snapshot has freed on the leader's disk, and why it has freed no more. */
@@ -304,8 +307,8 @@ const SIGNATURES: Signatures<Admin> = {
 };
 
 /**
- * The admin calls that need no automatic warning about other partitions: they cover the whole topic
- * or cluster, or give the warning themselves.
+ * These admin calls are not wrapped with the warning that a call acts only on partition 0. They
+ * either cover the whole topic or cluster, or give the warning themselves.
  */
 const WITHOUT_PARTITION_WARNING: ReadonlySet<string> = new Set<keyof Admin>([
   "settings",
@@ -538,7 +541,7 @@ export interface LogSettings {
   /** A ratio from 0 to 1. */
   readonly minCleanableDirtyRatio: number;
   readonly minCompactionLagMs: number;
-  /** The time within which a deleted or replaced value leaves the files of a compacted log. */
+  /** In a compacted log, a deleted or replaced value is removed from the files within this time. */
   readonly maxCompactionLagMs: number | null;
   readonly deleteRetentionMs: number;
   /** Whether a tombstone at the end of a compacted log stays until another record follows. */
@@ -554,7 +557,7 @@ export interface LogSettings {
    */
   readonly localRetentionMs: number | null;
   readonly localRetentionBytes: number | null;
-  /** Whether Kafka's clients see the producer's time of a record or the leader's. */
+  /** Whether Kafka clients see the timestamp that the producer gave a record, or the leader's. */
   readonly messageTimestampType: "CreateTime" | "LogAppendTime";
   /** The size in bytes of the largest record batch that the Kafka port accepts. */
   readonly maxMessageBytes: number | null;
@@ -673,8 +676,8 @@ async function changeSettings(
 ): Promise<LogSettings> {
   checkIsGiven("the change", changes, "give the new settings, such as { keyIndex: true }");
   const { meansTopic, name } = context.binding;
-  // A partition has no settings of its own. The client must refuse `orders@0` itself, because a
-  // node sees it as `orders`.
+  // Settings belong to a whole topic, so a name such as `orders@0` is refused. The client must do
+  // that itself, because a node sees `orders@0` as `orders`.
   if (!meansTopic && name !== DEFAULT_LOG_NAME && !namesOnePartition(name))
     throw noOwnSettings(exactName(name));
   const request = toWireChanges(changes);
@@ -695,8 +698,9 @@ async function changeSettings(
 }
 
 /**
- * Turns `retention.keep.unprocessed` on in a request of its own. An old leader ignores that
- * setting, so it would delete unprocessed records if the same request lowered a limit.
+ * Turns `retention.keep.unprocessed` on in a request of its own. A leader of an older release
+ * ignores that setting, so it would delete unprocessed records if the same request lowered a
+ * retention limit.
  */
 async function keepUnprocessed(context: ClientContext, options?: CallOptions): Promise<void> {
   const request = toWireChanges({ retentionKeepUnprocessed: true });
@@ -706,7 +710,8 @@ async function keepUnprocessed(context: ClientContext, options?: CallOptions): P
 }
 
 /**
- * Returns the name of a Kafka topic setting in `changes` that an old leader would ignore, if any.
+ * Returns the name of a Kafka topic setting in `changes` that a leader of an older release would
+ * ignore, if there is one.
  */
 export function topicSettingIn(changes: WireLogSettings | null): string | undefined {
   if (changes?.messageTimestampType === "CreateTime") return "message.timestamp.type";
@@ -714,8 +719,8 @@ export function topicSettingIn(changes: WireLogSettings | null): string | undefi
 }
 
 /**
- * Returns the error for an old leader that has ignored the setting `key`, but has carried out the
- * rest of the request.
+ * Returns the error for the case that a leader of an older release has ignored the setting `key`,
+ * but has carried out the rest of the request.
  */
 export function settingIgnored(key: string, done: string): LogError {
   return new LogError("INVALID_ARGUMENT", `the leader is too old for ${key}: ${done}`, {

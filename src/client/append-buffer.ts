@@ -87,7 +87,7 @@ export type ProducerLimits = {
 
 /** A call of `append` or `appendBatch` whose promise is not settled yet. */
 export interface PendingAppend {
-  /** The encoded records. They do not change once the append has left the queue. */
+  /** The encoded records. They do not change once the append has been put into a batch. */
   payload: Uint8Array;
   readonly recordCount: number;
   /** The number of bytes that this append adds to `bufferedBytes`. */
@@ -112,7 +112,8 @@ export interface PendingAppend {
   /** The tracing span, or undefined if the append is not traced. */
   readonly span: AppendSpan | undefined;
   /**
-   * True while the client checks that the log allows this append's delay. Later appends wait too.
+   * True while this append must not be sent, because the client is checking that the log allows its
+   * delay. Later appends wait behind it.
    */
   isHeld?: boolean;
   /** The position of this append among all appends of its producer. */
@@ -136,8 +137,8 @@ export interface AppendOutcomes {
   readonly written: (append: PendingAppend, first: AppendAck) => void;
   readonly failed: (append: PendingAppend, error: LogError) => void;
   /**
-   * Receives each batch that the leader has written or refused for its condition, even if the
-   * callers have stopped waiting.
+   * Called for each batch that the leader has written, or has refused because its condition was
+   * false. It is called even if the callers have stopped waiting.
    */
   readonly answered: (batch: SentBatch) => void;
 }
@@ -190,7 +191,8 @@ export class AppendBuffer {
   /** The sequence of the latest batch that the leader may refuse while accepting later batches. */
   #conditional: number | undefined;
   /**
-   * The highest sequence of any batch removed so far. Earlier batches in the buffer were overtaken.
+   * The highest sequence number of any batch that has left the buffer. A batch with a lower number
+   * that is still in the buffer has been overtaken by a later batch.
    */
   #overtakenBelow = 0;
   #nextSerial = 0;
@@ -241,7 +243,7 @@ export class AppendBuffer {
     return this.#queuedBytes >= batchBytes || this.#queuedRecords >= batchRecords;
   }
 
-  /** Whether the latest conditional batch is unanswered. */
+  /** Whether the most recent batch with a condition still waits for the leader's answer. */
   get awaitsCondition(): boolean {
     return this.#conditional !== undefined && this.#sent.has(this.#conditional);
   }
@@ -407,8 +409,9 @@ export class AppendBuffer {
   }
 
   /**
-   * Removes sent batches whose callers have all stopped waiting. Batches after an unanswered
-   * conditional batch stay, because their outcome shows whether they have overtaken it.
+   * Removes sent batches whose callers have all stopped waiting. Batches that follow an unanswered
+   * conditional batch are kept, because their outcome shows whether the leader has handled them
+   * ahead of that batch.
    */
   dropAbandoned(): void {
     for (const batch of this.#sent.values()) {
@@ -419,9 +422,9 @@ export class AppendBuffer {
   }
 
   /**
-   * Fails the conditional batches that a later batch has overtaken. If such a batch were sent
-   * again, its condition might hold by now, and it would be written out of order. The caller must
-   * know that no batch in the buffer is written, and that no sequence was used twice.
+   * Fails each unanswered conditional batch that a later batch has overtaken. If such a batch were
+   * sent again, its condition might be true by then, and it would be written out of order. Call
+   * this only if no batch in the buffer has been written, and no sequence number was used twice.
    */
   rejectOvertaken(): void {
     for (const batch of this.#sent.values())
@@ -497,8 +500,9 @@ export class AppendBuffer {
 }
 
 /**
- * Returns the error for an overtaken conditional batch. Its condition was most likely false, but
- * `EXPECTATION_FAILED` promises an `actualOffset`, which only the lost answer had.
+ * Returns the error for a conditional batch whose answer was lost and that a later batch has
+ * overtaken. Its condition was most likely false. The code is still not `EXPECTATION_FAILED`,
+ * because that error must carry an `actualOffset`, which only the lost answer had.
  */
 function overtakenError(): LogError {
   const message =

@@ -12,8 +12,9 @@ const SLOW_SHARE = 0.25;
 const GROWTH = 1.25;
 
 /**
- * After this long without any answer, calls are no longer refused, so that callers see the error of
- * the outage. Refusing until then spares a new leader a backlog that is already too long.
+ * After this long without any answer, the client stops refusing calls, so that callers see the
+ * error of the outage. Until then it keeps refusing, so that a new leader does not inherit a
+ * backlog that is already too long.
  */
 const OUTAGE_MS = 5000;
 
@@ -39,14 +40,18 @@ export class Backlog {
   #answered = 0;
   #answeredMs = Number.NEGATIVE_INFINITY;
   /**
-   * Measures the current run of slow answers: its start, the backlog then, and the work done since.
+   * Describes the current series of slow answers: when it began, how much work was unanswered at
+   * that time, and how much work has been answered since.
    */
   #slow: { readonly sinceMs: number; readonly queued: number; work: number } | undefined;
-  /** The timeout that the backlog was too long for. Undefined while there is no overload. */
+  /**
+   * The call timeout against which the backlog was found to be too long. Undefined while there is
+   * no overload.
+   */
   #patienceMs: number | undefined;
   /**
-   * How long the last call with an abort signal took to time out. It is the estimate for all
-   * signals.
+   * How long the last call with an abort signal took to time out. A signal does not reveal its
+   * timeout, so this value is assumed for all calls with a signal.
    */
   #signalMs = Number.POSITIVE_INFINITY;
   /** The time at which the backlog was last found too long. */
@@ -74,8 +79,8 @@ export class Backlog {
     const slow = (this.#slow ??= { sinceMs: nowMs, queued, work: 0 });
     slow.work += work;
     const measuredMs = nowMs - slow.sinceMs;
-    // Only a growing backlog is overload. That of callers who await each answer stays the same
-    // size.
+    // Slow answers count as overload only if the backlog grows. If the callers await each answer
+    // before their next call, the backlog stays the same size.
     const hasGrown = measuredMs > slowMs && queued > slow.queued * GROWTH;
     if (hasGrown && queued > (slow.work / measuredMs) * timeoutMs)
       this.#noteOverload(nowMs, timeoutMs);
@@ -100,7 +105,8 @@ export class Backlog {
     const room = this.#rate(nowMs) * WAITING_SHARE;
     const isOver =
       nowMs - this.#overloadedAtMs > patienceMs || nowMs - this.#answeredMs > OUTAGE_MS;
-    // Refusals also end if even a single call would be too slow, because shedding load cannot help.
+    // The client also stops refusing if a call would be too slow even with an empty backlog,
+    // because shedding load cannot help then.
     if (isOver || (queued === 0 && room * patienceMs < work)) {
       this.#patienceMs = undefined;
       this.#signalMs = Number.POSITIVE_INFINITY;

@@ -75,9 +75,9 @@ export function openScope(context: ClientContext, options?: CallOptions): Scope 
 }
 
 /**
- * Creates the retry state for a call that runs in a scope from {@link openScope}. The retries get a
- * fixed time limit, because a slow link extends the scope's default timeout only for the sake of an
- * attempt that is still transferring data.
+ * Creates the retry state for a call that runs in a scope from {@link openScope}. The retries get
+ * their own fixed time limit, because the scope's default timeout grows on a slow link. That extra
+ * time is meant for an attempt that is still transferring data, and not for more retries.
  */
 export function callRetries(
   context: ClientContext,
@@ -135,8 +135,8 @@ export async function callCluster<Name extends UnaryName>(
       let isSent = false;
       try {
         using attempt = new Scope().follow(scope.signal);
-        // Only reads time out per attempt. A change may have to wait while the leader seals a large
-        // segment, and pings detect a leader that is gone.
+        // Only reads have a timeout for each attempt. A change has none, because it may have to
+        // wait while the leader finishes a large segment file. Pings detect a leader that is gone.
         if (!isChange) attempt.limit(scheduler, READ_TIMEOUT_MS, binding.congestion(address));
         const channel = await binding.channel(address, attempt.signal, isLocal);
         isSent = true;
@@ -163,9 +163,9 @@ export async function callCluster<Name extends UnaryName>(
 }
 
 /**
- * Awaits a change that is not idempotent, such as a deletion. If an answer is lost, the leader
- * refuses the retry because the first attempt has succeeded. That refusal is ignored if `isApplied`
- * confirms the change, and the result is then undefined.
+ * Awaits a change that is not idempotent, such as a deletion. If the answer to a successful attempt
+ * is lost, the client retries, and the leader refuses the retry. That refusal is ignored if
+ * `isApplied` confirms that the change was made, and the result is then undefined.
  */
 export async function unlessAlreadyApplied<T>(
   change: Promise<T>,

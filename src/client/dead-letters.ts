@@ -14,8 +14,8 @@ interface Origin {
 }
 
 /**
- * Appends a worker's dead jobs, which will not be retried, to the dead-letter log. It remembers no
- * offset of that log, so it can continue if the log is deleted and created again.
+ * Appends a worker's dead jobs, which will not be retried, to the dead-letter log. This class keeps
+ * no offset of that log, so it keeps working if the log is deleted and created again.
  */
 export class DeadLetters {
   readonly #origin: Origin;

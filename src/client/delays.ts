@@ -25,8 +25,8 @@ export interface DelayOptions {
 export const DELAY_OPTIONS: Names<DelayOptions> = { delayMs: true, runAt: true };
 
 /**
- * Matches other libraries' names for a delay. They are refused, because ignoring one would run the
- * job at once.
+ * Matches the option names that other libraries use for a delay. Such options are refused, because
+ * ignoring one would run the job at once.
  */
 const OTHER_NAMES =
   /^(delay_?(ms|millis|s|secs?|seconds|until)?|(run|start|process)_?(at|after|in)(_?ms)?)$/i;
@@ -34,8 +34,8 @@ const OTHER_NAMES =
 const EXAMPLE = "write { delayMs: 60_000 } or { runAt: date }";
 
 /**
- * Returns the time at which a delayed job is due, in milliseconds since 1970. Call it once for an
- * append, so that every attempt sends the same bytes.
+ * Returns the time at which a delayed job may start, in milliseconds since 1970. Call this only
+ * once for each append, so that every retry sends the same bytes.
  * @throws LogError INVALID_ARGUMENT
  */
 export function runAtIn(options: DelayOptions, clock: Clock): number | undefined {
@@ -71,7 +71,7 @@ function checkedTime(runAt: unknown, clock: Clock): number {
   return timeMs;
 }
 
-/** How long the log's answer about its retention and its clock is cached. */
+/** How long the client caches the log's retention and clock time after it has asked for them. */
 const CACHE_MS = 10_000;
 /** Delays are not corrected if the client's clock is behind the cluster's by less than this. */
 const TOLERATED_SKEW_MS = 1000;
@@ -79,14 +79,18 @@ const TOLERATED_SKEW_MS = 1000;
 const REPORTED_SKEW_MS = 10_000;
 
 /**
- * Checks the delays of jobs against the log's retention, and corrects them for clock skew. It
- * caches the log's answer, and concurrent appends share one request.
+ * Checks the delays of jobs against the log's retention, and corrects them for clock skew. The
+ * retention and the cluster's time are fetched in one request, which concurrent appends share, and
+ * are then cached.
  */
 export class DelayLimit {
   readonly #context: ClientContext;
   readonly #closing: AbortSignal | undefined;
   #known: { readonly keptMs: number; readonly untilMs: number } | undefined;
-  /** Adding the monotonic clock to this gives the log's time, too early by the answer's latency. */
+  /**
+   * The cluster's wall-clock time minus the client's monotonic time. A cluster time that is
+   * computed from it is too early by the time that the leader's answer took to arrive.
+   */
   #originMs: number | undefined;
   #asking: Promise<number> | undefined;
 
@@ -97,15 +101,15 @@ export class DelayLimit {
   }
 
   /**
-   * Whether a job that is due at `runAtMs` is known to be allowed, so that {@link check} is
-   * needless.
+   * Whether a job that starts at `runAtMs` is already known to be allowed, so that the caller can
+   * skip {@link check}.
    */
   allows(runAtMs: number): boolean {
     const { clock } = this.#context;
     const delayMs = runAtMs - clock.wallMs();
     const known = this.#known;
-    // `delayMs: 0` needs no check, and rounding up may have added a fraction of a millisecond to
-    // it.
+    // A delay below 1 ms counts as none and needs no check, because rounding up can turn
+    // `delayMs: 0` into a fraction of a millisecond.
     if (delayMs < 1) return true;
     return known !== undefined && clock.nowMs() < known.untilMs && delayMs < known.keptMs;
   }
@@ -132,9 +136,10 @@ export class DelayLimit {
   }
 
   /**
-   * Returns the batch with a later due time if the client's clock is behind the log's, so that the
-   * delay is not cut short. A clock that is ahead only causes a warning, because it may be right.
-   * @param runAtMs the due time that was computed from `delayMs` with the client's clock
+   * Returns the batch with a later start time if the client's clock is behind the cluster's, so
+   * that the delay is not cut short. If the client's clock is ahead, the client only warns, because
+   * its clock may be the correct one.
+   * @param runAtMs the start time that was computed from `delayMs` with the client's clock
    */
   corrected(batch: Uint8Array, runAtMs: number): Uint8Array {
     const { clock } = this.#context;
@@ -149,7 +154,8 @@ export class DelayLimit {
     const { clock, mistakes } = this.#context;
     this.#originMs = logMs - clock.nowMs();
     const behindMs = logMs - clock.wallMs();
-    // The log's time may be as old as the request, so the round trip does not count as skew.
+    // The node may have read its clock as early as when the request was sent, so the round-trip
+    // time is subtracted from the skew.
     const aheadMs = -behindMs - (clock.nowMs() - askedMs);
     if (Math.max(behindMs, aheadMs) < REPORTED_SKEW_MS) return;
     const apart = elapsedText(Math.round(Math.max(behindMs, aheadMs) / 1000) * 1000);

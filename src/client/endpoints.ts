@@ -65,7 +65,8 @@ export class Endpoints {
   }
 
   /**
-   * Returns a member to read from. It stays the same until the client turns to another.
+   * Returns a member to read from. Repeated calls return the same member until the client switches
+   * to another one.
    * @param except the members to skip, unless no other member is left
    */
   anyMember(except?: ReadonlySet<string>): string {

@@ -11,9 +11,10 @@ interface Search {
 }
 
 /**
- * Yields the producer's committed appends from the offset `from` up to `barrier`, below which all
- * records of its earlier streams lie. It ends only when the node has committed up to the barrier,
- * because only then is an append that was not found certainly unwritten.
+ * Yields the producer's committed appends from the offset `from` up to `barrier`. Everything that
+ * the producer sent on its earlier streams lies below `barrier`, if it was written at all. The
+ * generator ends only when the node has committed up to `barrier`, because only then is it certain
+ * that an append that was not found was never written.
  * @throws LogError OFFSET_TRIMMED if a part of that range is trimmed or compacted
  */
 export async function* committedAppends(

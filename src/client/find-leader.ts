@@ -3,12 +3,13 @@ import type { ClientContext } from "./calls.ts";
 import type { LeaderInfo } from "./endpoints.ts";
 import { MAX_BUDGET_WAIT_MS } from "./retries.ts";
 
-/** The timeout of a status request. A healthy node answers it from memory, and so much sooner. */
+/** The timeout of a status request. A healthy node answers from memory, and needs far less time. */
 const ASK_TIMEOUT_MS = 500;
 
 /**
- * Asks one node whether it has replaced a silent leader. The request counts against the retry
- * budget, because an overloaded leader is silent in all its logs, and each of them would ask.
+ * Asks one node whether it has taken over from a leader that has stopped answering. The request
+ * counts against the client's retry budget, because an overloaded node stops answering in all the
+ * logs that it leads, and the client would then send this request for each of them.
  */
 export async function askIfLeader(
   context: ClientContext,

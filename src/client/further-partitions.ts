@@ -9,7 +9,7 @@ import { callCluster, type CallOptions, type ClientContext, openScope } from "./
 import { MAJORITY_PATIENCE_MS } from "./log-binding.ts";
 import type { Mistakes } from "./mistakes.ts";
 
-/** The result of a call on a topic. Its own fields are those of partition 0. */
+/** The result of a call on a topic. The top-level fields are the result for partition 0. */
 export type OfTopic<Result> = Result & {
   /** The result in each partition that the call has changed, if the topic has several. */
   readonly partitions?: readonly (Result & { readonly log: string })[];
@@ -36,8 +36,8 @@ export function reportPartitions(
 
 /**
  * Returns the names of a topic's partitions after partition 0. They are not cached, because
- * partitions may have been added. If the default log, which stores the list of logs, has no
- * majority, the answer of a single node is used.
+ * partitions may have been added. The list of logs is stored in the default log. If that log has no
+ * majority, the possibly stale list of a single node is used.
  */
 export async function furtherPartitions(
   { binding, forLog }: ClientContext,
@@ -52,7 +52,8 @@ export async function furtherPartitions(
   }).catch(async (thrown: unknown) => {
     if (LogError.from(thrown).code === "LOG_NOT_FOUND") throw thrown;
     const local = await ask("CONSISTENCY_LOCAL", { signal, timeoutMs });
-    // A node that is behind may still have an earlier log of this name.
+    // The node's answer is used only if the log's id matches, because a node that is behind may
+    // still have a deleted log of the same name.
     if (local.id === (binding.id ?? local.id)) return local;
     throw thrown;
   });
@@ -71,7 +72,10 @@ export async function allOrFirstError<Result>(
   return Promise.all(calls);
 }
 
-/** Makes a call in all partitions at once, unless the handle names only one. */
+/**
+ * Makes a call in all partitions of a topic at once, or in just one partition if the client's log
+ * name selects one, as `orders@0` does.
+ */
 export async function inAllPartitions<Result extends object>(
   context: ClientContext,
   options: CallOptions | undefined,

@@ -25,7 +25,10 @@ export interface MemberSettings {
 
 /** Maintains the membership in a group. It opens a new stream to the leader whenever one ends. */
 export class GroupMember {
-  /** Why the member has no stream to the leader. Undefined while it has one, even as a standby. */
+  /**
+   * The error that explains why the member has no stream to the leader. Undefined while it has a
+   * stream, even if it is only a standby for the active member.
+   */
   lastFailure: LogError | undefined;
   readonly #context: ClientContext;
   readonly #settings: MemberSettings;
@@ -89,7 +92,8 @@ export class GroupMember {
       if (reason.code === "LOG_NOT_FOUND") this.#settings.lostTurn(reason);
       if (closing.aborted) return this.leave(LogError.from(closing.reason));
       const end = retries.failed(address, reason);
-      // A member that another one has replaced rejoins as a standby, even if retries are used up.
+      // A member that another member has replaced rejoins as a standby, even if its retries are
+      // used up.
       if (end !== undefined && !isReplaced) return this.leave(end);
       this.lastFailure = retries.last;
       await retries.pause(reason, left);

@@ -31,7 +31,7 @@ export class RetryLater extends Error {
   }
 }
 
-/** A handler throws this to end its job as dead, however many attempts the job has left. */
+/** A handler throws this to fail its job for good, however many attempts the job has left. */
 export class GiveUp extends Error {
   override name = "GiveUp";
 
@@ -48,7 +48,7 @@ export function verdictOf(value: unknown): Verdict | undefined {
   try {
     return Object.getOwnPropertyDescriptor(value, VERDICT)?.value as Verdict | undefined;
   } catch {
-    // A revoked proxy cannot be examined.
+    // Reading a property throws if the value is a revoked `Proxy`.
     return undefined;
   }
 }

@@ -28,8 +28,9 @@ export function chosenLog(args: LogArguments): string | undefined {
 }
 
 /**
- * Returns the arguments with the log name pinned to one partition (`orders` becomes `orders@0`). A
- * command that covers a whole topic uses them to avoid the warning about other partitions.
+ * Returns the arguments with a log name that means exactly one partition (`orders` becomes
+ * `orders@0`). A command that handles all partitions itself uses the result to avoid the warning
+ * that it ignores the other partitions.
  */
 export function inOnePartition<Arguments extends LogArguments>(args: Arguments): Arguments {
   return { ...args, log: exactName(chosenLog(args) ?? DEFAULT_LOG_NAME) };

@@ -19,7 +19,7 @@ const AMBIGUOUS: readonly (readonly [form: RegExp, advice: string])[] = [
 
 /**
  * Parses a time: an ISO date, `@` and a Unix time, `now`, `DURATION ago` or `in DURATION`. The `@`
- * is optional before a full date. A Unix time needs it, because a bare number is an offset.
+ * is optional before a full date. A Unix time needs the `@`, because a bare number is an offset.
  * @returns undefined if the text is not a time
  * @throws InvalidValue if the text is ambiguous
  */
@@ -63,8 +63,9 @@ function durationIn(text: string): number | undefined {
 }
 
 /**
- * Parses a time as {@link timeIn} does, and prints the result on stderr. A date alone is in UTC,
- * but a time of day without a zone is local, so the same text differs between machines.
+ * Parses a time as {@link timeIn} does, and prints the result on stderr so that the user can check
+ * it. A date alone is in UTC, but a time of day without a zone is local, so the same text can mean
+ * different times on different machines.
  * @param what the name of the flag or argument, for the message
  */
 export function readTime(what: string, text: string): number | undefined {

@@ -257,7 +257,8 @@ async function control(
   const wantsLeader = request.nodes.includes("leader");
   if (request.log !== undefined && !wantsLeader)
     say("warning: --log has no effect without `leader`: a node serves all logs");
-  // Only `--log` counts here: scripts that set `BALSA_LOG` expect the default log's leader.
+  // `BALSA_LOG` is ignored here, because scripts that set it expect `leader` to mean the leader of
+  // the default log. Only `--log` selects another log.
   const name = wantsLeader && request.log !== undefined ? chosenLog(request) : undefined;
   const log = name === DEFAULT_LOG_NAME ? undefined : name;
   const answer = await requireAnswer(procfile, { ...request, log }, requester);

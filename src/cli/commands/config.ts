@@ -152,7 +152,8 @@ async function confirmDeletions(
   const deletions = new Set<string>();
   let offsets = 0;
   for (const one of isOne ? [log] : partitions.map(({ name }) => client.log(exactName(name)))) {
-    // An interrupted change may have left the partitions with different settings.
+    // Each partition's settings are read, because an interrupted change may have left the
+    // partitions with different ones.
     const current = await one.admin.settings();
     const own = deletionsBy(current, { ...current, ...wanted });
     if (own.length === 0) continue;

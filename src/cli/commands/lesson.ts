@@ -149,7 +149,9 @@ function storyTeller({ history, nowMs: beganMs }: LessonNodes): (untilMs: number
     toldMs = untilMs;
     for (const item of news) {
       const { names, text } = wordsOf(item);
-      // The digits in the name of a node stay, so that no node hides the events of another.
+      // Events that differ only in their numbers count as repeats, and only the first few are
+      // printed. The digits in node names are kept, so that events of different nodes are not
+      // repeats.
       const kind = text.replaceAll(/(?<!\bn)\d+/g, "");
       const times = (timesTold.get(kind) ?? 0) + 1;
       timesTold.set(kind, times);

@@ -61,7 +61,8 @@ export const create = defineCommand({
     const { log, actual } = await withClient(args, async ({ logs }) => {
       const created = await logs.create(args.name, settings, { ifNotExists, partitions });
       if (!changesAge(settings)) return { log: created, actual: undefined };
-      // The log is created, so a failure to read its settings must not fail the command.
+      // The log has already been created, so a failure to read its settings must not fail the
+      // command.
       return { log: created, actual: await created.admin.settings().catch(() => undefined) };
     });
     const text = ifNotExists
@@ -96,8 +97,8 @@ export const extend = defineCommand({
 });
 
 /**
- * Whether the term and offsets of a log are known. A node that does not have the log open knows
- * them only if the log's leader has answered.
+ * Whether the term and offsets of a log are known. A node that has not loaded the log knows them
+ * only if it got an answer from the log's leader.
  */
 function hasStatus({ notOpen, term }: LogInfo): boolean {
   return notOpen !== true || term > 0;

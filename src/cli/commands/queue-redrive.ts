@@ -60,8 +60,9 @@ export const redrive = defineCommand({
 });
 
 /**
- * Returns warnings about appending the dead letters to the log of jobs again: other readers get
- * them too, and in a compacted log they replace newer records.
+ * Returns warnings about the side effects of appending dead letters (copies of jobs that failed for
+ * good) to the log of jobs again. Other readers of that log also receive them, and in a compacted
+ * log they replace newer records with the same key.
  */
 async function sideEffects(
   client: Client,

@@ -110,7 +110,8 @@ export const retry = defineCommand({
       delayed: args.delayed,
     });
     const count = await withLog(args, async ({ admin }) => {
-      // The jobs are counted first, because a retried job may be parked again at once.
+      // The jobs are counted before the retry, because a retried job may fail again at once and so
+      // change the counts.
       const {
         lag = 0,
         parked = 0,

@@ -164,7 +164,8 @@ export function statusText(nodes: Nodes, log?: string): string {
 
 /**
  * Returns a footnote for the column SNAPSHOT, if the leader still keeps entries that its newest
- * snapshot covers. A follower that is far behind then does not get that snapshot.
+ * snapshot covers. The leader can then send those entries, and not that snapshot, to a follower
+ * that is far behind.
  */
 function snapshotNote(leader: WireNodeStatus | undefined): string {
   if (leader === undefined) return "";
@@ -240,7 +241,8 @@ function noteOn(node: WireNodeStatus, leader: WireNodeStatus | undefined): strin
   const running = transfers.map((transfer) => transferText(transfer.nodeId, transfer));
   // If the corruption stops the log, `waiting` already mentions it.
   const corrupt = corruption?.stopsLog === false ? `CORRUPT: ${corruption.what}` : "";
-  // A node that is cut off from its peers still answers clients, so it counts as up.
+  // A node that is cut off from its peers still answers clients and is shown as up, so a note says
+  // that it does not follow the leader.
   const isApart = leader !== undefined && node !== leader && node.leaderId !== leader.nodeId;
   const apart = isApart ? `does not follow ${leader.nodeId}` : "";
   return [waiting || apart, corrupt, ...problems.map(({ what }) => what), ...running]

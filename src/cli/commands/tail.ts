@@ -247,7 +247,7 @@ async function presentEnd(
   consistency: TailOptions["consistency"],
 ): Promise<number | "end"> {
   if (to === undefined) return "end";
-  // This tail yields no record. It is opened only to resolve the end or the time to an offset.
+  // This tail yields no record. It only looks up the offset of the log's end, or of the time `to`.
   const empty = log.tail({ from: typeof to === "number" ? "end" : to, to: 0, consistency });
   await empty[Symbol.asyncIterator]().next();
   return Math.min(empty.position ?? 0, typeof to === "number" ? to : Number.POSITIVE_INFINITY);

@@ -44,7 +44,10 @@ export type ClusterArguments = ArgumentsOf<typeof clusterFlags>;
 /** The time that a failed command spends on finding the cause of its failure. */
 const DIAGNOSIS_TIMEOUT_MS = 2_000;
 
-/** Makes the client library print its warnings as the command does, and returns its reporter. */
+/**
+ * Makes the client library print its warnings in the command line's format. Returns the object
+ * through which the library reports them.
+ */
 export async function clientWarnings(): Promise<Mistakes> {
   const { processMistakes, redirectWarnings } = await import("../../client/client-warnings.ts");
   redirectWarnings((text) => say(`warning: ${text}`));

@@ -95,18 +95,21 @@ async function listGroups(
   return [...groups, ...ofKafka.map((group) => ({ ...group, kafka: true }) as const)];
 }
 
-/** Whether a group's position is in `log`, which names either one partition or a whole topic. */
+/** Whether the group reads `log`, which names either one partition or a whole topic. */
 function reads({ source }: ConsumerGroup, log: string): boolean {
   return exactName(source ?? "") === log || topicOf(source ?? "") === log;
 }
 
-/** Returns a key for grouping rows, which the positions of one Kafka group in one topic share. */
+/**
+ * Returns a key by which table rows are merged. All positions of one Kafka group in one topic get
+ * the same key.
+ */
 export function topicKeyOf(group: ListedGroup): unknown {
   const { kafka, name, source } = group;
   return kafka && name !== undefined && source ? `${topicOf(source)} ${name}` : group;
 }
 
-/** Adds up a group's positions in the partitions of a topic. */
+/** Combines a group's positions in the partitions of a topic into one row for the whole topic. */
 export function joinedPosition(all: Some<ListedGroup>): ListedGroup {
   const [first] = all;
   if (all.length === 1) return first;

@@ -26,7 +26,10 @@ export function readerText({ kind, log, name }: Reader): string {
   return `the ${kind} ${printable(name)} of the log ${log.name}`;
 }
 
-/** Names the groups and queues of other logs that read one of these logs. */
+/**
+ * Returns the names of the groups and queues that read one of the `sources`, but store their
+ * position in a log that is not among them.
+ */
 export async function askReaders(
   sources: readonly LogId[],
   args: ClusterArguments,

@@ -36,8 +36,8 @@ export async function requireReachable(endpoints: readonly string[]): Promise<vo
 }
 
 /**
- * Returns the proxy for an endpoint, if any. The gRPC module that knows this is slow to load, so it
- * is loaded only if a `*_proxy` variable is set.
+ * Returns the proxy for an endpoint, if any. The gRPC module that chooses the proxy is slow to
+ * load, so it is loaded only if a `*_proxy` variable is set.
  */
 async function proxyOf(endpoint: string): Promise<string | undefined> {
   if (!Object.keys(process.env).some((name) => name.endsWith("_proxy"))) return undefined;

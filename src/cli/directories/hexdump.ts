@@ -60,7 +60,8 @@ function* linesOf({ kind, position, index, fields, payload, fault }: Structure):
   const end = fields.at(-1);
   if (payload.length > 0 && end !== undefined)
     yield* byteLines(payload.subarray(0, MAX_PAYLOAD_BYTES), end.position + end.bytes.length);
-  // Only a checkpoint can be this large. Its full dump might exceed the longest possible string.
+  // The dump of a very large payload might exceed JavaScript's maximum string length. Only a
+  // checkpoint can be that large.
   if (payload.length > MAX_PAYLOAD_BYTES)
     yield `  … ${payload.length - MAX_PAYLOAD_BYTES} further bytes of the state are not shown`;
 }

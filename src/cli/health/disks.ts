@@ -39,7 +39,7 @@ export function diskFindings(nodeId: string, page: MetricsPage): readonly Findin
 function spaceFindings(nodeId: string, page: MetricsPage, isLow: boolean): readonly Finding[] {
   const free = valueIn(page, "balsa_disk_free_bytes");
   const total = valueIn(page, "balsa_disk_total_bytes") ?? 0;
-  // A node that waits for its cluster has not measured its free space yet.
+  // A node that is still waiting to join or form its cluster has not measured its free space yet.
   if (free === undefined) return [];
   const room = `${nodeId} has ${bytesText(free)} left of ${bytesText(total)}`;
   if (isLow)
@@ -62,8 +62,8 @@ function fixOf(page: MetricsPage): string {
 
 /** Returns the sizes of the logs, the largest first. */
 function sizesIn(page: MetricsPage): readonly MetricSample[] {
-  // An older node lacks the first metric. The second includes remote segments and ignores
-  // compression.
+  // An older node lacks `balsa_log_disk_bytes`. The fallback is less exact, because it includes
+  // remote segments and ignores compression.
   const sizes = page.get("balsa_log_disk_bytes") ?? page.get("balsa_log_size_bytes") ?? [];
   return sizes.toSorted((one, other) => other.value - one.value);
 }

@@ -14,7 +14,8 @@ export interface Finding {
   /** Findings of several logs with the same cause are shown as one. Default: `what`. */
   readonly cause?: string;
   /**
-   * Marks a state that may be intended. The finding does not change the exit code of `balsa check`.
+   * Set if the reported state may be intended. Such a finding does not change the exit code of
+   * `balsa check`.
    */
   readonly advisory?: true;
 }

@@ -1,10 +1,13 @@
-// This file words the advice about consumer groups that `balsa check` and `balsa group` print.
+// This file builds the advice about consumer groups that `balsa check` and `balsa group` print.
 import { nameInCommand, namingLog } from "../../common/log-hints.ts";
 
 export interface AdvisedGroup {
   /** The name of the group, or undefined if the name is encrypted. */
   readonly name: string | undefined;
-  /** The `--log` with which `balsa group` finds the group. For a Kafka group, it is a partition. */
+  /**
+   * The value of `--log` with which `balsa group` finds the group. For a Kafka group, that value
+   * names a partition.
+   */
   readonly log: string | undefined;
   readonly isOfKafka: boolean;
 }

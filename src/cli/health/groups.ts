@@ -31,7 +31,8 @@ const FINDINGS: Readonly<Record<string, (sample: GroupSample) => Finding>> = {
     const stopped = `log ${group.log}: ${groupText(group)} is stopped, because`;
     const seek = `${listAdvice(group)}; ${stoppedAdvice(group)}`;
     if (group.isOfKafka) return warning(`${stopped} the log has lost records`, seek);
-    // A group reports a lag only while the log that it reads is open.
+    // A node reports a group's lag only while it has loaded the log that the group reads, so a lag
+    // shows that this log exists.
     if (groupMetric(sample, "balsa_group_lag") !== undefined)
       return warning(`${stopped} its source has lost records`, seek);
     return warning(
@@ -56,8 +57,8 @@ const FINDINGS: Readonly<Record<string, (sample: GroupSample) => Finding>> = {
       `log ${group.log}: ${groupText(group)} has no member for ${records}${age}`,
       `${unattendedAdvice(group)}; ${listAdvice(group)}`,
     );
-    // The warning is only advisory, because a scheduled consumer also has no member between its
-    // runs.
+    // The warning does not change the exit code, because the group of a consumer that runs on a
+    // schedule normally has no member between runs.
     return { ...found, advisory: true };
   },
 };
@@ -93,7 +94,10 @@ function groupMetric({ labels, page }: GroupSample, metric: string): number | un
   return values.get(keyOf(labels));
 }
 
-/** Reports groups that are stopped, have lost records, or have unread records but no member. */
+/**
+ * Reports groups that are stopped, that missed records because those were deleted, or that have
+ * unread records but no member.
+ */
 export const checkGroups: Check = (cluster) => [
   ...Object.entries(FINDINGS).flatMap(([metric, finding]) =>
     worstByLog(cluster, metric).map(finding),

@@ -13,7 +13,7 @@ const NEED_DETAILS = [
   "balsa_queue_failing_workers",
 ];
 /**
- * The number of a queue's oldest open jobs that `check` fetches to explain why the queue is full.
+ * `check` fetches this many of a queue's oldest unfinished jobs to explain why the queue is full.
  */
 const SAMPLED_JOBS = 1024;
 
@@ -34,8 +34,8 @@ export interface QueueMetrics {
 
 export interface QueueFacts {
   /**
-   * By queue id, the details of each queue whose metrics show a problem, or the error of the
-   * request.
+   * Maps the id of each queue whose metrics show a problem to the queue's details, or to the error
+   * with which the request for them failed.
    */
   readonly details: ReadonlyMap<number, QueueDetails | LogError | undefined>;
   /** True if the log has neither retention nor compaction. */

@@ -38,7 +38,10 @@ type Asking = Pick<ClusterArguments, "connection" | "endpoints" | "timeout">;
 /** So many logs are asked at the same time. */
 const LOGS_AT_ONCE = 10;
 
-/** The number of oldest segments that are searched for the one at which retention is held up. */
+/**
+ * Only this many of the oldest segments are searched for the segment that a consumer keeps
+ * retention from deleting.
+ */
 const OLDEST_SEGMENTS = 100;
 
 /**
@@ -120,8 +123,8 @@ async function observeLogs(nodes: Observed["nodes"], args: Asking): Promise<Obse
 }
 
 /**
- * Adds log names to the nodes' problem reports. A node reports only the id of another log, because
- * not every caller may see its name.
+ * Adds log names to the nodes' problem reports. When a problem mentions another log, the node gives
+ * only that log's id, because some callers have no right to see the name.
  */
 function withLogNames(nodes: Observed["nodes"], logs: readonly LogOnNodes[]): Observed["nodes"] {
   const named = (what: string): string =>
@@ -135,9 +138,9 @@ function withLogNames(nodes: Observed["nodes"], logs: readonly LogOnNodes[]): Ob
 }
 
 /**
- * Adds to the leader's `retentionHeld` problem the consumer that retention waits for. The problem
- * omits that name, because not every caller may see it. The leader's list of segments has it for
- * those who may.
+ * Adds the name of the consumer that blocks retention to the leader's `retentionHeld` problem. The
+ * leader omits that name, because some callers have no right to see it. The name is taken from the
+ * leader's list of segments, which shows it to callers who have that right.
  */
 async function withBlockingConsumer(
   nodes: Observed["nodes"],

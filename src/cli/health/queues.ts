@@ -108,14 +108,14 @@ function fullWindow({ details, error, name, valueOf, who }: Facts): Finding | un
 }
 
 /**
- * Returns the advice for a queue that has reached its limit of open jobs. It never suggests
+ * Returns the advice for a queue that has reached its limit of unfinished jobs. It never suggests
  * `retry --delayed`, which would also run the jobs that are scheduled for later.
  */
 function windowAdvice(name: string | undefined, details: QueueDetails): readonly string[] {
   const { delayed, jobs, parked, window } = details;
   const queue = nameInCommand(name);
-  // A leader of an earlier release omits `delayed`. It cannot resize a queue or run delayed jobs
-  // early.
+  // A leader of an earlier release omits `delayed`. Such a leader can neither raise the queue's
+  // limit nor run delayed jobs early.
   const isOld = delayed === undefined;
   const wider = isOld
     ? "the window can grow once the cluster is upgraded"
@@ -184,7 +184,7 @@ function noWorker(facts: Facts): Finding | undefined {
   return backlog === undefined ? undefined : warning(`${who} has no worker for ${backlog}`, fix);
 }
 
-/** Describes the jobs that wait to start. Returns undefined if none of them is due. */
+/** Describes the jobs that wait to start. Returns undefined if none of them is ready to run yet. */
 function backlogText({ valueOf }: Facts): string | undefined {
   const open = (state: string): number => valueOf("balsa_queue_open_jobs", state) ?? 0;
   const delayed = valueOf("balsa_queue_delayed_jobs") ?? 0;

@@ -12,8 +12,8 @@ export interface Column<Row> {
   readonly header: string;
   readonly align?: "right";
   /**
-   * If true, a cell wider than a third of the terminal does not widen the column. The rest of its
-   * row continues on the next line.
+   * If true, a cell wider than a third of the terminal does not widen the column. The cells to its
+   * right move to the next line instead.
    */
   readonly mayBeLong?: boolean;
   readonly value: (row: Row) => string | number;
@@ -35,8 +35,8 @@ export async function printRows<Row>(
 }
 
 /**
- * Prints items with the same key as one row of a table. The other formats print each item
- * separately.
+ * Prints a list of items. The table format merges items with the same key into one row, and the
+ * other formats print each item separately.
  */
 export function printJoined<Item>(
   format: OutputFormat,
@@ -155,8 +155,8 @@ export async function printObject(
 }
 
 /**
- * Prints the result of a change. If the change has covered several partitions, the text has the
- * result of each partition after its name.
+ * Prints the result of a change. If the change applied to several partitions, the text lists each
+ * partition's name followed by its result.
  * @param textOf formats one result, and gets the name of the partition if there are several
  */
 export function printOfTopic<Result extends object>(

@@ -4,7 +4,7 @@ import type { SnapshotCleanup, TriggeredSnapshot } from "../../client/admin.ts";
 import { sizeText } from "../../common/event-text.ts";
 import { counted } from "./numbers.ts";
 
-/** Describes what `snapshot trigger` did, and what that freed. */
+/** Describes what `snapshot trigger` did, and how much disk space the snapshot freed. */
 export function triggeredText(snapshot: TriggeredSnapshot): string {
   const { index, cleanup } = snapshot;
   if (index === 0) return "took no snapshot and freed nothing: the log holds no record";

@@ -42,7 +42,10 @@ const SEARCH_STEP_MS = 500;
 /** The processes of a cluster on this machine, and what can be done to them. */
 export interface LocalProcesses {
   readonly verbs: readonly string[];
-  /** Performs an action on a node. Only `reconnect` may omit the node, and then applies to all. */
+  /**
+   * Performs an action on a node. Only `reconnect` may omit the node, and it then applies to all
+   * nodes.
+   */
   run(verb: string, nodeId: string | undefined): Promise<void>;
   dataDirectoryOf(nodeId: string): string | undefined;
   /** The credentials for the web page's requests. By default, those of the command are used. */

@@ -7,8 +7,8 @@ export const RUN_VARIABLE = "JOB_RUN_ID";
 /** A command has this much time to clean up between SIGTERM and SIGKILL. */
 export const CLEAN_UP_MS = 2000;
 /**
- * The longest wait after SIGKILL. A killed process needs a moment to close its files, but a zombie
- * may stay in its process group for ever.
+ * How long to wait at most for a process group to disappear after SIGKILL. A killed process needs a
+ * moment to close its files. The wait is limited, because a zombie may stay in the group for ever.
  */
 const KILL_MS = 500;
 const POLL_MS = 20;

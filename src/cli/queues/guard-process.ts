@@ -3,8 +3,8 @@ import { packagePath } from "../../server/package-files.ts";
 import { CLEAN_UP_MS } from "./end-group.ts";
 
 /**
- * A helper process that ends the commands which this process has spawned, if this process is
- * killed.
+ * Runs a helper process, the guard. If this process is killed, the guard ends the commands that
+ * this process has spawned.
  */
 export class GuardProcess implements Disposable {
   readonly #child: ChildProcess;

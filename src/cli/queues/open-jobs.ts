@@ -1,11 +1,15 @@
-// This file fetches a queue's open jobs for display. They come in pages, because there can be many.
+// This file fetches a queue's open jobs, which are those that it has read from the log and not yet
+// finished, for display. They come in pages, because there can be many.
 import type { Admin, JobFilter, OpenJob, QueueDetails } from "../../client/index.ts";
 import { MAX_DETAILED_JOBS } from "../../common/limits.ts";
 
 /** `describe` shows a running job once it has run for this long. */
 const LONG_RUNNING_MS = 10_000;
 
-/** Returns a queue with the jobs of all pages. Jobs that are opened meanwhile may be left out. */
+/**
+ * Returns a queue's details with the jobs of all pages. Jobs that the queue reads from the log
+ * while the pages are fetched may be left out.
+ */
 export async function withAllJobs(
   admin: Admin,
   name: string,
@@ -23,15 +27,17 @@ export async function withAllJobs(
 }
 
 /**
- * Returns a queue with its oldest open jobs, which show the keys that have the most jobs waiting.
+ * Returns a queue's details with its oldest unfinished jobs. The caller uses them to find the keys
+ * that have the most jobs waiting.
  */
 export function withOldestJobs(admin: Admin, name: string): Promise<QueueDetails> {
   return admin.describeQueue(name, { maxJobs: MAX_DETAILED_JOBS });
 }
 
 /**
- * Returns the jobs that need attention: parked ones first, then failed and long-running ones.
- * @param enough the most parked jobs, and the most failed ones, to fetch in addition to `jobs`
+ * Returns the jobs that need attention. Parked jobs, which wait for an operator to retry them, come
+ * first, followed by failed and long-running jobs.
+ * @param enough at most this many parked jobs, and as many failed jobs, are fetched beyond `jobs`
  */
 export async function notableJobs(
   admin: Admin,

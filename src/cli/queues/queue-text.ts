@@ -51,7 +51,10 @@ export function pausedAdvice(name: string | undefined): string {
   return `\`balsa queue resume ${nameInCommand(name)}\` lets its jobs start again`;
 }
 
-/** Advises a larger window (limit of open jobs). Returns undefined if it is at its maximum. */
+/**
+ * Advises raising the queue's window, which is its limit of unfinished jobs. Returns undefined if
+ * the window is already at its maximum.
+ */
 export function largerWindowAdvice(name: string | undefined, window: number): string | undefined {
   if (window >= MAX_QUEUE_WINDOW) return undefined;
   const wider = window < DEFAULT_QUEUE_WINDOW ? DEFAULT_QUEUE_WINDOW : MAX_QUEUE_WINDOW;
@@ -66,8 +69,8 @@ export const BUDGET_ADVICE =
 export const FAILING_ADVICE = "repair or stop each such worker";
 
 /**
- * Names the workers on which jobs fail that succeed elsewhere, or returns undefined if there are
- * none.
+ * Names the workers that fail jobs which other workers then complete. Returns undefined if there
+ * are no such workers.
  */
 export function failingText({ workers = [] }: QueueInfo): string | undefined {
   const names = workers.filter(({ failing }) => failing).map(({ id, name }) => name || String(id));

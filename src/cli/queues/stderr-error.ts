@@ -20,14 +20,17 @@ export function errorIn(stderr: string, maxBytes: number): string | undefined {
   const starts = lines.flatMap((line, at) => (beginsException(line) ? [at] : []));
   if (starts.length === 0) return lastLines(lines, maxBytes);
   const exceptions = starts.slice(-MAX_MESSAGES).map((at) => messageAt(lines, at));
-  // The last line is added too, because the program may have survived the exceptions and failed
-  // later.
+  // The last unindented line is added too, because the program may have survived the exceptions and
+  // failed later for another reason.
   const last = lines.slice(starts.at(-1)).findLast(isUnindentedText) ?? "";
   if (!exceptions.at(-1)?.includes(last)) exceptions.push(last);
   return joinedWithin([...new Set(exceptions)], "; ", maxBytes);
 }
 
-/** Returns the message that begins at this line. It may continue until a stack trace begins. */
+/**
+ * Returns the error message that begins at the line `start`. The message may span several lines,
+ * and ends where a stack trace begins.
+ */
 function messageAt(lines: readonly string[], start: number): string {
   const isEnd = (line: string): boolean =>
     line === "" || isStackFrame(line) || beginsException(line);
@@ -36,8 +39,8 @@ function messageAt(lines: readonly string[], start: number): string {
 }
 
 /**
- * Returns the last unindented line with its indented details, and earlier unindented lines that
- * fit.
+ * Returns the last unindented line and the indented lines that belong to it. Earlier unindented
+ * lines are included as far as they fit into `maxBytes`.
  */
 function lastLines(lines: readonly string[], maxBytes: number): string | undefined {
   const start = Math.max(0, lines.findLastIndex(isUnindentedText));

@@ -10,18 +10,23 @@ import { BUDGET_ADVICE, parkedAdvice, pausedAdvice, largerWindowAdvice } from ".
 
 const POLL_MS = 200;
 /**
- * Polling many jobs burdens the leader, so the pause after a poll grows by this many times the
- * poll's duration.
+ * The pause after a poll is extended by the poll's duration times this factor, because polling many
+ * jobs burdens the leader.
  */
 const PAUSE_FACTOR = 5;
 const MAX_PAUSE_MS = 10_000;
-/** The worker waits for a job that was appended for later only if it is due this soon. */
+/** The worker waits for a delayed job only if the job is scheduled to start within this time. */
 const SOON_MS = 60_000;
 
 interface Watch {
-  /** Returns true while this worker runs a job, so that the leader need not be asked. */
+  /**
+   * Returns true while this worker runs a job. The queue is then not empty, so the leader need not
+   * be asked.
+   */
   readonly isBusy: () => boolean;
-  /** The longest retry delay of a failed job that the worker waits out before it exits. */
+  /**
+   * The worker waits for the retry of a failed job only if the retry delay is at most this long.
+   */
   readonly retryMs: number;
   readonly signal: AbortSignal;
 }
@@ -71,8 +76,8 @@ async function queueIfIdle(
 }
 
 /**
- * Whether no job in this page can run soon, because the queue is paused, or each job is parked, is
- * due much later, or waits for an earlier job of its key.
+ * Whether no job in this page can run soon. That is so if the queue is paused, or if each job waits
+ * for an operator (is parked), is scheduled for much later, or waits for an earlier job of its key.
  */
 export function hasNothingToRun(queue: QueueDetails, nowMs: number, retryMs: number): boolean {
   const {
@@ -92,7 +97,8 @@ export function hasNothingToRun(queue: QueueDetails, nowMs: number, retryMs: num
   if (paused) return true;
   const open = queue.waiting + queue.parked;
   if (lag > open && open < window && !overBudget) return false;
-  // An older node does not send `waitsFor`, so blocked jobs are found by the keys of parked jobs.
+  // An older node does not send `waitsFor`. A job then counts as blocked if it has the same key as
+  // a parked job, which waits for an operator.
   const isOldNode = queue.delayed === undefined;
   const parkedKeys = new Set<string>();
   return jobs.every(({ attempt, dueTimestamp = 0, key, state, waitsFor }) => {

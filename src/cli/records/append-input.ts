@@ -56,8 +56,8 @@ export class InputNotes {
   }
 
   /**
-   * Notes a warning if the first line of the input begins a JSON array that would be stored as
-   * text.
+   * Records a warning if the first line of the input looks like the start of a JSON array, because
+   * the input is stored line by line and not element by element.
    */
   firstLine(line: Buffer): void {
     const isLarge = line.length >= LARGE_ARRAY_BYTES && beginsArrayOfObjects(line);

@@ -67,8 +67,9 @@ export function changesAge(given: Partial<LogSettings>): boolean {
 }
 
 /**
- * Lowers `local.retention.*` to the wanted `retention.*`, because the nodes refuse a local limit
- * above the total one. A value that the user has given is not changed.
+ * Lowers `local.retention.*` to the wanted `retention.*`, because the nodes refuse a limit for the
+ * local disk that exceeds the limit for the whole log. A value that the user has given is not
+ * changed.
  */
 export function withImpliedLimits(
   current: LogSettings,

@@ -33,7 +33,8 @@ export interface ControlRequest {
   /** Names of processes, or `leader`, or `all`. */
   readonly nodes: readonly string[];
   /**
-   * The log whose leader is meant if `nodes` contains `leader`. By default, it is the default log.
+   * If `nodes` contains `leader`, that word means the leader of this log. If this field is omitted,
+   * it means the leader of the default log.
    */
   readonly log?: string | undefined;
   readonly signal?: NodeJS.Signals;

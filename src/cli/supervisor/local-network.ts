@@ -7,9 +7,9 @@ import { PROXIES_VARIABLE } from "../../server/peer-proxies.ts";
 import type { NodeProcess } from "./local-cluster.ts";
 
 /**
- * The proxies between the nodes of `cluster up --proxies`. A node uses them only when it opens a
- * connection. Its configuration and its log keep the real addresses, so the same data also starts
- * without proxies.
+ * The proxies between the nodes of `cluster up --proxies`. A node substitutes a proxy's address
+ * only at the moment it connects to a peer. Its configuration and its log keep the real addresses,
+ * so the same data directories also work without proxies.
  */
 export class LocalNetwork {
   readonly #path: string;

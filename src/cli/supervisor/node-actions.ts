@@ -47,7 +47,8 @@ function isRunning(node: ManagedNode): boolean {
 }
 
 /**
- * Whether to believe a node that claims to lead. An isolated leader steps down only after a delay.
+ * Whether to believe a node that claims to lead. An isolated node is not believed, because an
+ * isolated leader steps down only after a delay.
  */
 function canLead(node: ManagedNode): boolean {
   return isRunning(node) && !node.isIsolated;
@@ -399,12 +400,12 @@ export class NodeActions {
   }
 
   /**
-   * Finds the leader of the default log in the nodes' log output. It asks the nodes only if the
-   * supervisor may be missing the leader's output.
+   * Finds the leader of the default log from what the nodes have printed. The nodes are asked
+   * directly only if the supervisor may not have seen the leader's output.
    */
   async #defaultLeader(): Promise<Leader | undefined> {
     const leading = this.#nodes.filter((node) => canLead(node) && roleOf(node) === "leader");
-    // A deposed leader may still claim to lead: the highest term is right.
+    // A deposed leader may still claim to lead, so the node with the highest term is chosen.
     leading.sort((a, b) => b.report().term - a.report().term);
     const [node] = leading;
     if (node !== undefined) return { name: node.name, term: node.report().term, node };

@@ -15,7 +15,7 @@ export async function requireNoOtherTool(
 ): Promise<void> {
   const cluster = await readLocalCluster(procfile).catch(() => undefined);
   if (cluster === undefined) return;
-  // The nodes that a killed supervisor has left behind belong to no other tool.
+  // Nodes that a killed supervisor has left running do not count as run by another tool.
   const former = readClusterFile(clusterFilePath(cluster.directory))?.nodes ?? [];
   if ((await survivorsOf(former.flatMap(({ process }) => process ?? []))).length > 0) return;
   const running: string[] = [];

@@ -269,7 +269,8 @@ export class Supervisor {
       throw new RequestError(404, `${nodeId} was started elsewhere: only there can it be stopped`);
     const known = PAGE_VERBS.get(verb);
     if (known === undefined) throw new RequestError(400, `"${verb}" is not an action on a node`);
-    // A node that is not isolated itself is cut off if all its peers are, so all nodes are healed.
+    // Healing a node that is not itself isolated heals all nodes, because such a node can be cut
+    // off only by the isolation of its peers.
     const isForAll = node === undefined || (known === "heal" && !node.isIsolated);
     const page = { signal: new AbortController().signal, progress: () => undefined };
     try {
@@ -309,7 +310,8 @@ export class Supervisor {
    */
   async #renewed(old: ManagedNode, specs: readonly NodeProcess[]): Promise<ManagedNode> {
     const spec = specs.find(({ name }) => name === old.name) ?? old.spec;
-    // The node may be new, or its config file may give it another address.
+    // The node's proxies are started or updated, because the node may be new, or its config file
+    // may give it another address.
     if (specs.includes(spec)) await this.#network?.add(spec);
     if (old.spec.command === spec.command && old.spec.dataDirectory === spec.dataDirectory)
       return old;

@@ -1,4 +1,4 @@
-/** Kafka's settings of a topic that a log does not store, because all logs behave alike. */
+/** The Kafka topic settings that Balsa does not store, because all logs behave alike in them. */
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
 import { majorityOf } from "../common/membership.ts";
 import {
@@ -77,7 +77,8 @@ export function fixedSettings(voters: readonly string[]): ReadonlyMap<string, Fi
     ["remote.log.delete.on.disable", OFF],
     ["segment.index.bytes", ANY_NUMBER],
     ["segment.jitter.ms", ANY_NUMBER],
-    // The value true permits data loss but does not require it, so Balsa accepts both values.
+    // The value true permits data loss but does not require it, so Balsa can accept both true and
+    // false.
     ["unclean.leader.election.enable", { ...ANY_SWITCH, value: "false" }],
   ]);
 }

@@ -16,7 +16,9 @@ import { NO_TIME, type TimedOffset, usesCreateTime } from "./times.ts";
 
 const NOTHING: TimedOffset = { offset: -1, timestamp: NO_TIME };
 
-/** Handles ListOffsets: returns an end of a log, or finds a record by its time. */
+/**
+ * Handles ListOffsets, which returns the start or end offset of a log, or finds a record by time.
+ */
 export const listOffsets: Handler<typeof LIST_OFFSETS> = async (context, request, call) => ({
   topics: await answerPartitions(request.topics, async ({ index, timestamp }, topic) => {
     let log = context.node.defaultLog;
@@ -67,7 +69,7 @@ class Lookup implements TimedLog {
     if (time < 0) throw new KafkaError("UNSUPPORTED_VERSION", `the time ${time} has no meaning`);
     if (this.#usesCreateTime) return this.#index().firstAt(this, time);
     let from: number = await this.#context.budgets.reads.run(() => reader.offsetAtTime(time));
-    // Compaction may have removed the record at that offset.
+    // Compaction may have removed the record at `from`, so look for the next one that exists.
     while (from < highWatermark) {
       const { peaks, next } = await this.read(from, 1);
       if (peaks.length > 0) return peaks[0];
@@ -77,8 +79,8 @@ class Lookup implements TimedLog {
   }
 
   /**
-   * Reads the record times from `from` on. Each read queues for the node's read limit again, so
-   * that a long search does not block fetches.
+   * Reads the timestamps of the records from the offset `from` on. Each call waits its turn among
+   * the node's other reads, so that a long search does not block fetches.
    */
   read(from: number, maxBytes = DEFAULT_READ_BYTES): Promise<TimesRead> {
     const { reads, turns } = this.#context.budgets;

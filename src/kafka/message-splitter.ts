@@ -46,7 +46,7 @@ export class MessageSplitter {
     return this.#bytes >= SIZE_BYTES + (this.nextSize ?? 0);
   }
 
-  /** Returns the next message, which must be complete, without its size. */
+  /** Returns the next message without its size prefix. The message must have arrived completely. */
   peek(): Buffer {
     const end = SIZE_BYTES + (this.nextSize ?? 0);
     return this.#first(end).subarray(SIZE_BYTES, end);

@@ -23,8 +23,9 @@ const KEEPALIVE_MS = 30_000;
 /** How long a caller may take to read the last answers, after the node has ended its half. */
 const LINGER_MS = 10_000;
 /**
- * How long a new connection may wait before its first request. kafka-go connects long in advance,
- * and Kafka allows the same time. When the port is full, such a connection is closed earlier.
+ * How long a new connection may stay silent before its first request. The time is as long as in
+ * Kafka, because kafka-go connects long in advance. When the port reaches its connection limit, a
+ * silent connection is closed earlier.
  */
 const SILENT_MS = 600_000;
 
@@ -152,8 +153,8 @@ class CallerSocket implements KafkaSocket {
   }
 
   /**
-   * Marks the connection as active, but only if the caller has rights. So unauthorized connections
-   * cannot push out those of real clients.
+   * Marks the connection as active, but only if the caller has rights. Otherwise unauthorized
+   * connections could get those of real clients closed when the port is at its connection limit.
    */
   used(): void {
     if (this.#granted !== undefined) this.#port.connections.use(this.#connection, false);

@@ -88,7 +88,10 @@ class PartitionAppend {
   readonly #index: number;
   /** The base of the producer's timestamps. Undefined if the records get the log's append time. */
   #baseTime: number | undefined;
-  /** Releases the batch's share of the node's limit on unanswered appends, once it has a share. */
+  /**
+   * Stops counting this batch against the node's limit on unanswered appends. Undefined until the
+   * batch is counted.
+   */
   #release: Release | undefined;
 
   constructor(

@@ -12,7 +12,10 @@ import { randomInteger } from "../common/ports.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import type { KafkaContext } from "./context.ts";
 
-/** The ids of earlier releases are random, and lie below this number. */
+/**
+ * Producer ids from this number on encode their time of issue. Earlier releases issued random ids
+ * below it.
+ */
 const FIRST_DATED_ID = 2 ** 52;
 const DELETION_COUNTS = 2 ** 9;
 const QUARTERS = 2 ** 7;
@@ -37,8 +40,8 @@ export async function mayBeForgotten(
   producerId: number,
 ): Promise<boolean> {
   if (seemsForgotten(context, topic, log, producerId)) return true;
-  // After a restart, this node may lead the new topic before it has applied the old topic's
-  // deletion again. So it catches up with the list of logs, and checks once more.
+  // After a restart, this node may lead a re-created topic before it has replayed the deletion of
+  // the old topic. So the node brings its list of logs up to date, and checks once more.
   await context.node.catalogue.list("linearizable");
   return seemsForgotten(context, topic, log, producerId);
 }

@@ -14,8 +14,8 @@ const ROUTINE: ReadonlySet<string> = new Set<KafkaCode>([
 ]);
 
 /**
- * An error with this message is not logged either. Its code alone cannot identify an election,
- * because a full disk or a missing Kafka port has the same code.
+ * Errors with this message are routine, and are not logged. They are recognized by the message,
+ * because an election has the same error code as a full disk or a missing Kafka port.
  */
 export const DURING_ELECTION = "the default log has no leader";
 

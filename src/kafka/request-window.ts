@@ -1,13 +1,17 @@
 import type { Clock } from "../common/ports.ts";
 
-/** The smallest window. It exceeds the five requests that an idempotent producer has in flight. */
+/**
+ * The lowest limit on a connection's concurrent requests. It exceeds the five requests that an
+ * idempotent producer has in flight.
+ */
 const MIN_WINDOW = 8;
 /** The window grows when a request is answered within this time, and shrinks otherwise. */
 const TARGET_LATENCY_MS = 300;
 
 /**
- * Limits how many requests of one connection are served at once. An append that has begun cannot be
- * cancelled when its client gives up, so the limit adapts to how many the node answers quickly.
+ * Limits how many requests of one connection are served at once. The limit (the *window*) adapts to
+ * how many requests the node can answer quickly, because an append that has begun cannot be
+ * cancelled when its client gives up.
  */
 export class RequestWindow {
   size: number;

@@ -1,6 +1,6 @@
 import { NO_TIME, type TimedOffset } from "./times.ts";
 
-/** An index has at most this many ranges. Beyond that, neighbours are joined. */
+/** A time index has at most this many offset ranges. Beyond that, adjacent ranges are merged. */
 export const MAX_TIME_RANGES = 512;
 const FIRST_RANGE_BYTES = 1 << 20;
 
@@ -14,7 +14,7 @@ export interface TimesRead {
   readonly bytes: number;
 }
 
-/** The committed records of a log. Both ends may move during a search. */
+/** The committed records of a log. The log's start and end offsets may advance during a search. */
 export interface TimedLog {
   readonly start: number;
   readonly end: number;
@@ -61,7 +61,8 @@ export class TimeIndex {
   async highest(log: TimedLog): Promise<TimedOffset | undefined> {
     await this.firstAt(log, Infinity);
     let time = NO_TIME;
-    // The ranges are read again, because the record with a range's highest time may be deleted.
+    // The ranges are read from the log again, because the record that had a range's highest time
+    // may have been deleted since.
     for (const range of this.#ranges.toSorted((one, other) => other.highest - one.highest))
       for (let from = Math.max(range.from, log.start); from < range.to && time < range.highest; ) {
         const { peaks, next } = await log.read(from);
@@ -71,7 +72,7 @@ export class TimeIndex {
     return time === NO_TIME ? undefined : this.firstAt(log, time);
   }
 
-  /** Returns the first offset from `offset` on whose record may have at least this time. */
+  /** Returns the first offset at or after `offset` whose record may have a timestamp >= `time`. */
   #skip(offset: number, time: number): number {
     let next = offset;
     for (const { from, to, highest } of this.#ranges)

@@ -8,7 +8,7 @@ export interface TimedOffset {
   readonly timestamp: number;
 }
 
-/** Whether the port stores and serves the producers' times in this log. */
+/** Whether the Kafka port stores and serves the producers' timestamps in this log. */
 export function usesCreateTime({ settings }: ReplicaApi): boolean {
   return settings.current()?.messageTimestampType === "CreateTime";
 }

@@ -15,8 +15,8 @@ import type { KafkaCall, KafkaContext } from "./context.ts";
 import { checkTopic } from "./partitions.ts";
 
 /**
- * A lookup waits this long, enough for an election, because some clients give up at the first
- * error.
+ * How long a lookup waits before it fails. The time is enough for an election, because some clients
+ * give up at the first error.
  */
 const PATIENCE_MS = 1500;
 const FIRST_PAUSE_MS = 5;
@@ -53,7 +53,7 @@ export async function lookUpTopics(
 }
 
 /**
- * Closes the connection if this node cannot reach a majority but other nodes may, so that the
+ * Closes the connection if this node cannot reach a majority but other nodes might, so that the
  * client tries another node. Returns whether it closed the connection.
  */
 export async function closeIfCutOff(context: KafkaContext, call: KafkaCall): Promise<boolean> {
@@ -81,7 +81,10 @@ class TopicLookup {
     this.#scope = scope;
   }
 
-  /** Without a majority, this lists the topics that the node knows, but not their partitions. */
+  /**
+   * Returns all topics. If no majority confirms the list of logs, it returns the topics that this
+   * node knows, without their partitions.
+   */
   async all(): Promise<Map<string, FoundTopic>> {
     const confirmed = await this.#confirmed();
     const topics = confirmed ?? topicsOf(await namedLogs(this.#context.node, "local"));
@@ -145,8 +148,8 @@ class TopicLookup {
   }
 
   /**
-   * Checks a topic's name and the caller's right. Creating an error is slow, and one request may
-   * cause a thousand, so the checks are spread over turns of the event loop.
+   * Checks a topic's name and the caller's right to the topic. The checks are spread over turns of
+   * the event loop, because creating an error is slow, and one request may cause a thousand errors.
    */
   #refusal(name: string, need: "admin" | "any"): Promise<Outcome | undefined> {
     return this.#context.budgets.turns

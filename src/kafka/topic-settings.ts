@@ -1,6 +1,6 @@
 /**
- * Translates the settings that Kafka's clients give into those of a log. Balsa's settings have
- * Kafka's names where both have them, but Kafka allows more values and combinations.
+ * Translates the topic settings from Kafka clients into the settings of a log. A setting that both
+ * systems have has the same name in both, but Kafka allows more values and combinations.
  */
 import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { MAX_SEGMENT_BYTES } from "../common/limits.ts";
@@ -95,13 +95,13 @@ export function logSettingsOf(given: readonly TopicSetting[], node: NodeApi): Pa
   const defaults = topicDefaults(node);
   const version = knownClusterVersion(node);
   const changes: Changes = { ...kafkaTopicChanges(version), ...changesOf(given, defaults, node) };
-  // An older cluster cannot store this setting. Its topics show this value as the default, so a
-  // client that copies a topic's settings must be able to send it.
+  // A cluster of an older version cannot store `max.message.bytes`, so the default value is dropped
+  // and not refused. Topics show that value, and a client that copies their settings sends it back.
   const isOld = version < SINCE_VERSION.topicSettings;
   if (isOld && changes.maxMessageBytes === MAX_KAFKA_MESSAGE_BYTES)
     changes.maxMessageBytes = undefined;
-  // A compacted topic overrides two node defaults that conflict with compaction, because Kafka
-  // programs create such topics without knowing Balsa's settings.
+  // A compacted topic turns off the key index and remote storage, even if they are the node's
+  // defaults. They conflict with compaction, and Kafka programs do not know these defaults.
   const isCompacted = compacts({ ...defaults, ...changes });
   return { ...(isCompacted && { keyIndex: false, remoteStorageEnable: false }), ...changes };
 }
@@ -186,13 +186,13 @@ function valueOf(name: SettingName, text: string): LogSettings[SettingName] {
 }
 
 /**
- * Returns the further changes that turn a combination of settings which only Kafka allows into one
- * that a log accepts. No limit becomes stricter.
+ * Returns the extra changes that a log needs to accept a combination of settings that only Kafka
+ * allows. These changes never make a limit stricter.
  */
 function impliedBy(settings: LogSettings, clusterVersion: number): Changes {
   const { maxCompactionLagMs, minCompactionLagMs, retentionBytes = Infinity } = settings;
   const implied: Changes = {};
-  // Kafka ignores the limits that the topic's policy does not use.
+  // Kafka ignores the limits that do not apply to the topic's cleanup policy.
   if (!deletes(settings)) {
     implied.retentionMs = undefined;
     implied.retentionBytes = undefined;

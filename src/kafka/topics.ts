@@ -116,8 +116,8 @@ async function createHere(
 ): Promise<NewLog> {
   const { node, service } = context;
   const noRoom = refusedAs(context, "POLICY_VIOLATION");
-  // The first check omits the settings, so that a full cluster and invalid settings get different
-  // error codes.
+  // The first check omits the settings, so that "too many logs" and "invalid settings" get
+  // different error codes.
   const [, settings] = await Promise.all([
     node.catalogue.check(name, {}, shape).catch(noRoom),
     node.catalogue.check(name, changes, shape).catch(refusedAs(context, "INVALID_CONFIG")),
@@ -158,8 +158,8 @@ async function currentVoters(
 }
 
 /**
- * Returns a catch handler that rethrows an invalid argument with `code`, and other errors
- * unchanged.
+ * Returns a catch handler that rethrows an INVALID_ARGUMENT error with the Kafka code `code`, and
+ * rethrows other errors unchanged.
  */
 function refusedAs({ node }: KafkaContext, code: KafkaCode): (thrown: unknown) => never {
   return (thrown) => {
@@ -267,7 +267,8 @@ async function extend(
     else
       await extendLog(context.service.context, id, { partitions, onlyChecks }, scope.signal, call);
   } catch (thrown) {
-    // Another request may have added the partitions, which a follower may not have applied yet.
+    // Another request may have added the partitions, and a follower may not have applied that
+    // change yet. So if the leader has refused, the list of logs is read linearizably.
     const isRefused = isForwarded && LogError.from(thrown).code === "INVALID_ARGUMENT";
     const { catalogue } = context.node;
     const listed = await (isRefused
@@ -317,7 +318,10 @@ export const deleteTopics: Handler<typeof DELETE_TOPICS> = async (context, reque
   return await collectTopicResults(call, answers);
 };
 
-/** Finds a topic's log by the topic id. To a caller without a right to it, the topic is unknown. */
+/**
+ * Finds a topic's log by the topic id. If the caller has no right to the topic, the topic is
+ * reported as unknown.
+ */
 async function logWithTopicId(
   { node }: KafkaContext,
   { id, name }: DeletedTopic,

@@ -17,18 +17,22 @@ export interface LineBatch {
   readonly lineCount: number;
 }
 
-/** The memory that a line uses besides its bytes. Counting it also limits many tiny lines. */
+/**
+ * The memory that a line uses besides its bytes. It is counted so that a great number of tiny lines
+ * cannot exceed the memory limit.
+ */
 const LINE_OVERHEAD_BYTES = 128;
 /**
- * A batch is closed once it reaches this size, which keeps it well below the largest allowed batch.
+ * A batch takes no more lines once it has this size, so it stays well below the largest allowed
+ * batch.
  */
 const BATCH_BYTES = 1 << 20;
 /** The number of pino's level `warn`. */
 const WARN = 40;
 
 /**
- * Holds the logger's lines in order until the log has acknowledged them. Where lines were dropped,
- * it holds a gap marker, which is appended as a warning with their number.
+ * Keeps the logger's lines in order until the log has acknowledged them. In place of dropped lines
+ * it keeps a gap marker, which is appended to the log as a warning that says how many were dropped.
  */
 export class LineBuffer {
   /** All lines that were lost since the start. */
@@ -38,8 +42,8 @@ export class LineBuffer {
   readonly #groups: Group[] = [];
   #bytes = 0;
   /**
-   * True from a dropped line until a batch leaves the buffer. Shorter lines are dropped meanwhile
-   * too, so that an outage causes one gap and not many.
+   * Set when a line is dropped, and cleared when a batch leaves the buffer. While it is set, even
+   * short lines that would fit are dropped, so that an outage causes one gap and not many.
    */
   #isFull = false;
   #lineCount = 0;
@@ -73,7 +77,7 @@ export class LineBuffer {
     this.#lineCount++;
   }
 
-  /** Counts a dropped line, and marks its place. */
+  /** Counts a dropped line, and records a gap where the line would have been. */
   drop(cause: LossCause): void {
     const group = this.#groups.at(-1);
     const last = group?.batch === undefined ? group?.items.at(-1) : undefined;
@@ -128,8 +132,8 @@ interface Group {
   readonly items: (Line | Losses)[];
   bytes: number;
   /**
-   * The group's records. They are fixed when the group is first sent, so that a retry sends the
-   * same.
+   * The group's records. They do not change after the group is first sent, so that a retry sends
+   * the same records.
    */
   batch?: LineBatch;
 }

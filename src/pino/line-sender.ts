@@ -8,13 +8,16 @@ import { systemScheduler } from "../common/system-ports.ts";
 import type { LineBatch, LineBuffer } from "./line-buffer.ts";
 import type { TransportSettings } from "./options.ts";
 
-/** The pause before the next connection, after one has failed or the log has refused an append. */
+/**
+ * The pause before reconnecting, after a connection has failed or the log has refused an append.
+ */
 const RETRY_MS = 1000;
 
 /**
- * Appends the lines of a buffer, one batch at a time, so that a failed batch can be repeated in its
- * place. The producer outlasts elections and outages. After any other failure, the sender connects
- * again, because an operator may create the log, grant the right, or restore the cluster.
+ * Appends the lines of a buffer one batch at a time, so that a failed batch can be retried without
+ * changing the order. The producer itself retries during elections and outages. After any other
+ * failure the sender reconnects, because an operator may meanwhile create the log, grant the
+ * missing right, or restore the cluster.
  */
 export class LineSender {
   readonly #settings: TransportSettings;
@@ -50,8 +53,8 @@ export class LineSender {
   }
 
   /**
-   * Starts sending if lines are waiting and the sender is idle. The first line opens the
-   * connection.
+   * Starts sending if lines are waiting and the sender is idle. The sender does not connect until
+   * there is a line to send.
    */
   wake(): void {
     if (!this.#buffer.isEmpty) this.#running ??= this.#run();

@@ -11,15 +11,15 @@ import { type NoticePorts, Notices } from "./notices.ts";
 import type { TransportSettings } from "./options.ts";
 
 /**
- * How long a burst of lines may wait for room in a full buffer, before its lines are dropped.
- * Nothing else limits the memory of the waiting lines.
+ * How long a burst of lines may wait for room in a full buffer before its lines are dropped. This
+ * timeout is the only bound on the memory that the waiting lines use.
  */
 const BURST_PATIENCE_MS = 30_000;
 /** Lines stop waiting for room in the buffer if the log acknowledges nothing for this long. */
 const ROOM_PATIENCE_MS = 5000;
 /**
- * How long one write may hold pino up. At the exit, pino waits for up to two writes in a row, and
- * throws if they take nine seconds.
+ * How long one write may keep pino waiting. When the process exits, pino waits for up to two writes
+ * in a row, and throws if they take nine seconds.
  */
 const WRITE_PATIENCE_MS = 3000;
 
@@ -37,15 +37,15 @@ export interface StreamPorts extends NoticePorts {
 interface Chunk {
   readonly texts: Iterable<Buffer>;
   /**
-   * Set when all the chunk's lines are buffered or dropped. Returns whether they have left the
-   * buffer.
+   * Returns whether the chunk's lines have left the buffer. It is undefined until each of these
+   * lines has been buffered or dropped.
    */
   isRemoved?: () => boolean;
 }
 
 /**
- * The stream to which pino writes. It never fails, because pino would end the process, and each of
- * its waits has a limit, because pino may block the program until the wait is over.
+ * The stream to which pino writes. The stream never fails, because pino would then end the process.
+ * Each of its waits has a timeout, because pino may block the program until the wait is over.
  */
 export class LineStream extends Writable {
   readonly #settings: TransportSettings;
@@ -71,7 +71,8 @@ export class LineStream extends Writable {
 
   /** @throws LogError INVALID_ARGUMENT if `keyField` is invalid */
   constructor(settings: TransportSettings, ports: StreamPorts) {
-    // With this mark, pino waits for each write, so that the waits of queued writes do not add up.
+    // A high-water mark of 1 makes pino wait for each write before it sends the next. Otherwise
+    // writes would queue up, and their timeouts would add up.
     super({ highWaterMark: 1 });
     const { keyField, log, maxBufferedBytes } = settings;
     this.#settings = settings;
@@ -94,16 +95,17 @@ export class LineStream extends Writable {
   }
 
   /**
-   * Implements `logger.flush()`. pino passes on only one flush at a time, so the stream starts the
-   * later ones as soon as they are called. Otherwise their timeouts would add up.
+   * Implements `logger.flush()`. pino calls this method for only one flush at a time, so the
+   * timeouts of several flushes would add up. To avoid that, the stream starts each later flush as
+   * soon as the program calls `logger.flush()`.
    */
   flush(done: () => void): void {
     void this.#holdFlushesUntil(this.#heldFlushes.shift() ?? this.#beginFlush()).then(done);
   }
 
   /**
-   * Starts the deadline for the exit. `_final` would be too late, as it runs only after the last
-   * write.
+   * Starts the timeout for sending the remaining lines. Starting it in `_final` would be too late,
+   * because `_final` runs only after the last write.
    */
   override end(...args: unknown[]): this {
     this.#exitMs = this.#ports.clock.nowMs() + this.#settings.flushTimeoutMs;
@@ -192,8 +194,8 @@ export class LineStream extends Writable {
   }
 
   /**
-   * Returns the time until which a line may wait for room in the buffer. Waiting helps in a burst,
-   * because the cluster catches up, but not in an outage.
+   * Returns the time until which a line may wait for room in the buffer. Waiting helps during a
+   * burst of lines, because the cluster catches up. It does not help during an outage.
    */
   #roomDeadlineMs(): number {
     const nowMs = this.#ports.clock.nowMs();

@@ -52,8 +52,8 @@ export class Notices {
     if (this.#buffer.isEmpty) return this.#endWait();
     if (this.#waitsSinceMs !== undefined) return;
     this.#waitsSinceMs = this.#ports.clock.nowMs();
-    // Reports keep their distance across batches, because on a slow link every batch would cause
-    // one.
+    // Outage reports stay `NEXT_NOTICE_MS` apart even if they concern different batches. Otherwise
+    // every batch would cause a report on a slow link.
     const pauseMs = this.#outageReportedMs + NEXT_NOTICE_MS - this.#waitsSinceMs;
     this.#reportOutageAfter(Math.max(FIRST_NOTICE_MS, pauseMs));
   }

@@ -13,7 +13,10 @@ export interface TransportOptions extends Pick<ClientOptions, "endpoints" | "tls
    * The field of each line that becomes the key of its record. It may be a path, such as `req.id`.
    */
   readonly keyField?: string | undefined;
-  /** The most bytes that wait for the cluster. Further lines are dropped. Default 32 MiB. */
+  /**
+   * The most bytes of lines that are buffered until the cluster acknowledges them. Further lines
+   * are dropped. Default 32 MiB.
+   */
   readonly maxBufferedBytes?: number | undefined;
   /** How long the exit of the process, or a flush, waits for the cluster. Default 5000. */
   readonly flushTimeoutMs?: number | undefined;

@@ -31,17 +31,17 @@ export default async function transport(options: TransportOptions): Promise<Writ
   } catch (thrown) {
     const error = LogError.from(thrown);
     const text = error.hint === undefined ? error.message : `${error.message} (${error.hint})`;
-    // A program that is already exiting never receives the error, so it is printed as well.
+    // The error is printed as well as thrown, because an exiting program never receives it.
     stderr.say(text);
     await stderr.allSaid();
-    // Only the message of an error reaches the main thread.
+    // All details go into the message, because only an error's message reaches the main thread.
     throw copyError(error, { message: `balsa/pino: ${text}`, cause: undefined });
   }
 }
 
 /**
- * Listens for the message with which pino's library thread-stream requests a flush. The message is
- * not public. If it changes, flushes still work, but wait for each other.
+ * Listens for the message with which pino's library thread-stream requests a flush. That message is
+ * not a public API. If it changes, flushes still work, but run one after the other.
  */
 function onFlushCall(listener: () => void): Cancel {
   const receive = (message: unknown): void => {
@@ -53,8 +53,9 @@ function onFlushCall(listener: () => void): Cancel {
 }
 
 /**
- * Writes messages directly to file descriptor 2. A worker thread's warnings and `process.stderr`
- * pass through the main thread, which does not handle them during the exit.
+ * Writes messages directly to file descriptor 2. Warnings and `process.stderr` would not do,
+ * because a worker's output passes through the main thread, which ignores it while the process
+ * exits.
  */
 class Stderr {
   #written: Promise<unknown> = Promise.resolve();

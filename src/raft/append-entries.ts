@@ -185,8 +185,8 @@ export function readersChanged(state: RaftState, waiting: boolean): void {
 }
 
 /**
- * Stores this node's new handicap, and reports it to the leader at once, because the leader may be
- * about to transfer its leadership to this node.
+ * Stores this node's new handicap (the problems that would make it a poor leader). The leader is
+ * told at once, because it may be about to transfer its leadership to this node.
  */
 export function handicapChanged(state: RaftState, handicap: number): void {
   const { role } = state;

@@ -7,15 +7,18 @@ export interface Proposal {
   readonly bytes: number;
   /** True if the entry will free disk space. It is accepted on full disks, and uses the reserve. */
   readonly makesRoom?: boolean;
-  /** True if the entry is accepted on low disks for as long as their allowance lasts. */
+  /**
+   * True if the entry is accepted even when disks are low on space, as long as they have some of
+   * the space left that is set aside for the progress of queues and groups (the *allowance*).
+   */
   readonly usesAllowance?: boolean;
   /** Set if the entry changes the members (see `changeTo`). Such an entry is proposed alone. */
   readonly membership?: Membership;
 }
 
 /**
- * Everything that can happen to the core. The time is passed beside the event. To learn Raft, it is
- * enough to read the first group.
+ * Everything that can happen to the Raft core. The current time is passed separately from the
+ * event. To learn Raft, it is enough to read `PaperEvent`.
  */
 export type RaftEvent =
   | PaperEvent
@@ -93,7 +96,10 @@ type PaperEvent =
 
 /** The events for the extensions in Ongaro's thesis: reads (6.4) and leadership transfer (3.10). */
 type ThesisEvent =
-  /** A linearizable read needs an index. The core always answers `readReady` or `readRejected`. */
+  /**
+   * Requests the index for a linearizable read. The core always answers with `readReady` or
+   * `readRejected`.
+   */
   | { readonly type: "readRequested"; readonly requestId: number }
   /**
    * Asks the leader to hand its leadership to `to`, or to any follower that can take over. The core
@@ -106,8 +112,8 @@ type ThesisEvent =
  */
 type TimingEvent =
   /**
-   * This node is the preferred leader, and has just started. It campaigns now unless it knows a
-   * leader.
+   * This node is the preferred leader, and has just started. It campaigns at once, unless it
+   * already knows a leader.
    */
   | { readonly type: "firstElectionDue" }
   /**
@@ -118,18 +124,21 @@ type TimingEvent =
   /** Data is moving to or from `peer`. On a slow link, heartbeats and answers queue behind it. */
   | { readonly type: "streamBusy"; readonly peer: NodeId }
   /**
-   * This node has run late, so `ms` of the time since the last step does not count towards the
-   * timeouts of its peers.
+   * This node's process was paused or short of CPU time for `ms` since the last step. That time
+   * does not count towards the timeouts after which peers are presumed dead.
    */
   | { readonly type: "excused"; readonly ms: number }
   /** The disk is completing other writes, so it is not stalled even if this log's writes wait. */
   | { readonly type: "diskBusy" }
-  /** Whether readers wait at this node for the next commit. */
+  /** Tells the core whether readers on this node are waiting for the next commit. */
   | { readonly type: "readersChanged"; readonly waiting: boolean };
 
-/** Balsa's events for the rest of an idle log, which sends no heartbeats (`rest.ts`). */
+/**
+ * Balsa's events for letting an idle log *rest*, which means that its leader stops sending
+ * heartbeats (`rest.ts`).
+ */
 type RestEvent =
-  /** All members run a version that can rest, so this core may rest whenever it leads. */
+  /** All members run a version that supports resting, so this core may rest whenever it leads. */
   | { readonly type: "restAllowed" }
   /** `peer` sends no more heartbeats, because its core has begun to rest. */
   | { readonly type: "leaderRests"; readonly peer: NodeId }
@@ -138,15 +147,20 @@ type RestEvent =
       readonly type: "heardAtRest";
       readonly peer: NodeId;
       readonly atMs: number;
-      /** The part of the time since `atMs` in which this node itself ran late. */
+      /** How much of the time since `atMs` this node itself was paused or short of CPU time. */
       readonly excusedMs?: number;
     }
   /** Ends a rest, like any other event, and has no other meaning. */
   | { readonly type: "woken" };
 
-/** Balsa's events for faults that Raft excludes: corrupt or lost data, and false messages. */
+/**
+ * Balsa's events for faults that Raft assumes never happen: corrupt or lost data, and false
+ * messages.
+ */
 type DistrustEvent =
-  /** Answers `confirmTerm`: the peer at its configured address has `term` on its disk. */
+  /**
+   * Answers `confirmTerm`. The peer was asked at its configured address, and has `term` on disk.
+   */
   | { readonly type: "termConfirmed"; readonly term: Term }
   /**
    * Reports whether `peer` runs on the disk that the cluster knows. If not, it is a non-voter. The
@@ -182,8 +196,8 @@ type FitnessEvent =
       readonly type: "diskSpaceChanged";
       readonly low: boolean;
       /**
-       * True if the disk is low, but its allowance still has room for entries. Otherwise a low disk
-       * is *full*.
+       * True if the disk is low on space, but still has room for the entries that record the
+       * progress of queues and groups. A low disk without that room counts as *full*.
        */
       readonly hasAllowance?: boolean;
     }
@@ -199,5 +213,8 @@ type FitnessEvent =
        */
       readonly unheard: readonly NodeId[];
     }
-  /** What keeps this node from serving as a leader, besides a low disk (`handicap.ts`). */
+  /**
+   * The problems that make this node a poor leader have changed (`handicap.ts`). `handicap` does
+   * not include low disk space.
+   */
   | { readonly type: "handicapChanged"; readonly handicap: number };

@@ -26,8 +26,8 @@ export function hasCause(handicap: number, cause: HandicapCause): boolean {
 }
 
 /**
- * Adds the bit for a low disk. The core tracks disk space separately, as it also limits
- * replication.
+ * Adds the bit for low disk space to a handicap. The core tracks disk space separately from the
+ * other problems, because low space also limits replication.
  */
 export function withLowDisk(handicap: number, isLow: boolean): number {
   return isLow ? handicap | HANDICAPS.lowDisk.bit : handicap;
@@ -41,7 +41,7 @@ export function mayTakeOver(handicap: number, ofLeader: number): boolean {
   return handicap <= ofLeader && handicap < HANDICAPS.lowDisk.bit;
 }
 
-/** Describes the worst problem of a handicap, in words that follow the name of a node. */
+/** Describes the worst problem of a handicap. The text is worded to follow a node's name. */
 export function handicapText(handicap: number): string {
   const worst = Object.values(HANDICAPS).findLast(({ bit }) => (handicap & bit) !== 0);
   return worst?.text ?? "is not fit to lead";

@@ -124,7 +124,8 @@ export class DiskWatch {
   }
 
   /**
-   * Does not count the last `ms`, in which the process ran late, as time in which the disk hung.
+   * Keeps the last `ms` from counting as time in which the disk hung, because the process itself
+   * was paused or short of CPU time.
    */
   excuse(ms: number): void {
     if (this.#logSinceMs !== undefined) this.#logSinceMs += ms;

@@ -6,7 +6,9 @@
  */
 import type { LeaderState, RaftState } from "./state.ts";
 
-/** Extends every timeout for a peer or the disk by `ms`, the time that the process has lost. */
+/**
+ * Extends every timeout for a peer or the disk by `ms`, the time for which the process did not run.
+ */
 export function excuse(state: RaftState, ms: number): void {
   const { disk, role } = state;
   disk.excuse(ms);

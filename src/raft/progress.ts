@@ -45,8 +45,8 @@ interface Inflight {
 export class Progress {
   lastContactMs = Number.NEGATIVE_INFINITY;
   /**
-   * The start of the follower's silence: its last contact, plus the time that the leader's own
-   * process has lost since then (`patience.ts`).
+   * The time from which the follower counts as silent. It is the time of the last contact, plus any
+   * time since then in which the leader's own process did not run (`patience.ts`).
    */
   silentSinceMs = Number.NEGATIVE_INFINITY;
   /** The time of the last answer. Moving data also counts as contact, but not as an answer. */
@@ -59,7 +59,9 @@ export class Progress {
   noticeMs = Number.NEGATIVE_INFINITY;
   /** Whether the follower's last answer said that readers are waiting for the next commit. */
   readersWait = false;
-  /** The follower's problems as a possible leader (`handicap.ts`), according to its last answer. */
+  /**
+   * The problems that would make the follower a poor leader (`handicap.ts`), as of its last answer.
+   */
   handicap = FIT;
   #state: PeerProgressStatus["state"] = "probe";
   #matchIndex = ZERO_INDEX;
@@ -131,8 +133,8 @@ export class Progress {
   }
 
   /**
-   * Records a contact at `atMs`. The leader's process has lost `excusedMs` since, which is no
-   * silence.
+   * Records a contact with the follower at `atMs`. `excusedMs` is the time since then in which the
+   * leader's own process did not run, which does not count as the follower's silence.
    */
   heard(atMs: number, excusedMs = 0): void {
     this.lastContactMs = Math.max(this.lastContactMs, atMs);

@@ -449,8 +449,9 @@ function holdsBack(state: RaftState): boolean {
 }
 
 /**
- * Lets a node with a handicap wait one more election timeout, so that a fitter node can win. After
- * that it campaigns anyway, because no voter may be fitter, or only its own log may be up to date.
+ * Makes a node that would be a poor leader wait one more election timeout, so that a healthier node
+ * can win. After that the node campaigns anyway, because there may be no healthier voter, or this
+ * node may have the only up-to-date log.
  */
 function holdBack({ config, nowMs, role }: RaftState): void {
   assert(role.role === "follower", "only a follower holds back");
@@ -465,7 +466,10 @@ function mayForgetLeader({ installing }: RaftState, { leader }: FollowerState): 
   return leader !== undefined && installing === undefined;
 }
 
-/** Starts a pre-vote, unless this node stops, its disk hangs, or a snapshot replaces its log. */
+/**
+ * Starts a pre-vote, unless this node is stopping, its disk hangs, or a snapshot is replacing its
+ * log.
+ */
 function campaign(state: RaftState): void {
   const isAble = !diskStalled(state) && !hasCause(state.handicap, "stopping");
   if (isAble && state.installing === undefined) return startPreVote(state);

@@ -127,7 +127,8 @@ export interface RaftState {
   /** Readers wait at this node for the next commit. */
   readersWait: boolean;
   /**
-   * This node's problems as a leader (`handicap.ts`). {@link handicapOf} adds a low disk to them.
+   * The problems that make this node a poor leader, as bits (`handicap.ts`). Low disk space is not
+   * included here, but is added by {@link handicapOf}.
    */
   handicap: number;
   /** Whether this node may begin a rest when it leads. */

@@ -35,7 +35,7 @@ export interface RaftStatus {
   readonly transferTo: NodeId | undefined;
   /** The problems that make this node a poor leader, as bits (`handicap.ts`). */
   readonly handicap: number;
-  /** A follower that has a lower handicap than this leader, and can take over the leadership. */
+  /** A follower that would be a better leader than this node (`handicap.ts`), and can take over. */
   readonly fitter: NodeId | undefined;
   /** The ReadIndex round for which this leader awaits a majority. */
   readonly awaitedRound?: number | undefined;

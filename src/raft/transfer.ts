@@ -30,7 +30,8 @@ export function requestTransfer(state: RaftState, wanted: NodeId | undefined): v
 }
 
 /**
- * Returns a follower that should take over because its handicap is lower than the leader's, if any.
+ * Returns a follower that should take over because it would be a better leader (`handicap.ts`), if
+ * there is one.
  */
 export function fitterFollower(state: RaftState, leader: LeaderState): NodeId | undefined {
   const own = handicapOf(state);
@@ -39,13 +40,14 @@ export function fitterFollower(state: RaftState, leader: LeaderState): NodeId | 
 }
 
 /**
- * Answers are rare on a saturated link, so a follower counts as alive for this many election
- * timeouts.
+ * A follower counts as alive for this many election timeouts after its last answer. The time is
+ * long, because answers are rare on a saturated link.
  */
 const SATURATED_TIMEOUTS = 5;
 
 /**
- * Whether this node leads, and its followers could elect a node with a lower handicap without it.
+ * Whether this node leads, and its followers could elect a better leader (`handicap.ts`) without
+ * this node's vote.
  */
 export function isReplaceable(state: RaftState, unheard: readonly NodeId[]): boolean {
   const { config, nowMs, role } = state;
@@ -67,7 +69,8 @@ interface Successor {
 }
 
 /**
- * Returns the follower with the lowest handicap that can take over. The longest log breaks a tie.
+ * Among the followers that can take over, returns the one that would be the best leader
+ * (`handicap.ts`). The longest log breaks a tie.
  */
 function bestSuccessor(state: RaftState, leader: LeaderState): Successor | undefined {
   let best: Successor | undefined;

@@ -37,7 +37,7 @@ export class BackgroundTask {
     this.#work = work;
   }
 
-  /** Undefined unless the last step that ended has failed. */
+  /** The task's current failure. It is undefined unless the last finished step has failed. */
   get failure(): Failure | undefined {
     return this.#failure;
   }
@@ -94,7 +94,7 @@ export class BackgroundTask {
       this.#isStopped = true;
       return fail(thrown);
     }
-    // A LogError may wrap an exception that comes from a bug.
+    // The error is passed to `unexpected`, because a LogError may wrap an exception from a bug.
     unexpected(thrown);
     this.#failure = { error: thrown, sinceMs: this.#failure?.sinceMs ?? clock.nowMs() };
     this.pause(this.#work.retryMs);

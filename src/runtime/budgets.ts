@@ -35,7 +35,10 @@ export interface BudgetOptions {
    * applies.
    */
   readonly namedLogFiles?: number | undefined;
-  /** The limits for low disk space, and the size of `RESERVE`. If omitted, the defaults apply. */
+  /**
+   * The thresholds for low disk space, and the size of the `RESERVE` file, which sets space aside
+   * for a nearly full disk. If omitted, the defaults apply.
+   */
   readonly space?: SpaceMarks | undefined;
   /** Overrides the node's internal limits. Only the simulator sets them. */
   readonly limits?: NodeLimits | undefined;

@@ -166,7 +166,10 @@ export interface LogPolicy {
   timeouts(context: TimeoutsContext, isReady: () => boolean): Timeouts;
   /** Runs a transfer of the leadership to a preferred leader. It may delay or skip the transfer. */
   handOver(transfer: () => Promise<unknown>): void;
-  /** Runs a leadership transfer away from an unfit leader, as urgently as an election. */
+  /**
+   * Runs a leadership transfer away from a leader with a problem, such as low disk space. The
+   * transfer gets the same priority as an election.
+   */
   handOverUnfit(transfer: () => Promise<unknown>): void;
 }
 

@@ -30,8 +30,8 @@ export class DiskSpaceMonitor {
   #cancel: Cancel | undefined;
 
   /**
-   * @param changed called when the disk becomes low or recovers, and when the space that a low disk
-   *   allows for consumers' progress runs out or returns
+   * @param changed called when the disk becomes low on space or recovers. It is also called when
+   *   the space set aside for the progress of queues and groups runs out or is available again.
    */
   constructor(
     context: LogContext,

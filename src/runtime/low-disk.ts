@@ -3,11 +3,17 @@ import type { SpaceMarks } from "../storage/disk/reserve.ts";
 
 /** One byte of a log entry takes at most about this many bytes on disk, with its index. */
 const SPACE_PER_BYTE = 2;
-/** Each log may use a small share of the reserve. With more logs than this, the shares shrink. */
+/**
+ * Each log may use a small share of the reserve (see {@link LowDisk}). If more logs than this use
+ * the reserve, each share shrinks.
+ */
 const FULL_SHARES = 100;
 /** The free space is measured early once the logs have written this share of `lowBytes`. */
 const UNCHECKED_SHARE = 1 / 16;
-/** At this share of `lowBytes`, a follower refuses entries until the space has been measured. */
+/**
+ * Once this share of `lowBytes` was written since the last measurement of the free space, a
+ * follower refuses entries until the next measurement.
+ */
 const MAX_UNCHECKED_SHARE = 1 / 8;
 
 /**
@@ -30,7 +36,10 @@ export class LowDisk {
   /** The size of the reserve, which only small entries may use. */
   #reserveBytes = 0;
   #takenSinceCheck = 0;
-  /** The bytes counted before the latest measurement, which may not have been written by then. */
+  /**
+   * The bytes that `take` counted before the latest measurement. They may have reached the disk
+   * only after that measurement.
+   */
   #takenBeforeCheck = 0;
   /** The bytes of the reserve that each log has used. */
   readonly #reserveUsed = new Map<LogId, number>();
@@ -43,7 +52,10 @@ export class LowDisk {
     return Number.isFinite(this.#measuredBytes);
   }
 
-  /** Whether the disk is low, but some of its allowance is left. */
+  /**
+   * Whether the disk is low, but more than half of `lowBytes` is free, so that queues and groups
+   * can still record their progress.
+   */
   get hasAllowance(): boolean {
     return this.isLow && this.#freeBytes > this.#lowBytes / 2;
   }
@@ -53,7 +65,10 @@ export class LowDisk {
     this.#changed = changed;
   }
 
-  /** Sets the function that is called when so much was written that a new measurement is due. */
+  /**
+   * Sets the function that is called when the logs have written so much that the free space should
+   * be measured again.
+   */
   onCheckDue(checkDue: () => void): void {
     this.#checkDue = checkDue;
   }
@@ -93,7 +108,8 @@ export class LowDisk {
 
   /** Returns whether a follower may store entries of this size, and counts them if so. */
   mayReceive(logId: LogId, bytes: number, checkpointBytes = 0): boolean {
-    // Entries may arrive faster than the free space can be measured, so refuse them until then.
+    // Entries may arrive faster than the free space can be measured, so after many bytes they are
+    // refused until the next measurement.
     if (!this.isLow && this.#uncheckedBytes >= MAX_UNCHECKED_SHARE * this.#lowBytes) return false;
     const counted = bytes + checkpointBytes / SPACE_PER_BYTE;
     if (this.isLow && !this.fits(counted)) {

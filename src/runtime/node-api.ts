@@ -29,7 +29,10 @@ export interface NodeStatus extends LogStatus {
   readonly peerAddresses: ReadonlyMap<NodeId, string | undefined>;
 }
 
-/** Returns the node to which clients should turn, even if this node has closed the log. */
+/**
+ * Returns the leader to which clients should be sent, even if this node has closed its corrupt copy
+ * of the log.
+ */
 export function leaderIn({ closed, raft }: NodeStatus): NodeId | undefined {
   return (raft ?? closed)?.leaderId;
 }
@@ -82,7 +85,7 @@ export interface NodeApi {
   of(id: LogId): LogApi;
   /** Returns the log with this name, or undefined if this node has not tried to open it yet. */
   named(name: string): LogApi | undefined;
-  /** Returns the logs of this node, the default log first. Some may be closed. */
+  /** Returns the logs of this node, the default log first. Some may be closed as corrupt. */
   logs(): readonly LogApi[];
   readonly catalogue: CatalogueApi;
   readonly limits: NodeLimits;
@@ -124,7 +127,8 @@ export interface Extension extends Creation {
 export interface KnownDeletions {
   readonly count: number;
   /**
-   * Returns how many topics were deleted after this one, or infinity if it has no known deletion.
+   * Returns how many topics were deleted after `topic`, or infinity if no deletion of `topic` is
+   * known.
    */
   since(topic: string): number;
 }
@@ -144,8 +148,9 @@ export interface CatalogueApi {
   /** A dry run of {@link create}: throws the same errors, or returns the new log's settings. */
   check(name: string, settings: Partial<LogSettings>, options?: Creation): Promise<LogSettings>;
   /**
-   * Asks the leader of the default log once to create a log with its configured settings. Any node
-   * accepts this call. Only {@link list} tells whether the log exists afterwards.
+   * Asks the leader of the default log to create a log with the settings that the leader is
+   * configured with. Any node accepts this call, and sends the request only once. Use {@link list}
+   * to learn whether the log exists afterwards.
    * @returns the reason, if the leader refuses and would refuse again
    */
   want(name: string, partitions: number): Promise<string | undefined>;

@@ -300,14 +300,15 @@ export class LogNode implements NodeApi {
 
   #whyStuck({ leaderId, stoppedBy }: Leadership): string | undefined {
     if (stoppedBy !== undefined || leaderId !== undefined) return stoppedBy?.message;
-    // The log may have a leader that this node cannot reach, so another node could do better.
+    // The log may have a leader that this node cannot reach. If so, another node might be able to
+    // read the log.
     const unreached = this.#context.members.voters.find((one) => this.#isCutOffFrom(one));
     return unreached && `this node knows no leader of it, and does not reach ${unreached}`;
   }
 
   /**
-   * Whether this node cannot reach another member. While it leads the default log, missing
-   * heartbeat answers show that much sooner than failed handshakes.
+   * Whether this node cannot reach another member. While this node leads the default log, it can
+   * tell from unanswered heartbeats, which is much quicker than waiting for handshakes to fail.
    */
   #isCutOffFrom(nodeId: NodeId): boolean {
     if (nodeId === this.nodeId) return false;
@@ -486,8 +487,8 @@ export class LogNode implements NodeApi {
   }
 
   /**
-   * Whether this is a one-node cluster. Before the log is recovered, voters that were added later
-   * are known only from the marks that this node keeps of their disks.
+   * Whether this is a one-node cluster. The stored marks of other nodes' disks are checked too,
+   * because until the log is recovered, they are the only trace of voters that were added later.
    */
   get #isAlone(): boolean {
     const { marks } = this.#directory.disks.current;

@@ -21,7 +21,7 @@ import {
   unknownGroup,
 } from "./shared.ts";
 
-/** Kafka's name for the protocol of all groups here. */
+/** Kafka's name for the rebalance protocol that all groups in Balsa use. */
 const GROUP_TYPE = "classic";
 
 /** Maps each right to the code of the Kafka ACL operation that it allows on a group. */
@@ -96,7 +96,10 @@ export const listGroups: Handler<typeof LIST_GROUPS> = async (context, request, 
   }
 };
 
-/** Returns a filter that ignores case, because clients differ in it. An empty list matches all. */
+/**
+ * Returns a filter that accepts the given words, or every word if the list is empty. It ignores
+ * case, because clients capitalize the words differently.
+ */
 function filterOf(words: readonly string[]): (word: string) => boolean {
   const wanted = new Set(words.map((word) => word.toLowerCase()));
   return (word) => wanted.size === 0 || wanted.has(word.toLowerCase());

@@ -19,7 +19,10 @@ const EXPIRY_INTERVAL_MS = 600_000;
  * all positions are old, and their consumers need time to come back.
  */
 const EXPIRY_GRACE_MS = 86_400_000;
-/** Lists of groups show only this much of a client id. Ids of 32 kB would make them too large. */
+/**
+ * Lists of groups show only this many characters of a client id, because an id may have 32 kB,
+ * which would make the lists too large.
+ */
 const CLIENT_ID_SHOWN = 100;
 
 type Ports = Pick<ServiceContext, "node" | "clock" | "scheduler"> & { readonly random: Random };

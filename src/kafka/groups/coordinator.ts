@@ -69,7 +69,9 @@ export class Coordinator {
     return this.#wakeMs;
   }
 
-  /** Takes over a group from an earlier coordinator, before the first event. */
+  /**
+   * Takes over a group from an earlier coordinator. Call it before this coordinator's first event.
+   */
   restore(stored: StoredGroup): void {
     this.#change(this.#startedMs, stored.name, (group) => group.restore(this.#startedMs, stored));
   }

@@ -12,7 +12,7 @@ export interface Protocol {
 
 /** What a member says about itself when it joins. */
 export interface Profile {
-  /** The `group.instance.id` of a static member, which keeps its place when it restarts. */
+  /** The `group.instance.id` of a static member, which stays in the group when it restarts. */
   readonly instanceId: string | null;
   readonly clientId: string;
   readonly clientHost: string;
@@ -115,7 +115,7 @@ export interface GroupView {
   readonly members: ReadonlyMap<string, MemberView>;
 }
 
-/** A group as an earlier coordinator has stored it. */
+/** The state of a group that an earlier coordinator has stored. */
 export interface StoredGroup extends Pick<GroupView, "generation" | "protocol" | "revision"> {
   readonly name: string;
   readonly isStable: boolean;

@@ -52,7 +52,9 @@ export class Group implements GroupView {
     this.#notBeforeMs = notBeforeMs;
   }
 
-  /** Takes over the members of an earlier coordinator. Their sessions begin again. */
+  /**
+   * Takes over the members that an earlier coordinator stored, and restarts their session timeouts.
+   */
   restore(nowMs: number, stored: StoredGroup): void {
     this.revision = stored.revision;
     this.generation = stored.generation;
@@ -176,7 +178,8 @@ export class Group implements GroupView {
   }
 
   /**
-   * Removes all members, for a seek or a deletion of the group. That operation stores the change.
+   * Removes all members, because the group is being deleted or moved to other offsets (a seek). The
+   * deletion or the seek stores this change itself.
    */
   reset(nowMs: number): void {
     for (const member of this.members.values())

@@ -24,9 +24,9 @@ export function refersToDeletedTopic(
 }
 
 /**
- * Makes the connection forget the topics that were deleted, so that it may commit offsets to their
- * successors. This is for admin clients. Their commits look like a consumer's, so they are
- * recognized by the other requests that they send.
+ * Makes the connection forget the log ids of deleted topics, so that it may commit offsets to new
+ * topics of the same names. This is meant for admin clients. Their commits look like a consumer's,
+ * so an admin client is recognized by the other requests that it sends.
  */
 export function forgetDeletedTopics({ session }: KafkaCall, topics: Topics): void {
   const logs = LAST_SEEN_LOG_IDS.get(session);
@@ -34,8 +34,8 @@ export function forgetDeletedTopics({ session }: KafkaCall, topics: Topics): voi
 }
 
 /**
- * Wraps a handler that creates or deletes topics, so that its client may afterwards commit offsets
- * to a topic that was created again.
+ * Wraps a handler that creates or deletes topics, so that the calling client may afterwards commit
+ * offsets to a topic that was deleted and created again.
  */
 export function forgettingDeletedTopics<A extends Api>(handler: Handler<A>): Handler<A> {
   return async (context, request, call) => {

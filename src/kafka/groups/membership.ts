@@ -98,8 +98,8 @@ export const joinGroup: Handler<typeof JOIN_GROUP> = async (context, request, ca
     if (profile.instanceId !== null) await coordinator.store(group);
     const answer = { ...usual, ...none, ...joined };
     if (joined?.formerId === undefined || joined.leader !== joined.memberId) return answer;
-    // The group's leader has restarted, and must keep the existing assignments. An older client
-    // cannot be told so, and is told instead that another member is the leader.
+    // The group's leader has restarted, and must keep the existing assignments. Older versions of
+    // JoinGroup cannot say so, so an older client is told that another member is the leader.
     if (call.version >= SKIP_ASSIGNMENT_VERSION) return { ...answer, skipsAssignment: true };
     return { ...answer, leader: joined.formerId, members: [] };
   } catch (thrown) {

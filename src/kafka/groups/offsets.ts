@@ -1,4 +1,5 @@
-// This file handles the calls that store, return and delete the positions of groups.
+// This file handles the calls that store, return and delete the committed offsets (*positions*) of
+// consumer groups.
 import { LogError } from "../../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
 import type { LogId } from "../../common/log-id.ts";
@@ -34,7 +35,7 @@ import {
 
 /** The maximum length of the metadata of a committed offset. It is the same as Kafka's default. */
 const MAX_COMMIT_METADATA = 4096;
-/** OffsetFetch answers this many groups in one turn of the event loop. */
+/** OffsetFetch handles this many groups in one turn of the event loop. */
 const GROUPS_AT_ONCE = 16;
 
 /** Clients report these codes and do not retry. Above all, they do not jump to another offset. */
@@ -58,14 +59,16 @@ const EARLIER_TOPIC: Outcome = {
   message: "the topic was created again: fetch the group's offsets before this commit",
 };
 
-/** A partition of a request. It has the id of its log unless it is refused. */
+/**
+ * A partition of a request after validation. `id` is its log's id, and is absent if it is refused.
+ */
 type Checked = Outcome & { readonly index: number; readonly id?: LogId };
 type FetchedGroup = ResponseOf<typeof OFFSET_FETCH>["groups"][number];
 type AskedGroup = RequestOf<typeof OFFSET_FETCH>["groups"][number];
 
 const NO_POSITION = { offset: NO_OFFSET, metadata: "", error: "NONE" } as const;
 
-/** Handles OffsetCommit. All positions that move forward share one sync. */
+/** Handles OffsetCommit. All offsets that move forward are stored with a single disk sync. */
 export const offsetCommit: Handler<typeof OFFSET_COMMIT> = async (context, request, call) => {
   try {
     return await commit(context, request, call);
@@ -97,7 +100,8 @@ async function commit(
     if (offset > MAX_RECEIVED_NUMBER) return { index, error: "OFFSET_OUT_OF_RANGE" };
     if (text.length > MAX_COMMIT_METADATA) return { index, error: "OFFSET_METADATA_TOO_LARGE" };
     if (isMember || !refersToDeletedTopic(call, topics, topic)) rememberTopic(call, topics, topic);
-    // The topic was created again. A commit of offset 0 is still safe, as it skips no record.
+    // The client means a deleted topic whose name was used again, so its commit is refused. Only
+    // offset 0 is accepted, because it skips no record of the new topic.
     else if (offset !== 0) return { index, ...EARLIER_TOPIC };
     // Some clients reset a group by committing a negative offset.
     offsets.set(log.id, offset < 0 ? undefined : offset);
@@ -121,7 +125,9 @@ function withRefusals(
   });
 }
 
-/** Handles OffsetDelete, which deletes positions in topics to which no member subscribes. */
+/**
+ * Handles OffsetDelete, which deletes committed offsets in topics to which no member subscribes.
+ */
 export const offsetDelete: Handler<typeof OFFSET_DELETE> = async (context, request, call) => {
   const { group } = request;
   try {
@@ -194,8 +200,8 @@ async function fetchOffsets(
     if (id === undefined) return error === "UNKNOWN_TOPIC_OR_PARTITION" ? none : { ...none, error };
     if (asked !== null) rememberTopic(call, topics, topic);
     const position = positions.get(id);
-    // If there is no room to store a new position, the consumer is refused now. Clients hide the
-    // failure of an automatic commit, so it would not notice later.
+    // If there is no room to store the group's first offset in this log, the consumer is refused
+    // already here. It would not notice later, because clients hide failed automatic commits.
     if (position === undefined) return fits(id) ? none : { ...none, ...REFUSALS.full };
     const { metadata = "", next, stopped } = position;
     return stopped ? { ...none, ...REFUSALS.stopped } : { ...none, offset: next, metadata };
@@ -203,7 +209,9 @@ async function fetchOffsets(
   return { group, error: "NONE", topics: answers };
 }
 
-/** Returns the partitions that have a position, and that the caller may see. */
+/**
+ * Returns the partitions in which the group has committed an offset, and that the caller may see.
+ */
 function visiblePartitions(
   topics: Topics,
   positions: ReadonlyMap<LogId, unknown>,

@@ -38,8 +38,8 @@ const ROSTER = struct({
 });
 
 /**
- * Encodes a group's membership. It omits the metadata and assignments that the members send again
- * in the next rebalance.
+ * Encodes a group's membership. It omits any metadata and assignments that the members will send
+ * again in the next rebalance.
  */
 export function encodeRoster(group: string, view: GroupView): string {
   const { generation, protocol } = view;

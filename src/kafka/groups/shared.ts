@@ -124,8 +124,8 @@ export function failureOf(thrown: unknown, context: KafkaContext, group: string)
 
 /**
  * Converts an exception from a member's request into an error code and a message. Before it returns
- * a code that expels the member, it confirms that this node is still the coordinator. A deposed
- * coordinator does not know the members that have joined its successor.
+ * a code that expels the member, it confirms that this node is still the coordinator, because a
+ * deposed coordinator does not know the members that have joined through the new one.
  */
 export async function confirmedFailure(
   thrown: unknown,

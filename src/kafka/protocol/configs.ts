@@ -18,7 +18,10 @@ import {
 /** The kinds of things that have settings. */
 export const RESOURCE = { topic: 2, broker: 4 } as const;
 
-/** Kafka's codes for where a setting's value comes from. By default, tools show only `topic`. */
+/**
+ * Kafka's codes for where a setting's value comes from. By default, Kafka's tools show only the
+ * settings whose source is `topic`.
+ */
 export const SOURCE = { topic: 1, brokerFile: 4, default: 5 } as const;
 
 export const VALUE_TYPE = { boolean: 1, string: 2, long: 5, double: 6, list: 7 } as const;
@@ -34,7 +37,7 @@ export const DESCRIBE_CONFIGS = {
   versions: [0, 4],
   flexibleFrom: 4,
   request: struct({
-    // Null keys mean all settings.
+    // If `keys` is null, the client asks for all settings.
     resources: array(struct({ type: int8, name: string, keys: nullableArray(string) })),
     asksSynonyms: since(1, boolean, false),
     asksDocumentation: since(3, boolean, false),
@@ -52,7 +55,7 @@ export const DESCRIBE_CONFIGS = {
             isDefault: until(0, boolean, false),
             source: since(1, int8, -1),
             isSensitive: fixed(boolean, false),
-            // The value in force comes first, and then the one that it overrides.
+            // The list has the effective value first, and then the value that it overrides.
             synonyms: since(
               1,
               array(struct({ name: string, value: nullableString, source: int8 })),

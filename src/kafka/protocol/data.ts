@@ -49,7 +49,7 @@ export function wantsNoAnswer(message: Buffer): boolean {
     const { key, version } = requestHeader.read(reader, 0);
     return key === PRODUCE.key && produceHead.read(reader, version).acks === 0;
   } catch {
-    // A request that cannot be read would not be served either.
+    // A malformed request is never served, so its `acks` does not matter.
     return false;
   }
 }

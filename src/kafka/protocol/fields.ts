@@ -264,7 +264,7 @@ export function since<T>(first: number, field: Field<T>, absent: NoInfer<T>): Fi
   };
 }
 
-/** A field that exists up to version `last`. Later versions are read as `absent`. */
+/** A field that exists up to version `last`. In later versions, reading it returns `absent`. */
 export function until<T>(last: number, field: Field<T>, absent: NoInfer<T>): Field<T> {
   return {
     read: (reader, version) => (version <= last ? field.read(reader, version) : absent),

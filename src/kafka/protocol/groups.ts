@@ -69,7 +69,7 @@ export const CONSUMER = "consumer";
 /** The fields with which every version of a consumer's metadata begins. */
 export const subscription = struct({ version: fixed(int16, 0), topics: array(string) });
 
-/** From this version on, JoinGroup can tell the leader that the assignments exist already. */
+/** From this version on, JoinGroup can tell the group's leader to keep the existing assignments. */
 export const SKIP_ASSIGNMENT_VERSION = 9;
 
 export const JOIN_GROUP = {
@@ -191,7 +191,7 @@ export const NO_OFFSET = -1;
 export const MANY_GROUPS_VERSION = 8;
 
 const askedTopic = struct({ name: string, partitions: array(int32) });
-/** Null means all topics in which the group has a position. */
+/** Null means all topics in which the group has committed an offset. */
 const askedTopics = nullableArray(askedTopic);
 const position = struct({
   index: int32,

@@ -15,7 +15,7 @@ import {
   throttleTime,
 } from "./fields.ts";
 
-/** The offset with which a client deletes all records. */
+/** In DeleteRecords, this special offset asks to delete all records of the partition. */
 export const UP_TO_END = -1;
 
 export const DELETE_RECORDS = {

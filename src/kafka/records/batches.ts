@@ -48,8 +48,8 @@ export interface KafkaBatch {
   /** The offset at which a reader continues. A batch without records spans a gap up to it. */
   readonly nextOffset: number;
   /**
-   * The timestamp for records without a `createTime`. In a decoded batch, it is the highest
-   * timestamp.
+   * The timestamp that records without a `createTime` get. In a decoded batch, this field is the
+   * batch's highest timestamp.
    */
   readonly timestamp: number;
   readonly producer: KafkaProducer | undefined;
@@ -113,7 +113,7 @@ const MAX_SPAN = 2 ** 31 - 1;
 /** The gzip encoding of an empty input, in hex. */
 const EMPTY_GZIP = "1f8b080000000000000303000000000000000000";
 
-/** Encodes a batch without records, which moves a reader from `from` to `nextOffset`. */
+/** Encodes a batch without records, which makes a consumer skip from `from` to `nextOffset`. */
 export function emptyBatch(from: number, nextOffset: number, codec: "none" | "gzip"): Buffer {
   const baseOffset = Math.max(from, nextOffset - MAX_SPAN);
   const header = writeBatches([
@@ -126,7 +126,7 @@ export function emptyBatch(from: number, nextOffset: number, codec: "none" | "gz
   return bytes;
 }
 
-/** Returns the first batches that fit into `maxBytes`, but no fewer than `least`. */
+/** Returns the first batches that fit into `maxBytes`, but at least `least` batches. */
 export function firstBatches(
   batches: Buffer,
   maxBytes: number,

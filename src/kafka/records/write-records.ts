@@ -21,8 +21,8 @@ export interface BatchTime {
 }
 
 /**
- * Zigzag-encodes a length. It is separate from `zigzag`, because V8 keeps a function fast if it
- * sees only small integers.
+ * Zigzag-encodes a length. This function is separate from `zigzag` so that it sees only small
+ * integers, for which V8 generates faster code.
  */
 function zigzagLength(length: number): number {
   return length === NULL ? 1 : 2 * length;
@@ -35,11 +35,11 @@ class Pair {
   secondAt = 0;
   secondLength = NULL;
   /**
-   * The producer's timestamp, or NaN if there is none. With undefined, V8 would allocate for each
-   * value.
+   * The producer's timestamp, or NaN if there is none. If the field could be undefined, V8 would
+   * allocate memory for each number stored in it.
    */
   createTime = Number.NaN;
-  /** The last time that was decoded, and where its bytes are. */
+  /** The last timestamp that was decoded, and the position of its encoded bytes. */
   #lastTime = Number.NaN;
   #lastTimeAt = 0;
   #lastTimeLength = 0;

@@ -53,7 +53,8 @@ export class CatalogueChanges implements CatalogueApi {
   /** Runs one change at a time, so that each change sees the result of all earlier ones. */
   readonly #turns = new Sequencer();
   /**
-   * The waiting calls of `create`. Each has queued a turn, but one turn may serve several calls.
+   * The waiting calls of `create`. Each call has queued a task, but one task may serve several
+   * calls.
    */
   readonly #creations: WaitingCreation[] = [];
 
@@ -126,8 +127,8 @@ export class CatalogueChanges implements CatalogueApi {
   }
 
   /**
-   * Raises the cluster version after all earlier creations. So each log is either in the catalogue
-   * by then, or is created with the new version.
+   * Raises the cluster version once all earlier calls of `create` have finished. So each log is
+   * either in the catalogue before the upgrade, or is created with the new version.
    */
   upgrade(): Promise<number> {
     return this.#change(({ duties }) => duties.upgrade());
@@ -155,7 +156,9 @@ export class CatalogueChanges implements CatalogueApi {
     return replica;
   }
 
-  /** Creates the waiting logs with one entry, so that the nodes open them together. */
+  /**
+   * Creates the logs of the waiting calls with one Raft entry, so that nodes open them together.
+   */
   async #createWaiting(): Promise<void> {
     let calls = this.#creations.splice(0);
     if (calls.length === 0) return;
@@ -174,7 +177,10 @@ export class CatalogueChanges implements CatalogueApi {
     }
   }
 
-  /** Returns the logs that a call creates, or none after resolving or rejecting the call. */
+  /**
+   * Returns the logs that a call of `create` needs. If the call is invalid, or is a retry whose log
+   * exists, this method settles the call and returns no logs.
+   */
   #plan(call: WaitingCreation, replica: Replica): readonly NewLog[] {
     const { changes, done, name, partitions = 1, token } = call;
     try {
@@ -200,7 +206,8 @@ export class CatalogueChanges implements CatalogueApi {
     const logs = added.map(({ name, settings, token }, at) => {
       const id = newLogId(catalogue.created + at + 1, this.#defaultLog.context.random, token);
       const preferred = leaderInTurn(catalogue.created + at, voters);
-      // Each log starts its chain from a different value, so its entries fit no other log.
+      // Each log starts its checksum chain from a different value, so that its entries are not
+      // valid in any other log.
       const firstChain = crc32(`balsa log\n${this.#defaultLog.validation.ours().clusterId}\n${id}`);
       return { id, name, voters, preferred, settings, clusterVersion, firstChain };
     });
@@ -257,8 +264,9 @@ export class CatalogueChanges implements CatalogueApi {
 }
 
 /**
- * Whether a call can share the entry that creates the `planned` logs. It cannot if its answer
- * depends on whether that entry commits, as with the same name or too many logs.
+ * Whether a call of `create` can share the entry that creates the `planned` logs. It cannot if its
+ * answer depends on whether that entry commits, for example if it asks for the same name, or if
+ * there would be too many logs.
  */
 function canShareEntry(
   planned: readonly NewLog[],

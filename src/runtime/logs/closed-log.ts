@@ -16,9 +16,7 @@ import { addClosedGauge } from "../replica/gauges.ts";
 import type { CorruptionStatus } from "../replica/replica-api.ts";
 import type { Tracer } from "../tracer.ts";
 
-/**
- * After this many election timeouts without a message from a leader, clients are not sent to it.
- */
+/** Clients are not redirected to a leader that has been silent for this many election timeouts. */
 const SILENT_TIMEOUTS = 4;
 
 /**
@@ -157,7 +155,7 @@ export class ClosedLog implements LogApi {
 
   /**
    * Returns the repair advice for the operator. It suggests discarding this copy only while the
-   * other nodes have a leader, because that proves that they have all committed entries.
+   * other nodes have a leader, because a leader proves that those nodes have all committed entries.
    */
   #fix(): string {
     const { id, name, nodeId } = this;
@@ -184,8 +182,8 @@ export class ClosedLog implements LogApi {
 }
 
 /**
- * Whether this node can afford to lose its vote: the other voters are a majority that can make it a
- * voter again, or it has no vote anyway.
+ * Whether the cluster can do without this node's vote. That is so if this node has no vote anyway,
+ * or if the other voters form a majority, which can make it a voter again.
  */
 export function maySpareVote({ context, nodeId, validation }: LocalLog): boolean {
   const { voters } = context.members;

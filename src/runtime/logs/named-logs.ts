@@ -73,17 +73,25 @@ export class NamedLogs {
   readonly #directories: NamedDirectories;
   readonly #open = new Map<LogId, OpenLog>();
   readonly #closed = new Map<LogId, CorruptLog>();
-  /** The result of `all`, until a log is opened, closed or deleted. */
+  /** The cached result of `all`. It is cleared when a log is opened, closed or deleted. */
   #sorted: readonly LocalLog[] | undefined;
-  /** The ids by name. They are collected again when a log is added, or the catalogue changes. */
+  /**
+   * A cache of the log ids by name. It is rebuilt when a log is added, or the catalogue changes.
+   */
   #byName: { readonly catalogue: Catalogue; readonly ids: ReadonlyMap<string, LogId> } | undefined;
-  /** The closed logs that write no more, and whose entries the journal may still have. */
+  /**
+   * The logs that were closed as corrupt and have stopped writing, but may still have entries in
+   * the node's shared journal.
+   */
   readonly #inJournal = new Set<LogId>();
   /** The catalogue with which the loop began its latest pass. */
   #followed: Catalogue | undefined;
   /** The catalogue with the most deletions among those that other members have reported. */
   #heard: CatalogueIds = EMPTY_CATALOGUE;
-  /** The listed logs that could not be opened. Each is closed, deleted, or halts the node. */
+  /**
+   * The logs that failed to open. Each of them is then closed as corrupt, is deleted, or halts the
+   * node.
+   */
   readonly #unopened = new Set<LogId>();
   /** The running pass of the loop, or undefined while the loop is idle. */
   #working: Promise<void> | undefined;
@@ -108,7 +116,9 @@ export class NamedLogs {
     return (this.#sorted ??= [...this.#open.values()].map(({ log }) => log).sort(byCreation));
   }
 
-  /** Returns the open and the closed logs in the order of their creation. */
+  /**
+   * Returns the open logs and those that were closed as corrupt, in the order of their creation.
+   */
   withClosed(): readonly (LocalLog | ClosedLog)[] {
     if (this.#closed.size === 0) return this.all();
     return [...this.all(), ...[...this.#closed.values()].map(({ log }) => log)].sort(byCreation);
@@ -118,7 +128,7 @@ export class NamedLogs {
     return (this.#open.get(id) ?? this.#closed.get(id))?.log;
   }
 
-  /** If two logs have the name, the earlier one was deleted. */
+  /** Returns the log with this name. A deleted log that had the same name is ignored. */
   named(name: string): LocalLog | ClosedLog | undefined {
     const catalogue = this.#catalogue;
     if (this.#byName?.catalogue !== catalogue) {
@@ -276,15 +286,16 @@ export class NamedLogs {
     );
     const byId = new Map(missing.map((log) => [log.id, log]));
     await this.#inTurns([...byId.keys()], async (id) => {
-      // A slow disk may fill up during this pass. The rest is then created when it has room again.
+      // A slow disk may run low on space while these logs are being created. The remaining logs are
+      // then created when it has room again.
       if (!this.#isDiskLow)
         await this.#openLog(id, this.#foundingOf(byId.get(id) as LogDescriptor));
     });
   }
 
   /**
-   * Makes this node unfit to lead the default log while it has closed logs. That leader must see
-   * all logs during an upgrade or a change of members.
+   * Makes this node avoid leading the default log while any of its logs is closed as corrupt. The
+   * default log's leader must see all logs during an upgrade or a change of members.
    */
   #avoidLeadingDefaultLog(): void {
     if (!maySpareVote(this.#defaultLog)) return;
@@ -298,7 +309,8 @@ export class NamedLogs {
   }
 
   /**
-   * Starts the journal. Every pass tries to, because a deletion may have freed the space for it.
+   * Starts the journal that the logs share. Every run of the background loop tries this, because
+   * deleting a log may have freed the space for the journal.
    */
   async #startJournal(): Promise<void> {
     const { random, scheduler } = this.#host.ports;
@@ -325,16 +337,17 @@ export class NamedLogs {
   #failed(log: LocalLog, thrown: unknown): void {
     const isOpen = this.#open.has(log.id);
     if (isOpen && this.#closeIfCorrupt(log, thrown)) return;
-    // Work in progress finds the files of a closed or deleted log closed or gone.
+    // Errors of a closed or deleted log are expected, because work in progress finds its files
+    // closed or gone. Of these errors, only a disk failure in a closed log halts the node.
     const isOfDisk = thrown instanceof IoError && corruptionIn(thrown) === undefined;
     if (isOpen || (isOfDisk && this.#closed.has(log.id)))
       this.#host.fail(asFatal(thrown, log.name));
   }
 
   /**
-   * Takes a log out of service on this node, if the error concerns only its files. To the other
-   * nodes, that looks like a crash of this replica.
-   * @returns whether the log is closed now
+   * Takes a log out of service on this node, if the error concerns only that log's files. To the
+   * other nodes, this looks like a crash of this replica.
+   * @returns whether the log is closed afterwards
    */
   #closeIfCorrupt({ id, name }: NamedLog, thrown: unknown): boolean {
     const reason = corruptionIn(thrown);
@@ -413,7 +426,7 @@ export class NamedLogs {
     this.#cancelAnnouncement = budgets.processor.after(waitMs, () => this.#announce());
   }
 
-  /** Starts the handshakes of the logs that were opened, which tells the peers of these logs. */
+  /** Starts the handshakes of the newly opened logs, so that the peers learn about these logs. */
   #announce(): void {
     this.#cancelAnnouncement?.();
     for (const { context, validation } of this.#unannounced.splice(0))

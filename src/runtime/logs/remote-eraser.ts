@@ -57,7 +57,8 @@ export class RemoteEraser {
 
   async #look(): Promise<void> {
     const { scheduler, tracer } = this.#defaultLog.context;
-    // A wake comes while the replica applies entries, and must not delay that.
+    // This method is triggered while the replica applies entries, so it yields to avoid delaying
+    // them.
     await new Promise<void>((resolve) => scheduler.defer(resolve));
     const erasing = new Set(this.#erasing);
     for (const id of this.#emptiedMs.keys()) if (!erasing.has(id)) this.#emptiedMs.delete(id);

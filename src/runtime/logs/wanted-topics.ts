@@ -39,7 +39,7 @@ export async function answerWantedTopic(
   return { ...validation.handshake(identity.nodeId), topicRefusal };
 }
 
-/** Creates the topic. Returns the reason if that is refused and a retry would be refused too. */
+/** Creates the topic. If the creation is refused and a retry would be too, returns the reason. */
 async function tryToCreate(
   defaultLog: LocalLog,
   catalogue: CatalogueApi,

@@ -148,7 +148,10 @@ export class DiskMarks {
     for (const listener of this.#settledListeners) listener(peer.nodeId);
   }
 
-  /** Calls `listener` when this node and a new process of a peer have compared their disks. */
+  /**
+   * Calls `listener` when this node and a newly started peer have checked that their disks have not
+   * lost data.
+   */
   onSettled(listener: (peer: NodeId) => void): void {
     this.#settledListeners.push(listener);
   }

@@ -127,7 +127,10 @@ export class Handshakes {
     }
   }
 
-  /** Schedules an early handshake if the last one failed and the disks are not compared yet. */
+  /**
+   * Schedules an early handshake if the last one failed, and this node and the peer have not yet
+   * checked each other's disks for lost data.
+   */
   retryNow(peer: NodeId): void {
     const { misses = 0 } = this.#peers.get(peer) ?? {};
     if (misses > 0 && !this.#marks.isSettled(peer)) this.soon(peer);
@@ -164,8 +167,8 @@ export class Handshakes {
   }
 
   /**
-   * Whether a routine handshake can be skipped, because the log is idle and the disks are compared.
-   * If the peer restarts, it calls this node, which causes a new handshake.
+   * Whether a routine handshake can be skipped, because the log is idle and both nodes' disks were
+   * checked for lost data. If the peer restarts, it calls this node, which causes a new handshake.
    */
   #canSkipHandshake(peer: NodeId): boolean {
     return this.#context.transport.isResting?.() === true && this.#marks.isSettled(peer);

@@ -12,28 +12,30 @@ import type { PeriodicChecks } from "../periodic-checks.ts";
 import type { ProcessorWatch } from "../processor-watch.ts";
 import type { Tracer } from "../tracer.ts";
 
-/** A link is fast if it carries this many bytes, and their answer, within `FAST_MS`. */
+/** A link counts as fast if a probe with this many bytes is answered within `FAST_MS`. */
 const PADDING_BYTES = 256 << 10;
 const FAST_MS = 250;
 /**
- * A round trip to a majority is slow if it takes this long. For a survey, that includes the
- * `FAST_MS` during which the peer tests its own links.
+ * A round trip to a majority is slow if it takes this long. For a survey, in which the peer tests
+ * its own links before it answers, this time includes the `FAST_MS` of that test.
  */
 const SLOW_MS = 500;
 /** Round trips must be slow for this long, so that a burst or a pause does not move a leader. */
 const LASTING_MS = 3000;
-/** How long this node waits for a survey's report. A later one would be out of date. */
+/**
+ * How long this node waits for a peer to report on its links. A later report would be out of date.
+ */
 const REPORT_TIMEOUT_MS = 20_000;
 /**
- * Surveys load the links, so the pause between them doubles up to the maximum. It is reset when no
- * log has stalled for `CALM_MS`.
+ * The pause between two surveys (tests of the links among the other voters). Surveys load the
+ * links, so the pause doubles up to the maximum. It is reset when no log has stalled for `CALM_MS`.
  */
 const PAUSE_MS_MIN = 2000;
 const PAUSE_MS_MAX = 60_000;
 const CALM_MS = 10_000;
 /**
- * How long the link counts as slow once it was found so. It cannot simply be tested again, because
- * an idle link looks fast. The time doubles whenever the fault returns.
+ * How long this node's link counts as slow after it was found to be slow. The link cannot simply be
+ * tested again, because an idle link looks fast. The time doubles whenever the fault returns.
  */
 const SLOW_DURATION_MS_MIN = 600_000;
 const SLOW_DURATION_MS_MAX = 16 * SLOW_DURATION_MS_MIN;
@@ -73,7 +75,10 @@ export class LinkWatch {
   #blameLoadUntilMs = Number.NEGATIVE_INFINITY;
   /** The latest survey for each asking member, cached so that requests cannot flood the links. */
   readonly #surveys = new Map<NodeId, { atMs: number; report: Promise<LinkReport> }>();
-  /** The voters that were fast in the survey that last found this link slow, and its start time. */
+  /**
+   * The voters that were fast in the last survey that found this node's link slow, and the time at
+   * which that survey began.
+   */
   #fast: { readonly peers: readonly NodeId[]; readonly sinceMs: number } = {
     peers: [],
     sinceMs: 0,
@@ -89,15 +94,16 @@ export class LinkWatch {
     return this.#context.clock.nowMs() < this.#slowUntilMs;
   }
 
-  /** The time at which this node's link was last found slow while those of a majority were fast. */
+  /** The last time at which this node's link was found slow while a majority had fast links. */
   get foundMs(): number {
     return this.#foundMs;
   }
 
   /**
-   * The voters that the survey has reached, but from which no answer has reached this node since.
-   * They are presumed alive behind the slow link. A voter that answers probes but is silent in one
-   * log is not included, because it may have closed that log and be unable to vote there.
+   * The voters that were fast in the survey, but have not answered this node since. They are
+   * presumed to be alive, with their answers delayed by the slow link. A voter that answers probes
+   * but is silent in one log is not included, because it may have closed that log and be unable to
+   * vote there.
    */
   get unheard(): readonly NodeId[] {
     const { peers, sinceMs } = this.#fast;
@@ -198,7 +204,7 @@ export class LinkWatch {
         resolve(new Map(reports));
       };
       stopped.addEventListener("abort", end);
-      // A timer of its own is needed, because the transport does not time out while bytes move.
+      // This method needs its own timer, because the transport does not time out while bytes flow.
       const cancel = budgets.processor.after(timeoutMs, end);
       for (const peer of peers) {
         const ours = { ...this.#handshake(peer), linkProbe };

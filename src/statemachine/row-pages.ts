@@ -5,7 +5,7 @@ interface Page {
   readonly bytes: Uint8Array;
   readonly view: DataView;
   rows: number;
-  /** The token of the table that may change this page. Other tables must copy the page first. */
+  /** Identifies the table that may change this page. Other tables must copy the page first. */
   readonly owner: object;
 }
 
@@ -87,7 +87,9 @@ export class RowPages {
     if (pageAt > 0) this.#joinWithNext(pageAt - 1);
   }
 
-  /** Yields the rows from an id on, page by page. The table must not change meanwhile. */
+  /**
+   * Yields the rows whose id is at least `id`, page by page. The table must not change meanwhile.
+   */
   *from(id: number): Generator<Row & { readonly end: number }, void, undefined> {
     for (let pageAt = this.#pageOf(id); pageAt < this.#pages.length; pageAt++) {
       const page = this.#pages[pageAt] as Page;

@@ -35,7 +35,10 @@ export interface LogSettings {
    * this size. Undefined means no limit.
    */
   readonly retentionBytes: number | undefined;
-  /** `retention.keep.unprocessed`: retention waits for the queues and groups that read the log. */
+  /**
+   * `retention.keep.unprocessed`: retention deletes no record that a queue or a consumer group has
+   * yet to process.
+   */
   readonly retentionKeepUnprocessed: boolean;
   readonly cleanupPolicy: CleanupPolicy;
   /**
@@ -56,7 +59,10 @@ export interface LogSettings {
    */
   readonly maxCompactionLagMs: number | undefined;
   readonly compactionStrategy: CompactionStrategy;
-  /** `compaction.keep.last.record`: the log's last record stays, even as an expired tombstone. */
+  /**
+   * `compaction.keep.last.record`: compaction keeps the log's last record, even if it is an expired
+   * tombstone.
+   */
   readonly compactionKeepLastRecord: boolean;
   /** `key.index`: the nodes index all records by key, in a log that is not compacted. */
   readonly keyIndex: boolean;
@@ -80,15 +86,19 @@ export interface LogSettings {
   readonly maxMessageBytes: number | undefined;
 }
 
-/** The values of the two Kafka topic settings in a log that is older than these settings. */
+/**
+ * The values that two of Kafka's topic settings have in a log that was created before Balsa
+ * supported them.
+ */
 export const WITHOUT_TOPIC_SETTINGS = {
   messageTimestampType: "LogAppendTime",
   maxMessageBytes: undefined,
 } as const;
 
 /**
- * The values of the settings that an entry does not contain. The default configuration of a node
- * gives new logs another `segmentMs` and `messageTimestampType`.
+ * The values that apply to settings which a log entry omits. They are not the defaults for new
+ * logs, because a node's default configuration has a different `segmentMs` and
+ * `messageTimestampType`.
  */
 export const DEFAULT_LOG_SETTINGS: LogSettings = {
   segmentBytes: 64 << 20,
@@ -120,7 +130,11 @@ export function deletes({ cleanupPolicy }: Pick<LogSettings, "cleanupPolicy">): 
   return cleanupPolicy !== "compact";
 }
 
-/** A smaller `retention.bytes` probably lacks its unit. Kafka has no smaller segments either. */
+/**
+ * `segment.bytes` is lowered automatically to match a smaller `retention.bytes`, but not below this
+ * size. A smaller `retention.bytes` probably lacks its unit, and Kafka allows no smaller segments
+ * either.
+ */
 export const MIN_FITTED_SEGMENT_BYTES = 1 << 20;
 
 /**
@@ -220,7 +234,8 @@ export function settingsProblem(settings: LogSettings, clusterVersion: number): 
 
 /**
  * Finds settings whose values are valid alone but not together.
- * @param clusterVersion by default the first, because a configuration must suit every version
+ * @param clusterVersion defaults to the oldest version, because a configuration must be valid in
+ *   every version
  */
 export function badCombination(
   settings: LogSettings,

@@ -52,9 +52,9 @@ export interface NamedDirectoriesOptions extends LogOptions {
   /** Gives the disk a new id after it has lost state, and resolves when the id is durable. */
   readonly diskForgot: (reason: string) => Promise<void>;
   /**
-   * Whether the cluster can do without this node's vote. If so, a node that has lost a log's files
-   * takes a new disk id, and loses its vote in all logs. If not, that would stop all logs, so the
-   * node leaves the affected log closed.
+   * Whether the cluster can do without this node's vote. If it can, a node that has lost one log's
+   * files takes a new disk id, and so loses its vote in all logs. If it cannot, losing the vote
+   * would stop all logs, so the node only leaves the affected log closed.
    */
   readonly maySpareVote: () => boolean;
 }
@@ -71,8 +71,8 @@ export class NamedDirectories {
   readonly #root: DataDirectory;
   readonly #options: NamedDirectoriesOptions;
   /**
-   * The logs that no longer need the previous process's journal, as they have recovered or saved
-   * their entries.
+   * The logs that no longer need the journal that the previous process left, because they have
+   * recovered their entries from it or saved them in their own directories.
    */
   readonly #recovered = new Set<LogId>();
   #list: PairedRecord<LogList> | undefined;
@@ -105,7 +105,8 @@ export class NamedDirectories {
     const names = (await this.#fileSystem.list(logs)) ?? [];
     await this.#openList(names);
     const ready = this.idsOf("ready");
-    // A directory that cannot be listed is not lost. The attempt to open it reports the error.
+    // A directory that cannot be listed does not count as lost. Opening its log reports the error
+    // later.
     const used = await Promise.all(ready.map((id) => this.#wasUsed(id).catch(() => true)));
     const lost = ready.filter((_, at) => used[at] === false);
     if (lost.length > 0 && this.#options.maySpareVote()) {
@@ -121,7 +122,7 @@ export class NamedDirectories {
     return [...this.list.logs].flatMap(([id, state]) => (state === wanted ? [id] : []));
   }
 
-  /** Returns the name that a log's directory has stored, or undefined if it cannot be read. */
+  /** Returns the log's name as stored in its directory, or undefined if the name cannot be read. */
   async nameOf(id: LogId): Promise<string | undefined> {
     const path = namedLogPath(this.#path, id);
     return (await storedIdentity(this.#fileSystem, path).catch(() => undefined))?.log?.name;
@@ -260,8 +261,8 @@ export class NamedDirectories {
     const { disks, journal, storedJournal } = this.#root;
     if (disks.current.clusterVersion < SINCE_VERSION.savedGroups) return false;
     if (!(await this.#wasUsed(id))) return false;
-    // If entries were saved before, the log has not been open since, so the journal has no newer
-    // ones.
+    // Entries that were saved earlier are still complete, because the log has not been open since
+    // and so has written nothing more to the journal.
     const before = await readSavedGroups(fileSystem, path);
     if (before !== undefined && before.saved === undefined) return true;
     const source = journal.writer ? new StoredJournal(fileSystem, this.#path) : storedJournal;
@@ -338,8 +339,8 @@ export class NamedDirectories {
     const problem = found && misplacedLog(id, found, this.#root.identity.current);
     if (problem !== undefined)
       throw new FatalError("config", `${path} ${problem}: move it out of ${this.#path}`);
-    // An intact identity needs no rewrite: it never changes, and was durable before the log became
-    // `ready`.
+    // An intact identity file is not rewritten, because it never changes and was durable before the
+    // log became `ready`.
     if (founding === undefined && found?.log !== undefined && isWhole(pair))
       return { identity: found, log: found.log };
     const isNew = founding !== undefined && !isUsed(names);

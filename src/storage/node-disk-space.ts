@@ -32,8 +32,9 @@ export async function diskSizeOf(directory: string): Promise<DiskSize> {
 }
 
 /**
- * Returns undefined if the file system does not limit inodes. Such file systems report a total of
- * 0, or more free inodes than the total. Some FUSE file systems always report 0 free inodes.
+ * Returns the free and total inodes, or undefined if the file system does not limit them. Such file
+ * systems report a total of 0, or more free inodes than the total. Some FUSE file systems always
+ * report 0 free inodes.
  */
 function inodesOf({ ffree, files, type }: StatsFs): Inodes | undefined {
   const hasLimit = files > 0 && ffree >= 0 && ffree <= files && (ffree > 0 || type !== FUSE);

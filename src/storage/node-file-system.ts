@@ -236,20 +236,22 @@ export class NodeFile implements File {
 }
 
 /**
- * The largest single write to the journal. Every record fits, so only the initial fill is split.
+ * The largest single write to the journal. No journal record is larger, so only the write that
+ * fills a new journal file is split.
  */
 const JOURNAL_PIECE_BYTES = 256 << 10;
 
 /**
- * The file of the journal, which is filled once and then overwritten in small parts. Newer versions
- * of Linux cache a large write in units of up to 2 MiB (folios), and each later write and sync
- * visits all blocks of its unit. Filling the file in pieces saves a third of their CPU time.
+ * The file of the journal, which is filled once and then overwritten in small parts. It is filled
+ * in pieces, which saves a third of the CPU time of later writes and syncs. The reason is that
+ * newer versions of Linux cache a large write in units of up to 2 MiB (folios), and each later
+ * write and sync visits all blocks of its unit.
  */
 class NodeJournalFile extends NodeFile {
   override writeAndSync(chunks: readonly Uint8Array[], position: number): Promise<void> {
     if (byteLengthOf(chunks) <= JOURNAL_PIECE_BYTES) return super.writeAndSync(chunks, position);
-    // The pieces go through a second descriptor, because the file's own one syncs after every
-    // write.
+    // The pieces are written through a second file descriptor, because the main descriptor syncs
+    // after every write.
     return withFile(bareFileSystem, this.path, "write", async (unsynced) => {
       await writeInPieces(unsynced, chunks, position);
       await unsynced.sync();

@@ -315,7 +315,10 @@ async function mayBeElsewhere({ claimed, bootId }: Holder): Promise<boolean> {
   return !claimed && bootId !== undefined && bootId === (await identify(process.pid)).bootId;
 }
 
-/** Returns the id of the process that is known to hold the directory's lock. It changes nothing. */
+/**
+ * Returns the id of the process that is known to hold the directory's lock, without touching the
+ * lock.
+ */
 export async function runningHolderOf(directory: string): Promise<number | undefined> {
   const holder = await readHolder(path.join(directory, LOCK_FILE)).catch(() => undefined);
   return holder !== undefined && (await verdictOn(holder)) === "running" ? holder.pid : undefined;

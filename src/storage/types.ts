@@ -124,7 +124,8 @@ export interface LogTail extends LogEnd {
 /** The settings that decide where segments end; replicated by a `control: settings` entry. */
 export interface RollSettings {
   /**
-   * Up to this size, a segment does not roll merely because it has many entries without records.
+   * A segment normally ends early when it has many entries without records. That rule does not
+   * apply until the segment is larger than this.
    */
   readonly minBytes?: number;
   readonly segmentBytes: number;
@@ -167,8 +168,8 @@ export interface SegmentStatus {
   /** The size of the compressed file on this disk. Undefined if the file is not compressed. */
   readonly storedBytes?: number | undefined;
   /**
-   * The total size of the entries without records. It is set only for a remote segment whose upload
-   * recorded it.
+   * The total size of the entries without records. It is set only for a remote segment, and only if
+   * the size was stored when the segment was uploaded.
    */
   readonly nonDataBytes?: number | undefined;
   /** The id of the key that encrypts a compacted file. Undefined for other or unencrypted files. */

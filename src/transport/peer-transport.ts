@@ -132,9 +132,9 @@ export interface LinkProbe {
 }
 
 export interface LinkReport {
-  /** The voters to which the survey found a fast link. */
+  /** The voters to which the sender has measured a fast link. */
   readonly fastPeers: readonly NodeId[];
-  /** True if the sender or one of those voters has lately had a slow link as a leader. */
+  /** True if the sender or one of `fastPeers` recently had a slow link while it was the leader. */
   readonly wasSlow: boolean;
 }
 
@@ -181,8 +181,8 @@ export interface LogPeerHandler {
   readonly logName?: string | undefined;
   /**
    * True if this node has closed the named log because of corruption. Peers are told that the log
-   * is not open here. Their Raft messages still reach `received`, but no other stream callback
-   * runs.
+   * is not open here. Their Raft messages are still passed to `received`, but the other callbacks
+   * for streams are not called.
    */
   readonly isClosed?: boolean;
   /**
@@ -193,7 +193,9 @@ export interface LogPeerHandler {
   streamOpened(peer: NodeId): void;
   /** Called while data moves between this node and `peer`, and a stream between them is open. */
   streamBusy?(peer: NodeId): void;
-  /** Called on a named log when the stream that all named logs share has reached `peer`. */
+  /**
+   * Called for each named log when the stream that all named logs share has connected to `peer`.
+   */
   peerReached?(peer: NodeId): void;
   /** Called when `peer` has begun to rest as the leader of this log. */
   leaderRests?(peer: NodeId): void;
@@ -257,8 +259,8 @@ export interface RestPlan {
   /** The followers that do not answer. */
   readonly silent: readonly NodeId[];
   /**
-   * Whether a silent follower's node may have this log open. If not, a pulse from that node does
-   * not wake the log.
+   * Whether `peer`, a follower in `silent`, may have this log open. If it does not, the heartbeat
+   * that its node sends for all idle logs does not wake this log.
    */
   mayAnswer(peer: NodeId): boolean;
   readonly pulseEveryMs: number;

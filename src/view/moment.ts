@@ -185,7 +185,8 @@ export class Moment {
   }
 
   /**
-   * Returns the leader's window of in-flight messages for a follower, if the scene records windows.
+   * Returns the leader's window of in-flight messages for a follower, if the recording includes
+   * such windows.
    */
   windowOf(node: string): InflightWindow | undefined {
     const { maxInflightMessages: size, peers, lastIndex = 0 } = this.of(this.leader ?? "");

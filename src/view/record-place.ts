@@ -1,6 +1,9 @@
 import { readFromIn } from "../wire/read-from.ts";
 
-/** An offset, or a time that stands for the offset of the first record of that time or later. */
+/**
+ * One end of a range of records, given as an offset or as a time. A time means the first record at
+ * or after that time.
+ */
 export type Bound = { readonly from: number } | { readonly time: number };
 
 /** Where a page of records is: it begins at an offset or a time, or it ends before an offset. */

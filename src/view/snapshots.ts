@@ -15,7 +15,10 @@ export interface Transfer {
   arrives: boolean;
 }
 
-/** Returns the last entry that a node has only in its snapshot, or 0 if it has all entries. */
+/**
+ * Returns the index of the last entry that a node has only in its snapshot, or 0 if its log still
+ * has all entries.
+ */
 export function replacedIndexOf({ firstIndex = 1 }: NodeView): number {
   return Math.max(0, firstIndex - 1);
 }

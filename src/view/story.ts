@@ -80,7 +80,7 @@ const TEXTS: Readonly<Record<string, (facts: Facts) => string>> = {
   "world.wiped": () => "lost its disk, and has an empty one",
 };
 
-/** The texts that the page has in addition to `EVENT_TEXTS`, or in their place. */
+/** Texts for events that only the page uses. They add to `EVENT_TEXTS` or override it. */
 const PAGE_TEXTS: EventTexts = {
   ...EVENT_TEXTS,
   "node.halted": ({ kind, reason }) =>
@@ -376,8 +376,8 @@ function withLeader(moment: Moment, leader: string): string {
   // A new leader learns what is committed only when it commits an entry of its own.
   if (ready === false) return `${leads}, and accepts no appends yet.`;
   if (commitIndex === undefined) return `${leads}.`;
-  // A student's Raft may lack that first entry of a term, so another node can have a higher commit
-  // index.
+  // Use the highest commit index of any node. A student's leader may append no entry at the start
+  // of its term, so its own commit index can be behind another node's.
   const count = Math.max(...moment.running.map((node) => moment.of(node).commitIndex ?? 0));
   return `${leads}. ${count} ${count === 1 ? "entry is" : "entries are"} committed.`;
 }

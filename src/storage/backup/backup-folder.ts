@@ -46,8 +46,9 @@ const VERSION_WITH_LOGS = 2;
  */
 const VERSION_INCOMPLETE = 3;
 /**
- * The version of a backup with partitions, Kafka's topic names or more than 100 logs. An older
- * program would call such a backup corrupt, or restore only some of its logs.
+ * The format version of a backup that has partitions, Kafka's topic names or more than 100 logs.
+ * Without its own version, an older release would call such a backup corrupt, or restore only some
+ * of its logs.
  */
 const VERSION_WITH_TOPICS = 4;
 

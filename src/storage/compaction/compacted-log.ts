@@ -54,7 +54,7 @@ export interface CompactedLogOptions {
   readonly workers: CompactionWorkers;
   /** If omitted, this log shares no caches or open files with other logs. */
   readonly budgets?: StorageBudgets | undefined;
-  /** The most memory that the offset map of a compaction run may use. */
+  /** The most memory that a compaction may use for its map from keys to their latest offsets. */
   readonly offsetMapBytes?: number;
   /** The number of bytes that a run may read and write per second. 0 means no limit. */
   readonly bytesPerSecond?: number;
@@ -403,8 +403,8 @@ export class CompactedLog {
   ): Promise<{ readonly at: number; readonly frames: CompactedFrames } | undefined> {
     this.#checkManifestIsKnown();
     const first = firstEndingAfter(files, from);
-    // The first file may have no record at or after `from`. So the following files are pinned, to
-    // keep a compaction from deleting them before this read gets there.
+    // The read also protects the following files from deletion by a compaction, because the first
+    // file may have no record at or after `from`.
     let last = first + 1;
     while (files[last]?.frameBytes === 0) last++;
     const later = files.slice(first + 1, last + 1).map(({ name }) => name);

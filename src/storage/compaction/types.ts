@@ -48,8 +48,8 @@ export interface CompactionOrder {
    */
   readonly isPurge?: boolean;
   /**
-   * A snapshot for which this node may have missed the compaction. Tombstones below it expire as if
-   * this node had compacted at that snapshot.
+   * A snapshot at which the log should have been compacted, though this node may have missed that
+   * compaction. Tombstones before the snapshot expire as if this node had run it.
    */
   readonly cover?: Cover | undefined;
   /** The id of the key that encrypts the new files. If omitted, they are not encrypted. */

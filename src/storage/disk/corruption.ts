@@ -22,8 +22,8 @@ const RESCUE =
   "see what `balsa rescue DIR --dry-run` would keep, or restore a backup and lose later records";
 /**
  * The advice for corruption that cannot be repaired in place. It recommends an empty directory only
- * if other nodes have a leader. Otherwise a single node would found a new cluster, and one of two
- * voters would never vote again.
+ * if other nodes have a leader. With an empty directory, the only node of a cluster would start a
+ * new cluster, and one of two voters would never get its vote back.
  */
 export const START_EMPTY: string =
   "keep this data directory; if other nodes have a leader, start the node with an empty one, " +
@@ -33,9 +33,12 @@ export const RESCUE_ALONE: string = `keep this data directory, and ${RESCUE}`;
 const WITH_PEERS = `next: ${START_EMPTY}`;
 const WITHOUT_PEERS = `next: ${RESCUE_ALONE}`;
 
-/** Corruption that a log cannot repair. The advice is for a node that halts because of it. */
+/**
+ * Corruption that a log cannot repair. The message includes advice for the operator of a node that
+ * halts because of it.
+ */
 export class CorruptionError extends FatalError {
-  /** The place and the cause, without the advice. */
+  /** Where the corruption is and what is wrong, without the advice for the operator. */
   readonly fact: string;
   readonly #adviceAlone: string;
 
@@ -45,7 +48,7 @@ export class CorruptionError extends FatalError {
     this.#adviceAlone = adviceAlone;
   }
 
-  /** Returns this error with the advice for the only node of a cluster. */
+  /** Returns this error with advice that suits a cluster of one node. */
   withoutPeers(): CorruptionError {
     return new CorruptionError(this.fact, this.#adviceAlone);
   }
@@ -59,8 +62,8 @@ const READING_ACTIONS: readonly string[] = ["open", "read", "list", "look at"];
 const FILE_ERROR_CODES: readonly unknown[] = ["EIO", "ENOENT", "EISDIR", "ENOTDIR"];
 
 /**
- * Returns the place and the cause if the error means that a file is corrupt, missing or unreadable.
- * Returns undefined for any other error, such as a failed write.
+ * If the error means that a file is corrupt, missing or unreadable, returns a text that says where
+ * and what is wrong. Returns undefined for any other error, such as a failed write.
  */
 export function corruptionIn(thrown: unknown): string | undefined {
   if (thrown instanceof CorruptionError) return thrown.fact;

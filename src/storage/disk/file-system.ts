@@ -31,7 +31,7 @@ export interface FileSystem {
   removeDirectory(path: string): Promise<void>;
   /** Makes creations, renames and unlinks in `path` durable. */
   syncDirectory(path: string): Promise<void>;
-  /** Returns what an unprivileged process may still use below `path`. */
+  /** Returns the space that an unprivileged process may still use on the file system of `path`. */
   freeSpace(path: string): Promise<FreeSpace>;
   /**
    * Locks the data directory for this process until it ends.
@@ -117,7 +117,7 @@ const REASONS: Readonly<Record<string, readonly [reason: string, fix: string]>> 
 export class IoError extends FatalError {
   /** The operation, such as `write` or `sync the directory`. */
   readonly action: string;
-  /** The message without its advice. */
+  /** The error message without the advice for the operator. */
   readonly fact: string;
   readonly advice: string;
 

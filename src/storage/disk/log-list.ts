@@ -47,7 +47,8 @@ export const LOG_LIST_FORMAT: RecordFormat<LogList> = {
   version: 3,
   versionOf({ logs, savesGroups }) {
     if (logs.size > MAX_SHORT_LIST) return 3;
-    // Version 2 keeps older programs out, which would open a log without its saved journal entries.
+    // Format version 2 makes older releases refuse the list, because they would open a log without
+    // the journal entries that were saved in its directory.
     return savesGroups === true ? 2 : 1;
   },
   // This size leaves room for twice as many logs as a cluster may have.

@@ -104,7 +104,9 @@ export class PairedRecord<T> {
   #current: T;
   /** The newest update. Undefined once it has been written. */
   #last: Promise<void> | undefined;
-  /** The changes for the next write, which is queued in `#last` and has not begun. */
+  /**
+   * The changes that the next write will apply. That write is queued in `#last` and has not begun.
+   */
   readonly #waiting: ((current: T) => T)[] = [];
   #closed = false;
 
@@ -208,8 +210,8 @@ async function openBoth<T>(
   const open = async (which: 0 | 1) => {
     const mode = files[which].kind === "absent" ? "create" : "write";
     const file = await fileSystem.open(paths[which], mode, "synced");
-    // Only a corrupt file can be too long: a valid one has the right size, and an absent one is
-    // new.
+    // Only a corrupt file can be too long, because a valid file has the right size and a missing
+    // file is created empty.
     const isTooLong = files[which].kind === "corrupt" && (await file.size()) > fileBytes;
     if (isTooLong) await file.truncate(fileBytes);
     return file;

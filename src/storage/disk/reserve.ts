@@ -23,7 +23,8 @@ export const DEFAULT_SPACE_MARKS: SpaceMarks = {
 const PIECE_BYTES = 1 << 20;
 
 /**
- * The low mark for free inodes. It leaves each log enough to seal a segment and save a checkpoint.
+ * A disk with fewer free inodes than this counts as low on space. The number leaves each log enough
+ * inodes to seal a segment and save a checkpoint.
  */
 const LOW_INODES = 1024;
 
@@ -33,8 +34,8 @@ export function lowInodes(total: number): number {
 }
 
 /**
- * A disk that is low on inodes recovers only at this multiple of the low mark, so that its state
- * does not flap.
+ * A disk that is low on inodes counts as recovered only when its free inodes reach this multiple of
+ * `lowInodes`, so that its state does not flap.
  */
 const INODE_RECOVERY_FACTOR = 17 / 16;
 
@@ -44,8 +45,9 @@ export function lacksInodes({ inodes }: Pick<FreeSpace, "inodes">): boolean {
 }
 
 /**
- * Returns the free bytes, reduced if inodes are scarce, so that the rules for a low disk cover
- * inodes too. For example, half the low mark of inodes counts as half of `lowBytes`.
+ * Returns the free bytes, reduced if inodes are scarce, so that the checks for low disk space cover
+ * inodes too. For example, a disk with half of `lowInodes` free counts as having at most half of
+ * `lowBytes` free.
  */
 export function usableBytes(space: FreeSpace, lowBytes: number): number {
   const { freeBytes, inodes } = space;
@@ -53,7 +55,10 @@ export function usableBytes(space: FreeSpace, lowBytes: number): number {
   return Math.min(freeBytes, Math.floor((lowBytes * inodes.free) / lowInodes(inodes.total)));
 }
 
-/** Free space on the disk of a data directory, without the reserve. */
+/**
+ * The free space on the disk of a data directory. It excludes the reserve, a file that the node
+ * deletes to gain space when the disk is nearly full.
+ */
 export interface DiskSpace extends FreeSpace {
   /** Whether the disk is low on space or inodes, in which case the node should refuse appends. */
   readonly low: boolean;
@@ -64,9 +69,7 @@ export interface DiskSpace extends FreeSpace {
  * changes nothing on disk before the first check.
  */
 export class DirectorySpace {
-  /**
-   * Returns the bytes to keep free for the next large checkpoints. They are added to `lowBytes`.
-   */
+  /** Returns the bytes to keep free for the next large checkpoints, in addition to `lowBytes`. */
   claimedBytes: () => number = () => 0;
   readonly #fileSystem: FileSystem;
   readonly #directory: string;
@@ -77,8 +80,8 @@ export class DirectorySpace {
   #freeBytes = Number.POSITIVE_INFINITY;
   #takenSinceCheck = 0;
   /**
-   * The spare bytes that were handed out in the interval before the last check. They still count as
-   * used, because they may have been written after that check.
+   * The bytes that `takeSpare` granted between the last two checks of the free space. They still
+   * count as used, because the caller may have written them only after the last check.
    */
   #takenBeforeCheck = 0;
 
@@ -106,7 +109,10 @@ export class DirectorySpace {
     if (usableBytes(await this.#freeSpace(), lowBytes) < lowBytes) await this.check();
   }
 
-  /** Whether new files of `bytes` bytes in all fit without making the disk low. */
+  /**
+   * Whether `files` new files with a total size of `bytes` would leave enough free space and
+   * inodes.
+   */
   async hasRoomFor(bytes: number, files = 1): Promise<boolean> {
     const { freeBytes, inodes, low } = await this.check();
     if (inodes !== undefined && inodes.free - files < lowInodes(inodes.total)) return false;
@@ -122,7 +128,7 @@ export class DirectorySpace {
     return Math.max(0, this.#freeBytes - takenBytes - this.#marks.lowBytes / 2);
   }
 
-  /** Reserves `bytes` of the spare bytes. Returns false if there are not enough. */
+  /** Takes `bytes` from {@link spareBytes}. Returns false if there are not enough. */
   takeSpare(bytes: number): boolean {
     if (bytes > this.spareBytes) return false;
     this.#takenSinceCheck += bytes;

@@ -4,8 +4,8 @@ import { maxRecordSlots, type SlotRange } from "./format.ts";
 import type { JournalRing } from "./ring.ts";
 
 /**
- * An erasure waits this long, so that it covers several removals. In a busy journal, new records
- * overwrite many of the slots meanwhile.
+ * The delay before deleted entries are erased from the journal, so that one erasure covers several
+ * deletions. In a busy journal, new records overwrite many of those entries meanwhile.
  */
 const ERASE_AFTER_MS = 1000;
 /**
@@ -40,7 +40,10 @@ export class Erasures {
   #state: "idle" | "waiting" | "due" | "erasing" | "stopped" = "idle";
   #cancelTimer: Cancel | undefined;
 
-  /** @param due Called when the slots before a sequence number should be released and erased. */
+  /**
+   * @param due Called when the logs should stop using the slots before the sequence number
+   *   `before`, so that those slots can be erased.
+   */
   constructor(ring: JournalRing, scheduler: Scheduler, due: (before: number) => void) {
     this.#ring = ring;
     this.#scheduler = scheduler;
@@ -65,8 +68,8 @@ export class Erasures {
   }
 
   /**
-   * Whether an erasure should begin now. The slots from `oldest` on are still needed, and must
-   * stay.
+   * Whether an erasure should begin now. The slots from sequence number `oldest` on are still
+   * needed, so they cannot be erased.
    */
   isDue(oldest: number): boolean {
     if (this.#state !== "due") return false;
@@ -77,9 +80,10 @@ export class Erasures {
   }
 
   /**
-   * Begins the erasure that {@link isDue}, and returns its slots. The range also covers the records
-   * between the unwanted ones, because one write is cheaper than several. An erasure may be as
-   * large as the largest record, so it always covers at least one.
+   * Begins an erasure once {@link isDue} is true, and returns the slots to overwrite. The range
+   * also covers the records between those with deleted entries, because one write is cheaper than
+   * several. An erasure may be as large as the largest record, so it always covers at least one
+   * record.
    */
   begin(oldest: number): SlotRange {
     const from = this.#unwanted[0]?.from ?? oldest;

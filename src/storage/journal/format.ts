@@ -42,8 +42,8 @@ export const SLOT_BYTES = 2 * JOURNAL_COPY_BYTES;
 /** The bytes of a record that fit into one slot. */
 export const PART_BYTES = JOURNAL_COPY_BYTES - SLOT_HEADER_BYTES;
 /**
- * A new journal is filled with this pattern. Zeros then indicate corruption, and not an unused
- * slot.
+ * A new journal is filled with this pattern, so that zeros indicate corruption rather than an
+ * unused slot.
  */
 export const BLANK_COPY: Buffer = Buffer.alloc(JOURNAL_COPY_BYTES, "BALSAJN-");
 
@@ -78,13 +78,13 @@ export interface SlotHeader {
   /** The number of slots of the same record before this one. */
   readonly part: number;
   /**
-   * The most slots that the next record may have, which bounds a torn write. Earlier releases write
-   * 0.
+   * The most slots that the next record may have. It tells recovery how many slots a torn write can
+   * have damaged. Earlier releases write 0.
    */
   readonly nextSlots: number;
   /**
-   * Set in an empty record that announces an erasure: these slots are overwritten before the next
-   * record.
+   * The slots that will be erased before the next record is written. It is set only in the empty
+   * record that announces this erasure.
    */
   readonly erases?: SlotRange | undefined;
 }
@@ -106,7 +106,10 @@ export function copiesOf(
   return [first, first + JOURNAL_COPY_BYTES];
 }
 
-/** This limit is part of the format, because it tells a reader how far a torn write may reach. */
+/**
+ * Returns the most slots that one record may have. This limit is part of the file format, because
+ * it tells a reader how far a torn write may reach.
+ */
 export function maxRecordSlots(slots: number): number {
   return Math.min(MAX_RECORD_SLOTS, Math.floor(slots / MIN_RECORDS));
 }
@@ -208,8 +211,8 @@ function erasureIn(view: DataView): SlotRange | undefined {
 }
 
 /**
- * Whether most bytes of the magic number are intact, as after a flipped bit but not after an
- * overwrite.
+ * Whether the bytes look like a copy of a slot, because most bytes of the magic number are intact.
+ * That is true after a flipped bit, but not after an overwrite.
  */
 export function resemblesCopy(copy: Uint8Array): boolean {
   return MAGIC.filter((byte, at) => copy[at] === byte).length > MAGIC.length / 2;

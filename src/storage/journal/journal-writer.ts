@@ -142,8 +142,8 @@ export class JournalWriter {
     if (this.#isFull && !wasFull) this.#timesFull++;
     if (this.#isFull) return this.#waitForRoom();
     if (first === undefined && !this.#isEmptyRecordDue()) return;
-    // Each record announces the maximum size of the next one. If the first waiting group exceeds
-    // that size, this record stays empty and only announces a larger size.
+    // Each record announces the maximum size of the next one. If the first waiting group of entries
+    // exceeds the announced size, this record stays empty and only announces a larger size.
     const taken = this.#take(Math.min(room, ring.announcedBytes));
     for (const { user } of taken) pins.add(user);
     this.#declaresPins = taken.length > 0 || oldest < ring.next;
@@ -172,7 +172,10 @@ export class JournalWriter {
     return this.#waiting.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** When the write has finished, resolves the groups that it holds and plans the next write. */
+  /**
+   * Waits for the write, then resolves the promises of the appends in `taken` and plans the next
+   * write.
+   */
   #follow(write: Promise<void>, taken: readonly Waiting[]): void {
     this.#writing = write.then(
       () => {

@@ -48,7 +48,10 @@ export class LogJournal implements JournalUser {
     return this.#node.writer?.pins.beginMove(this);
   }
 
-  /** Erases the entries first..last from the journal soon, because the log has removed them. */
+  /**
+   * Schedules the entries first..last to be erased from the journal, because the log has removed
+   * them.
+   */
   erase(first: number, last: number): void {
     this.#node.erase(this.logId, first, last);
   }

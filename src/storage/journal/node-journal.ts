@@ -78,18 +78,24 @@ export class NodeJournal {
     this.#members.add(logId);
   }
 
-  /** Whether the journal of this process may have entries that the log's segments lack. */
+  /** Whether the journal that this process writes may have entries that the log's segments lack. */
   isNeededBy(logId: LogId): boolean {
     return this.#members.has(logId);
   }
 
-  /** Records that the directory of a log holds all its entries, or that it was deleted. */
+  /**
+   * Records that a log no longer needs the journal, because the log's directory has all its entries
+   * or the log was deleted.
+   */
   leave(logId: LogId): void {
     this.#members.delete(logId);
     this.#writer?.pins.drop(logId);
   }
 
-  /** Erases these entries of a log soon, by default all that it has written. */
+  /**
+   * Schedules a log's entries first..last to be erased from the journal. The default is all of
+   * them.
+   */
   erase(logId: LogId, first = 0, last = Infinity): void {
     this.#writer?.erasures.request({ logId, first, last });
   }

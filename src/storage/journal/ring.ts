@@ -15,12 +15,15 @@ import {
 
 const BLANKS_BYTES = 1 << 20;
 /**
- * Each record *announces* the most slots that the next one may have, and at least this many. With a
- * lower minimum, recovery could tell shorter corruption from a torn write. But more writes would
- * need an extra record, and so an extra sync, just to announce their size.
+ * Each record announces a size limit for the next record, and this is the lowest such limit. A
+ * lower value would let recovery tell smaller areas of corruption from a torn write. But more
+ * writes would then need an extra record, and so an extra sync, just to raise the limit.
  */
 const MIN_ANNOUNCED_SLOTS = 4;
-/** A record announces twice the size of the largest among this many recent records. */
+/**
+ * The size limit that a record announces for the next one is twice the size of the largest among
+ * this many recent records.
+ */
 const RECENT_RECORDS = 16;
 /** An erasure needs two records: one announces it, and the next one shows that it has ended. */
 const ERASURE_RECORDS = 2;
@@ -129,8 +132,9 @@ export class JournalRing {
     const { id, slots } = this;
     const { to } = range;
     assert(to <= oldest, "only released slots are erased");
-    // Leave out the slots that the erasure's own two records will overwrite. A torn erasure in the
-    // next record's slot would look like corruption that has destroyed the newest records.
+    // Leave out the slots that the records before and after the erasure will overwrite anyway. A
+    // torn erasure in the next record's slot would look like corruption that has destroyed the
+    // newest records.
     const from = Math.max(range.from, this.#next + ERASURE_RECORDS - slots);
     await this.#writeRecord([], oldest, waitingBytes, { from, to });
     // Each erased slot becomes an empty record, and not a blank slot. If corruption destroyed all

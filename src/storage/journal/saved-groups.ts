@@ -24,13 +24,13 @@ const UNFINISHED = `${SAVED_GROUPS_FILE}.tmp`;
 /** The entries of one log that were copied out of the journal with the id `journalId`. */
 export interface SavedGroups {
   readonly journalId: number;
-  /** The groups, newest first. */
+  /** The entries, in the groups in which they were written to the journal, newest first. */
   readonly groups: readonly JournaledGroup[];
 }
 
 export interface SavedFile {
   readonly file: string;
-  /** Undefined if no copy is intact. */
+  /** The saved entries. Undefined if neither copy of the file is intact. */
   readonly saved: SavedGroups | undefined;
   /** The other copy, if it is corrupt or unreadable while `file` is intact. */
   readonly corruptFile?: string | undefined;
@@ -71,7 +71,8 @@ export async function readSavedGroups(
 }
 
 /**
- * Writes both copies. Each is renamed into place only when it is durable, so neither is ever torn.
+ * Saves a log's journal entries in two identical files. Each file is renamed into place only when
+ * it is durable, so neither is ever torn.
  */
 export async function writeSavedGroups(
   fileSystem: FileSystem,
@@ -119,8 +120,8 @@ function decode(bytes: Buffer): SavedGroups | undefined {
     const start = at + FRAMES_AT;
     if (start > bytes.length) return undefined;
     at = start + bytes.readUInt32LE(at);
-    // The first frame's checksum chain is not checked here. Recovery checks that it continues the
-    // log.
+    // The first frame's checksum depends on the previous frame, so that link cannot be checked
+    // here. Recovery checks that the frame continues the log.
     const frames = framesOfGroup(bytes.subarray(start, at), undefined);
     if (frames === undefined || at > bytes.length) return undefined;
     groups.push({ frames, positionOf: (byte) => start + byte });

@@ -35,10 +35,13 @@ export class SlotPins {
   readonly #ring: JournalRing;
   readonly #scheduler: Scheduler;
   readonly #released: () => void;
-  /** All pins, oldest first. */
+  /**
+   * All pins, oldest first. A pin keeps slots from being reused while a log needs their entries.
+   */
   readonly #all = new Set<Pin>();
   /**
-   * For each log, the pin that its new writes join: the one whose entries it has not begun to move.
+   * For each log, the pin that also protects the log's next writes. The log has not begun to move
+   * this pin's entries into its segment.
    */
   readonly #open = new Map<JournalUser, Pin>();
   /** The pins whose logs have been asked to move the entries into segments, or are doing so. */
@@ -92,7 +95,9 @@ export class SlotPins {
     for (const pin of this.#all) if (pin.user.logId === logId) this.#release(pin);
   }
 
-  /** Asks the logs that pin slots before `sequence` to move their entries into segments now. */
+  /**
+   * Asks the logs that still need slots before `sequence` to move their entries into segments now.
+   */
   hurry(sequence: number): void {
     this.#wantedBefore = sequence;
     this.makeRoom();

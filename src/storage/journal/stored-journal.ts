@@ -28,11 +28,13 @@ export interface LeftGroups {
    * journal.
    */
   readonly isSaved?: boolean;
-  /** The copy of the saved groups that is corrupt, if the other one is intact. */
+  /**
+   * The file of saved journal entries that is corrupt, if the second copy of that file is intact.
+   */
   readonly corruptFile?: string | undefined;
   /** The positions of invalid copies whose other copy is intact. */
   readonly brokenCopies?: readonly number[];
-  /** The positions of invalid copies that no torn write explains. */
+  /** The file positions of the slot copies that are invalid, and that no torn write explains. */
   readonly corruptCopies?: readonly number[];
   /**
    * Returns the reason why acknowledged entries may be lost, if there is one.
@@ -41,7 +43,9 @@ export interface LeftGroups {
   faultAt(last: number): JournalFault | undefined;
 }
 
-/** Returns a warning if the journal had corrupt copies that recovery could do without. */
+/**
+ * Returns a warning if some copies of journal slots were corrupt, but recovery did not need them.
+ */
 export function corruptionNotes({ file, corruptCopies = [] }: LeftGroups): readonly string[] {
   const [byte] = corruptCopies;
   if (byte === undefined) return [];
@@ -151,8 +155,8 @@ export class StoredJournal {
   }
 
   /**
-   * Returns the journal entries that were saved in the log's directory, unless they came from
-   * another journal than the one that the hard state names.
+   * Returns the journal entries that were saved in the log's directory. They are ignored if they
+   * came from a journal other than the one that the hard state names.
    */
   async #savedGroups(
     log: JournaledLog,

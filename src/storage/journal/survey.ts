@@ -17,7 +17,8 @@ const PIECE_BYTES = 1 << 20;
 const ZEROS = Buffer.alloc(JOURNAL_COPY_BYTES);
 
 /**
- * What one copy of a slot holds: the header if the copy is intact, or else the kind of its bytes.
+ * What one copy of a slot holds: the header if the copy is intact, or else a word that classifies
+ * its bytes.
  */
 type Found = SlotHeader | "blank" | "corrupt" | "zeros" | "garbage";
 
@@ -25,9 +26,12 @@ type Found = SlotHeader | "blank" | "corrupt" | "zeros" | "garbage";
 export interface Survey {
   /** The newest slot that has an intact copy. */
   readonly newest: SlotHeader;
-  /** The positions of bad copies that a torn write explains, and whose other copy is intact. */
+  /**
+   * The file positions of the invalid slot copies that a torn write explains, and whose second copy
+   * is intact.
+   */
   readonly brokenCopies: readonly number[];
-  /** The positions of bad copies that no torn write explains. */
+  /** The file positions of the invalid slot copies that no torn write explains. */
   readonly corruptCopies: readonly number[];
   /** Set if corruption may have destroyed the newest records. */
   readonly lostEnd: JournalFault | undefined;
@@ -64,7 +68,10 @@ export async function surveyJournal(file: File, fileBytes: number): Promise<Surv
   return newest && judge(newest, slotsFromNewestRecord(newest, copies));
 }
 
-/** Returns the header of an intact copy, unless the disk has put it in the wrong place. */
+/**
+ * Returns the header of one copy of a slot. Returns undefined if the copy is not intact, or if the
+ * disk has written it to the wrong position.
+ */
 export function headerAt(copy: Uint8Array, position: number): SlotHeader | undefined {
   const header = decodeSlotHeader(copy);
   return header && copiesOf(header, header.sequence).includes(position) ? header : undefined;
@@ -105,14 +112,16 @@ function slotsFromNewestRecord(newest: SlotHeader, copies: readonly Found[]): re
 }
 
 /**
- * Decides which bad copies a torn write explains. A crash tears at most one record: the newest or,
- * if the newest is complete, the next. The journal ends at the first slot that is not written. An
- * old or blank copy in that slot proves that its write never completed. Two bad copies prove
- * nothing, so they count as torn only if no slot out of a torn write's reach is destroyed or
- * overwritten.
+ * Decides which invalid slot copies are due to a torn write, and which to corruption. A crash tears
+ * at most one record: the newest or, if the newest is complete, the next.
  *
- * A crash may tear an erasure instead. An erasure does not touch the slot at the journal's end, so
- * it never explains the loss of that slot.
+ * The journal ends at the first slot that is not written. If one copy of that slot is old or blank,
+ * its write never completed. If both copies are invalid, the cause is unknown. They then count as
+ * torn only if the slots that a torn write cannot have touched show no serious damage (two invalid
+ * copies, zeros or garbage).
+ *
+ * A crash may also tear an erasure, which overwrites deleted entries. An erasure does not touch the
+ * slot at the journal's end, so it never explains the loss of that slot.
  */
 function judge(newest: SlotHeader, slots: readonly SlotState[]): Survey {
   const recordSlots = slotsFor(newest.recordBytes);

@@ -31,9 +31,12 @@ export interface IndexEntryScan {
   /** The highest commit index that an intact index entry records. */
   readonly knownCommit: number;
   isIntact(at: number): boolean;
-  /** Reads the window with slot `at`, unless it is in memory. The file must still be open. */
+  /**
+   * Loads the part of the index file that contains slot `at`, unless it is already in memory. The
+   * file must still be open.
+   */
   load(at: number): Promise<void>;
-  /** Returns the index entry in slot `at` of the loaded window, if it is intact. */
+  /** Returns the index entry in slot `at`, if it is intact. Call `load` for that slot first. */
   indexEntry(at: number): IndexEntry | undefined;
 }
 
@@ -95,8 +98,7 @@ async function checkSlots(
     knownCommit,
     isIntact,
     load: (at) => window.load(at),
-    // The slot is checked again, because the window may have been read from disk again since the
-    // scan.
+    // The slot is checked again, because this part of the file may have been reread since the scan.
     indexEntry: (at) => (isIntact(at) && window.isIntact(at) ? window.indexEntry(at) : undefined),
   };
 }

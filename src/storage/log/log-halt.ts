@@ -26,7 +26,10 @@ export class LogHalt {
     return this.#failure !== undefined;
   }
 
-  /** Whether the failure concerns only this log's files, so that the process may go on. */
+  /**
+   * Whether the log has stopped because its own files are corrupt. The process may then keep
+   * running.
+   */
   get isCorrupt(): boolean {
     return corruptionIn(this.#failure) !== undefined;
   }
@@ -48,7 +51,10 @@ export class LogHalt {
     this.#listener.failed(this.#failure);
   };
 
-  /** Stops the log because one of its writers has failed. That writer never becomes idle. */
+  /**
+   * Stops the log because one of its writers has failed. Waiting for that writer to become idle
+   * would hang.
+   */
   failWriting(thrown: unknown): void {
     this.#writingFailed.resolve();
     this.fail(thrown);

@@ -33,8 +33,8 @@ const NO_BYTES = new Uint8Array(0);
 export const STATE_READ_BYTES = 128 << 10;
 
 /**
- * Yields the entries that the state machine must apply: those without records, and those of named
- * producers and groups.
+ * Yields the entries that the state machine must apply: those without records, and those that name
+ * a producer or a consumer group.
  */
 export function* changesIn({ chunks }: FrameRun): Generator<Frame, void, undefined> {
   const [first] = chunks;

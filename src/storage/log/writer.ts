@@ -262,8 +262,8 @@ export class LogWriter {
   }
 
   async #carryOutCut({ from, dropped, kept, keptBytes }: SuffixCut): Promise<void> {
-    // The journal erases truncated entries now. A client may append the same value again at a lower
-    // index, and deleting that entry would not erase this copy.
+    // The journal must erase the truncated entries here. Otherwise, if a client appends the same
+    // value again at a lower index and later deletes it, the truncated copy would stay on disk.
     this.#journal?.erase(from, Infinity);
     await this.#indexEntries.idle();
     for (const [at, segment] of dropped.entries()) {

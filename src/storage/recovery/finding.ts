@@ -87,7 +87,10 @@ const REPLACE_DISK = `stop the node; ${START_EMPTY}`;
 const REPLACE_LOG =
   "the node runs without this log; start it, and `balsa check` says how to get the log back";
 const FILE_BACK = `put the file back, or ${REPLACE_DISK}`;
-/** The advice for a lost hard state. An older copy may lack a vote, or name an outdated journal. */
+/**
+ * The advice for a lost hard state. It warns against restoring an older copy, which may lack a vote
+ * or name an outdated journal.
+ */
 const NO_OLD_COPY =
   "put no older copy back, which could lose records; start the node, and ask `balsa check`";
 const AT_START = "nothing: the next start repairs it";
@@ -243,7 +246,7 @@ export function brokenJournalCopy(file: string, byte: number): VerifyFinding {
   return finding("torn", { file, byte, what }, means, AT_START);
 }
 
-/** Reports corrupt copies of journal slots, in the case that recovery can do without them. */
+/** Reports corrupt copies of journal slots that recovery does not need. */
 export function corruptJournalCopies(file: string, positions: readonly number[]): VerifyFinding {
   const what = `corrupt in ${positions.length} of its blocks, which no torn write explains`;
   const means = "every record that is needed has an intact copy, so nothing is lost";

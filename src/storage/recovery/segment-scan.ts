@@ -187,8 +187,8 @@ export async function summarizeSegment(
 }
 
 /**
- * Reads a footer again, with its lists.
- * @throws FatalError("corruption") if it has become corrupt since it was summarized
+ * Reads a segment's footer again, including the lists that its summary omits.
+ * @throws FatalError("corruption") if the footer has become corrupt since it was summarized
  */
 export async function readFooterAgain(file: File, { frameBytes }: FooterSummary): Promise<Footer> {
   const footer = await readFooter(file, await file.size());

@@ -11,7 +11,7 @@ interface Loss {
 
 /** Remembers the objects that were found missing or corrupt, until they can be read again. */
 export class LostObjects {
-  /** The losses by object. The one that was tried longest ago comes first. */
+  /** The losses by object. The object whose read was retried longest ago comes first. */
   readonly #losses = new Map<string, Loss>();
   readonly #segments: () => readonly RemoteSegment[];
 
@@ -24,7 +24,7 @@ export class LostObjects {
     this.#losses.set(object, loss);
   }
 
-  /** Returns the lost segments that the log still has, oldest first. */
+  /** Returns the remote segments that are lost but still belong to the log, oldest first. */
   list(): readonly (RemoteSegment & Pick<Loss, "what">)[] {
     if (this.#losses.size === 0) return [];
     return this.#segments().flatMap((segment) => {
@@ -33,7 +33,7 @@ export class LostObjects {
     });
   }
 
-  /** Tries one object again, and returns whether it is no longer lost. */
+  /** Retries the read of one lost object, and returns whether that object is no longer lost. */
   async retryNext(): Promise<boolean> {
     const [next] = this.#losses;
     if (next === undefined) return false;

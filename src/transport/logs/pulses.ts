@@ -123,6 +123,7 @@ export class Pulses {
  */
 function msUntilPulse(wallMs: number, everyMs: number): number {
   const leftMs = everyMs - (Math.max(0, wallMs) % everyMs);
-  // A timer may fire a little early. The pulse that is almost due then counts as already sent.
+  // If the next pulse is almost due, the timer has fired a little early for that very pulse. So
+  // wait a full interval, or the pulse would be sent twice.
   return leftMs < everyMs / 10 ? everyMs : leftMs;
 }

@@ -11,7 +11,10 @@ function slowFollowers(now: Moment): readonly string[] {
   });
 }
 
-/** Whether a follower has synced several entries at once after `begin`, and all have caught up. */
+/**
+ * Whether a follower has synced several entries at once since `begin`, and all followers have
+ * caught up.
+ */
 function hasSyncedBatch(now: Moment, begin: Moment): boolean {
   return (
     now.isLevel &&

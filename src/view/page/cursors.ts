@@ -125,7 +125,10 @@ function commitOf({ node, view: { commitIndex = 0, highWatermark = 0 } }: Lane):
   return [{ indexes: [commitIndex], label: `committed: ${commitIndex}`, text }];
 }
 
-/** Marks the end of the newest snapshot, while the log still keeps entries that it covers. */
+/**
+ * Returns a marker for the last index of the newest snapshot, but only if the log still has some of
+ * the entries that the snapshot covers.
+ */
 function newestSnapshotOf({ node, view }: Lane): readonly Cursor[] {
   const { snapshotIndex = 0 } = view;
   if (snapshotIndex <= replacedIndexOf(view)) return [];

@@ -13,7 +13,10 @@ interface DetailsProps {
   readonly selected: Selection;
 }
 
-/** Shows what a student's nodes have and say. It explains nothing, as their rules are unknown. */
+/**
+ * Shows the state and the messages of nodes that run a student's own Raft. It adds no explanations,
+ * because the rules of that implementation are unknown.
+ */
 export function ForeignDetails({ viewer, selected }: DetailsProps) {
   if (selected.kind === "message") return <Message viewer={viewer} message={selected.message} />;
   const { history, nowMs } = viewer;

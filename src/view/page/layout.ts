@@ -141,8 +141,8 @@ export function stageText(view: NodeView, index: number): string {
 }
 
 /**
- * Whether the scene records each disk sync and the leader's in-flight messages, so they can be
- * drawn.
+ * Whether the recording includes each disk sync and the leader's in-flight messages, so that they
+ * can be drawn.
  */
 export function showsStreams({ maxInflightMessages }: NodeView): boolean {
   return maxInflightMessages !== undefined;
@@ -174,7 +174,7 @@ export function stateText({
   if (process !== "up") return "is down";
   if (view.reason === COPY_CLOSED) return "has closed its corrupt copy of this log";
   const follows = membership === "learner" ? "learns from" : "follows";
-  // A node of another Raft implementation, which has `commands`, does not report its leader.
+  // Only nodes of another Raft implementation have `commands`. They do not report their leader.
   const withoutLeader = view.commands === undefined ? "knows no leader" : "is a follower";
   const words = {
     leader: `leads term ${term}${ready === false ? ", and accepts no appends yet" : ""}`,

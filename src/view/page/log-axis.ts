@@ -41,8 +41,8 @@ export class LogAxis {
     const width = layout.logRight - logLeft;
     const first = this.#glideFirst(lanes, moment);
     const last = Math.max(1, ...lanes.map(({ view }) => view.lastIndex ?? 0));
-    // Cells keep their full width if syncs are shown, so that the user can count the entries of
-    // each.
+    // If disk syncs are shown, the entries keep their full width, so that the user can count how
+    // many each sync covers.
     const cellWidth = lanes.some(({ view }) => showsStreams(view))
       ? layout.cellWidth
       : this.#glideWidth(layout, last, width, moment);

@@ -13,7 +13,8 @@ export function LogChoice({ viewer }: { readonly viewer: Viewer }) {
   const logs = source?.logs ?? [];
   if (shown.source !== "live" || (logs.length < 2 && shown.log === undefined)) return null;
   const { log: chosen = DEFAULT_LOG_NAME } = shown;
-  // The page shows one partition at a time, so the menu lists partition 0 as `orders@0`.
+  // These topics have several partitions. The menu lists their partition 0 as `orders@0` and not as
+  // `orders`, because the page shows one partition at a time.
   const divided = new Set(
     logs.filter(({ name }) => namesOnePartition(name)).map(({ name }) => topicOf(name)),
   );
@@ -36,7 +37,8 @@ export function LogChoice({ viewer }: { readonly viewer: Viewer }) {
 }
 
 /**
- * Cuts out the middle of a long name so that the menu fits. The end stays, as it has the partition.
+ * Cuts out the middle of a long name so that the menu fits. The end is kept, because it has the
+ * partition number.
  */
 function shortened(name: string): string {
   return name.length > 100 ? `${name.slice(0, 50)}…${name.slice(-49)}` : name;

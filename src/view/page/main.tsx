@@ -37,8 +37,8 @@ function canvas(id: string): HTMLCanvasElement {
 /** Returns how much time the timeline shows, which is at most one minute. */
 function spanMs(): number {
   const { head, history } = viewer;
-  // A student's failing run, once minimized, may last only a few milliseconds, so it can zoom
-  // further.
+  // The timeline may be shorter for a student's Raft, because a minimized failing run may last only
+  // a few milliseconds.
   const leastMs = head?.isForeign === true ? Math.min(400, 2 + history.endMs / 4) : 400;
   return leastMs * 150 ** (state.zoom / 100);
 }

@@ -156,7 +156,7 @@ export class Pen {
     return this.line([x + radius, y - radius], [x - radius, y + radius]).stroke(colour, stroke);
   }
 
-  /** Runs `draw` with a shadow, for something that moves above the logs. */
+  /** Runs `draw` with a drop shadow, so that what it draws seems to float above the logs. */
   lifted(draw: () => void): void {
     const { context } = this;
     context.save();

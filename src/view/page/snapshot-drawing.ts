@@ -13,7 +13,8 @@ import type { Pen } from "./pen.ts";
 import type { Spot } from "./selection.ts";
 
 /**
- * A snapshot whose arrival is not known moves for this long, and then waits next to the receiver.
+ * If a snapshot's arrival time is unknown, its animation lasts this long, and the snapshot then
+ * waits next to the receiver.
  */
 const APPROACH_MS = 1200;
 /** A deleted segment is crossed out only if it is wider than this many pixels. */
@@ -32,7 +33,9 @@ export function drawSnapshot(pen: Pen, layout: Layout, axis: LogSpan, lane: Lane
   return [{ x, y, width, height, text, selection: { kind: "node", node } }];
 }
 
-/** Crosses out the segments that the node had in `before`, and that its snapshot has replaced. */
+/**
+ * Crosses out the segments that the node had in `before` and that its snapshot has since replaced.
+ */
 export function drawDeleted(
   pen: Pen,
   layout: Layout,

@@ -33,9 +33,12 @@ const SEGMENT_PX_MIN = 2;
 const LEARNER_SCALE = 0.8;
 /** In a smaller circle the text needs smaller letters. */
 const TIGHT_RADIUS = 24;
-/** The title of a lane ends this far below its top. */
+/** A node's title ends this many pixels below the top of the node's row on the canvas. */
 const TITLE_PX = 24;
-/** How long a deleted segment stays visible, in scene time, which usually plays in slow motion. */
+/**
+ * How long a deleted segment stays visible, measured in the time of the recording, which usually
+ * plays in slow motion.
+ */
 const LINGER_MS = 250;
 /** How long a deletion or a transfer stays visible for live nodes, which play in real time. */
 const LIVE_LINGER_MS = 1500;
@@ -103,7 +106,7 @@ export class Stage {
     return axis.isMoving;
   }
 
-  /** Whether a snapshot in transit overlaps the title of a node's lane, which is then hidden. */
+  /** Whether a snapshot in transit overlaps the title of a node's row. The title is then hidden. */
   isTitleCovered({ top }: Lane): boolean {
     return this.#transfers.some(({ y, height }) => y < top + TITLE_PX && y + height > top);
   }
@@ -125,8 +128,8 @@ export class Stage {
     pen.faded(isDown(view) ? 0.45 : 1, () => {
       for (const segment of segmentsOf(view)) this.#drawSegment(pen, axis, lane, segment);
     });
-    // The snapshot's area goes to the bottom, so that clicks reach compacted and remote segments on
-    // it.
+    // The snapshot's clickable area goes below all others, so that clicks reach the compacted and
+    // remote segments that are drawn on top of it.
     this.spots.unshift(...drawSnapshot(pen, layout, axis, lane));
     const before = now.earlier(lingerOf(scene)).of(lane.node);
     this.spots.push(...drawDeleted(pen, layout, axis, lane, before));
@@ -179,8 +182,8 @@ export class Stage {
   }
 
   /**
-   * Draws a segment. A sealed one has a closed frame. A thin bar shows the size of an active or
-   * compacted one.
+   * Draws a segment. A sealed segment has a closed frame. An active or compacted segment has a thin
+   * bar that shows its size.
    */
   #drawSegment(pen: Pen, axis: LogSpan, lane: Lane, segment: SegmentPicture): void {
     const { layout } = this;
@@ -211,7 +214,8 @@ export class Stage {
         ? [`${state}, ${sizeText(bytes)}`, state]
         : [`${range}, ${isClosed ? word : full}`, range];
     const label = labels.find((text) => pen.widthOf(text, style) < width - 4);
-    // The label is left out if syncs are shown, because their brackets are drawn in the same place.
+    // The label is left out if disk syncs are shown, because the brackets that mark them are drawn
+    // in the same place.
     if (label !== undefined && lastIndex >= firstIndex && !showsStreams(view))
       pen.text(label, left + 1, cellY - layout.labelGap, style);
     if (!isClosed || state === "compacted")

@@ -1,5 +1,5 @@
-// This file draws disk syncs and the leader's windows of in-flight messages, if a scene records
-// them.
+// This file draws disk syncs and the leader's windows of in-flight messages, if the recording
+// includes them.
 import type { Moment } from "../moment.ts";
 import type { Lane, Layout } from "./layout.ts";
 import type { LogSpan } from "./log-axis.ts";
@@ -50,7 +50,8 @@ export function drawWindow(pen: Pen, layout: Layout, lane: Lane, now: Moment): r
   const { size, used, waiting } = window;
   const { theme } = pen;
   const { logLeft, logRight, cellHeight, cursorGaps, isSmall } = layout;
-  // The window is drawn at the right edge, where the first messages do not fly across it.
+  // The window is drawn at the right edge, so that the messages for the first entries do not cross
+  // it.
   const x = Math.max(logLeft, logRight - WINDOW_PX);
   const y = cellY + cellHeight + cursorGaps[1];
   const style = { size: isSmall ? 11 : 12 };
@@ -69,7 +70,10 @@ export function drawWindow(pen: Pen, layout: Layout, lane: Lane, now: Moment): r
   return [{ x, y: y - 7, width: right - x, height: 14, text }];
 }
 
-/** Describes the leader's window for a follower. The text is empty if the scene has none. */
+/**
+ * Describes the leader's window of in-flight messages for a follower. The text is empty if no
+ * window was recorded.
+ */
 export function windowText(now: Moment, node: string): string {
   const window = now.windowOf(node);
   if (window === undefined) return "";

@@ -199,7 +199,7 @@ function hasSources(groups: readonly GroupPicture[]): boolean {
   return groups.some(({ source }) => source !== undefined);
 }
 
-/** Whether the rows list the groups' members, which only the leader's answer does. */
+/** Whether the rows list the members of the consumer groups. Only the leader reports members. */
 function hasMembers(groups: readonly GroupPicture[]): boolean {
   return groups.some(({ members }) => members !== undefined);
 }

@@ -307,8 +307,9 @@ export class Viewer {
   table<Name extends Query["table"]>(query: Query & { table: Name }): Answer<Tables[Name]> {
     const view = this.history.at(query.node, this.nowMs) ?? {};
     const { process, appliedIndex, firstIndex, segments = [] } = view;
-    // The table of live groups is refreshed as time passes, because members, lag age and the log
-    // that a group reads can change without a new entry in this log.
+    // For a live cluster, the table of consumer groups is also refreshed as time passes. A group's
+    // members, the age of its oldest unread record and the log that it reads can all change without
+    // a new entry in this log.
     const timeMs = query.table === "groups" && this.head?.isLive === true ? this.nowMs : 0;
     const stamp = [process, appliedIndex, firstIndex, JSON.stringify(segments[0]), timeMs].join();
     return this.#ask(query.table, query, stamp);
@@ -388,7 +389,10 @@ export class Viewer {
     this.nowMs = Math.max(this.nowMs, Math.min(next, this.history.endMs));
   }
 
-  /** Returns a slow pace while votes, entries or snapshots travel, and a faster one otherwise. */
+  /**
+   * Returns the playback speed, which is slow while votes, entries or snapshots are in transit, and
+   * faster otherwise.
+   */
   #autoPace(): number {
     const near = this.history.messagesBetween(this.nowMs - 2, this.nowMs + 30);
     if (near.some(({ type }) => type.startsWith("RequestVote"))) return 0.015;

@@ -45,8 +45,8 @@ export interface QueueInfo {
   /** True if an operator has paused the queue, so that it starts no job. */
   readonly paused: boolean;
   /**
-   * True if the queue opens no further job, because the node's queues together have too many open
-   * jobs.
+   * True if the queue reads no further jobs from the log, because the node's queues together are
+   * tracking too many unfinished jobs.
    */
   readonly overBudget: boolean;
   /** The jobs that are not closed: the open ones, and the records from `nextOffset` on. */
@@ -60,13 +60,13 @@ export interface QueueInfo {
   readonly waiting: number;
   readonly parked: number;
   /**
-   * The number of waiting jobs that are not due yet, or that wait behind such a job with the same
-   * key. Undefined if a node of an earlier release has answered.
+   * The number of waiting jobs whose time to run has not come, or that wait behind such a job with
+   * the same key. Undefined if a node of an earlier release has answered.
    */
   readonly delayed?: number;
   /**
-   * The time at which the longest overdue waiting job became due. Undefined if no job is known to
-   * be due.
+   * The earliest time at which a job that is still waiting became ready to run. Undefined if no
+   * waiting job is known to be ready.
    */
   readonly oldestDueTimestamp?: number;
   /** How many jobs retention or a trim has deleted, whose loss nobody has accepted yet. */
@@ -110,9 +110,9 @@ export interface OpenJob {
 }
 
 export interface QueueDetails extends QueueInfo {
-  /** A page of the open jobs, oldest first. */
+  /** A page of the unfinished jobs that the queue is tracking, oldest first. */
   readonly jobs: readonly OpenJob[];
-  /** The option `from` for the next page. Undefined if no more jobs follow. */
+  /** The value to pass as `from` to get the next page. Undefined if no more jobs follow. */
   readonly moreJobsFrom?: number;
 }
 

@@ -67,7 +67,10 @@ export async function askRecords(asked: Asked, query: Query): Promise<RecordsPic
   return { ...part, ...found, records, isNewerUnknown: newest === undefined };
 }
 
-/** Returns the ends of the log, and the offsets between the bounds of the query. */
+/**
+ * Returns the log's start offset and high watermark, and the range of offsets that the query asks
+ * for.
+ */
 async function partOfLog(
   { channel, signal }: Asked,
   query: Query,

@@ -99,7 +99,8 @@ export function rowOf(record: LogRecord, finder?: TextFinder): RecordPicture {
 }
 
 /**
- * Returns the text from shortly before the match on. A row is narrow, so even a short text is cut.
+ * Returns an excerpt that begins shortly before the match. Even a short text loses its beginning,
+ * because the table's rows are narrow.
  */
 function excerpt(bytes: Uint8Array, finder: TextFinder | undefined): string {
   let from = Math.max(0, (finder?.indexIn(bytes) ?? 0) - LEAD_BYTES);

@@ -161,8 +161,8 @@ export function varintSize(value: number): number {
 export function writeVarint(bytes: Uint8Array, at: number, value: number): number {
   let rest = value | 0;
   let next = at;
-  // A shift works on only 32 bits, but is much faster than a division. So a large value is split
-  // once, at bit 28.
+  // A large value is split once at bit 28, so that both parts can be encoded with shifts. A shift
+  // is much faster than a division, but works on only 32 bits.
   if (value >= TWO_28) {
     for (let shift = 0; shift < 28; shift += 7) bytes[next++] = (rest >> shift) | 0x80;
     rest = (value / TWO_28) | 0;

@@ -95,7 +95,8 @@ export class NodeConnections implements CallNetwork {
     if (known !== undefined) return known;
     const connection = new RenewingConnection((counting) => this.#connect(address, counting));
     clients.set(address, connection);
-    // A call may begin after `close()`. Its new connection is closed here, or it would stay open.
+    // A call that begins after `close()` opens a new connection. Close that one too, or it would
+    // stay open.
     if (this.#isClosed) backgroundScheduler.after(0, () => this.close());
     return connection;
   }
@@ -133,8 +134,8 @@ export class NodeConnections implements CallNetwork {
 }
 
 /**
- * Disables the HTTP proxy for loopback addresses. The proxy would reach its own machine instead,
- * and a token would travel to the proxy in plain text.
+ * Disables the HTTP proxy for loopback addresses. Otherwise the proxy would connect to its own
+ * machine, and the access token would travel to the proxy in plain text.
  */
 function proxyOptions(address: string): ClientOptions {
   return { "grpc.enable_http_proxy": isLoopback(address) ? 0 : 1 };

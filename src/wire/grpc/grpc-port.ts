@@ -262,7 +262,7 @@ export class GrpcPort {
   }
 }
 
-/** Returns the headers of an answer that has only this error. */
+/** Returns the HTTP/2 headers of a response that consists only of this error. */
 function headersOf(refusal: LogError): OutgoingHttpHeaders {
   const { code, details, metadata } = toStatus(refusal);
   return {

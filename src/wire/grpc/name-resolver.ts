@@ -21,8 +21,9 @@ const STATE_OPTION = "balsa.channel_state";
 /** The time between two DNS lookups while a node is unreachable. The default of grpc-js is 30 s. */
 const LOOKUP_MS = 500;
 /**
- * A DNS cache may return an old address, which now belongs to another node. So after connecting,
- * the name is looked up `RECHECKS` more times at this interval, which outlasts the usual caches.
+ * After connecting, the name is looked up `RECHECKS` more times at this interval, which outlasts
+ * the usual DNS caches. The reason is that a cache may have returned an old address that belongs to
+ * another node.
  */
 const RECHECK_MS = 5000;
 const RECHECKS = 12;

@@ -9,7 +9,8 @@ import { systemClock } from "../../common/system-ports.ts";
 import { closeClient } from "./grpc-internals.ts";
 
 /**
- * The rate at which the count of resets decays. Node's is 33, but applies only at each full second.
+ * How many stream resets are subtracted from the count each second. Node subtracts 33, but only at
+ * each full second, so this rate is lower.
  */
 const FORGIVEN_PER_SECOND = 30;
 /**
@@ -17,7 +18,8 @@ const FORGIVEN_PER_SECOND = 30;
  */
 const CLIENT_RESETS = 800;
 /**
- * At most this many open calls are counted, so that open calls alone never cause a new connection.
+ * Open calls count towards `CLIENT_RESETS` only up to this number, so that open calls alone never
+ * cause a new connection.
  */
 const COUNTED_OPEN_CALLS = 700;
 /** After this many resets, the server sends GOAWAY when the connection's next call begins. */
@@ -62,8 +64,8 @@ export class RenewingConnection {
 
   /** Returns the client for the next call. */
   client(): Client {
-    // An older connection is reused once its count has decayed, so long calls cannot pile up
-    // connections.
+    // An older connection is reused once its count of recent resets has fallen, so that
+    // long-running calls cannot make connections pile up.
     for (const one of this.#clients) {
       if (one.hasRoom || this.#isClosed) return one.client;
       if (one.openCalls > 0) continue;

@@ -1,19 +1,19 @@
 import type { Clock, Scheduler } from "../../common/ports.ts";
 
 /**
- * The bounds and the initial value of the number of calls that may begin in one turn of the event
- * loop. The number adapts to the node's speed.
+ * The minimum, initial and maximum number of calls that may begin in one turn of the event loop.
+ * The number adapts to the node's speed.
  */
 const CALLS_PER_TURN = { least: 2, first: 32, most: 256 };
 const GROWTH = 1.125;
 /**
- * If a turn of the event loop takes longer than this, the calls per turn are halved. A CPU limit
- * alone can stop a process for up to 100 ms.
+ * If a turn of the event loop takes longer than this, the number of calls per turn is halved. The
+ * value is high because a CPU limit alone can pause a process for up to 100 ms.
  */
 const LONG_TURN_MS = 200;
 /**
- * A turn of the event loop adds at most this much to waiting times, because a pause of the process
- * says nothing about the load.
+ * One turn of the event loop counts as at most this long when a call's waiting time is measured,
+ * because a pause of the process says nothing about the load.
  */
 const MAX_COUNTED_TURN_MS = 300;
 /** If calls of one kind have been queued without a break for this long, the node is overloaded. */
@@ -21,10 +21,10 @@ const BURST_MS = 1000;
 /** While the node is overloaded, a call that has waited longer than this is refused. */
 const MAX_WAIT_MS = 400;
 
-/** A call that has arrived. Exactly one of its functions is called, unless it is withdrawn. */
+/** A call that has arrived. Exactly one of its callbacks runs, unless the call is withdrawn. */
 export interface QueuedCall {
   /**
-   * Calls of the same kind share a line. The lines are served in rotation, so that a flood of one
+   * Each kind of call has its own queue. The queues are served round robin, so that a flood of one
    * kind does not hold up other kinds.
    */
   readonly kind: unknown;
@@ -47,17 +47,18 @@ interface Line {
 export class CallQueue {
   readonly #clock: Clock;
   readonly #scheduler: Pick<Scheduler, "defer">;
-  /** The lines by kind. The first one is served next. */
+  /** The waiting calls of each kind. The first kind in the map is served next. */
   readonly #lines = new Map<unknown, Line>();
   #perTurn = CALLS_PER_TURN.first;
   #begun = 0;
   /**
-   * When the current turn of the event loop was first used. Undefined if no call has arrived or
-   * begun in it.
+   * When a call first arrived or began in the current turn of the event loop. Undefined if none
+   * has.
    */
   #turnSinceMs: number | undefined;
   /**
-   * The total duration of the turns so far, each capped. Waiting times are measured on this clock.
+   * The total duration of the event loop's turns so far, each capped at `MAX_COUNTED_TURN_MS`.
+   * Waiting times are measured on this clock.
    */
   #countedMs = 0;
 
@@ -74,7 +75,10 @@ export class CallQueue {
     return true;
   }
 
-  /** Counts extra work against this turn's allowance, as if `calls` small calls had begun. */
+  /**
+   * Counts extra work against the limit for this turn of the event loop, as if `calls` small calls
+   * had begun.
+   */
   charge(calls: number): void {
     this.#begun += calls;
   }

@@ -30,8 +30,9 @@ const DATA_BYTES = 512;
  */
 const QUEUE_BYTES = 16 << 10;
 /**
- * A link also counts as slow if bytes move in this many ticks while one ping is unanswered. A peer
- * that was only short of processor time would have answered the ping with its first bytes.
+ * A link also counts as slow if this many periodic checks see bytes move while one ping stays
+ * unanswered. A peer that was only short of processor time would have answered the ping with its
+ * first bytes.
  */
 const TRICKLE_TICKS = 4;
 /** A ping that takes this long behind `QUEUE_BYTES` of data indicates a congested link. */
@@ -69,11 +70,11 @@ interface Ping {
   /** The time since the ping was sent or a byte last moved. */
   silentMs: number;
   /**
-   * An estimate of the bytes queued ahead of this ping or its answer: those written since the
-   * previous ping, and those read since the tick before this ping.
+   * An estimate of the bytes queued ahead of this ping or its answer. It adds the bytes written
+   * since the previous ping and those read since the last periodic check before this ping.
    */
   bytesAhead: number;
-  /** The number of ticks in which bytes have moved while the ping waited for its answer. */
+  /** The number of periodic checks that saw bytes move while the ping waited for its answer. */
   movingTicks: number;
   /** True if the ping seems to be waiting behind data that is still moving over the link. */
   isBehindData: boolean;
@@ -108,8 +109,8 @@ export function keepAlive(
 }
 
 /**
- * Returns the time until the next tick. All connections tick together, because waking the process
- * costs more than a tick.
+ * Returns the time until the next periodic check of a connection. All connections are checked at
+ * the same moment, because waking the process costs more than a check.
  */
 function msUntilSharedTick(): number {
   const nowMs = systemClock.nowMs();
@@ -183,7 +184,8 @@ class Keepalive {
     const isUsed = this.#times.withoutCalls || taken > 0 || handle.hasRef();
     const isDue = isUsed && this.#sincePingMs >= this.#times.everyMs;
     if (!hasData && !isDue) return;
-    // The bytes that a blocked write still holds are ahead of this ping, too.
+    // Bytes that were written but that the socket has not yet accepted also count as ahead of this
+    // ping.
     this.#sendPing(session, read + bytesWritten - this.#takenAtPing);
     this.#takenAtPing = this.#taken;
   }

@@ -12,7 +12,10 @@ export interface CallLimits {
 
 /** Counts the calls that this node ended, by reason. */
 export interface RefusedCalls {
-  /** The call had waited too long, because more calls came than the node could serve. */
+  /**
+   * Counts the calls that were refused after waiting too long, because more calls came than the
+   * node could serve.
+   */
   busy: number;
   /** Too many calls were open. */
   calls: number;
@@ -77,7 +80,7 @@ export class PortCalls {
     return true;
   }
 
-  /** Lets a call wait for its turn. It is dropped if its caller gives up meanwhile. */
+  /** Queues a call until it may begin. The call is dropped if its caller gives up meanwhile. */
   wait(
     queue: CallQueue,
     stream: ServerHttp2Stream,

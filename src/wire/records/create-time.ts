@@ -7,8 +7,8 @@ import type { ProtoReader } from "../codecs/protobuf.ts";
 /** The tag of `Record.create_time`. */
 export const TIME_FIELD = 0x20;
 /**
- * The largest absolute `createTime`. It keeps the zigzag-encoded difference of any two times a safe
- * integer.
+ * The largest absolute value of `createTime`. With this limit, the difference of any two times is
+ * still a safe integer after zigzag encoding.
  */
 export const MAX_CREATE_TIME = 2 ** 51 - 1;
 
@@ -36,8 +36,8 @@ export function readSigned(reader: ProtoReader): number {
 }
 
 /**
- * Reads a `createTime`. A value out of range yields undefined and no error, because older nodes
- * stored this field without checking it.
+ * Reads a `createTime`. For a value out of range it returns undefined rather than throwing, because
+ * older nodes stored this field without checking it.
  */
 export function readCreateTime(reader: ProtoReader): number | undefined {
   const time = readSigned(reader);

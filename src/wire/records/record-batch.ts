@@ -228,8 +228,8 @@ function walkBatch(bytes: Uint8Array, from: number, to: number, checksTimes: boo
 }
 
 /**
- * Sets the header that tells queues when to run the record as a job, and replaces any such header.
- * Without `runAtMs`, the record is returned unchanged.
+ * Returns the record with a header that tells queues when to run it as a job. An existing header of
+ * that name is replaced. Without `runAtMs`, the record is returned unchanged.
  */
 export function withRunAt(record: BatchRecord, runAtMs: number | undefined): BatchRecord {
   if (runAtMs === undefined) return record;

@@ -1,5 +1,5 @@
-// This file merges the overview's rows for the partitions of a topic. The least healthy partition
-// is listed first, so the merged row takes its position, its health and its link.
+// This file merges the overview's rows for the partitions of a topic. The merged row takes its
+// position, health and link from the least healthy partition, which is listed first.
 import { type GroupRow, largest, type LogRow, type Row } from "../../../common/overview.ts";
 import { gatherBy, type Some, topicOf } from "../../../common/topics.ts";
 
@@ -31,7 +31,10 @@ export function joinedLogs(
   });
 }
 
-/** Merges the rows of each Kafka group in a topic. Balsa's own groups never span partitions. */
+/**
+ * Merges the rows that a Kafka consumer group has for the partitions of one topic. Balsa's own
+ * groups never span partitions.
+ */
 export function joinedGroups(groups: readonly GroupRow[]): readonly Joined<GroupRow>[] {
   const keyOf = (row: GroupRow) => (row.isOfKafka ? `${topicOf(row.log)} ${row.name}` : row);
   return gatherBy(groups, keyOf).map((rows) => ({

@@ -16,7 +16,7 @@ import { JobTable } from "./job-table.tsx";
 
 const REFRESH_MS = 2000;
 
-/** Lists the open jobs of one of the log's queues, with the buttons that change them. */
+/** Lists the unfinished jobs of one of the log's queues, with the buttons that change them. */
 export function QueueView({ viewer }: { readonly viewer: Viewer }) {
   const { shown, source } = viewer;
   if (shown.source !== "live" || !(source instanceof ServedSource)) return null;
@@ -33,8 +33,8 @@ interface QueuesProps {
 }
 
 /**
- * The filter and the page of the job list. `starts` has the first offset of each page from the
- * second to the current one.
+ * The filter and the current page of the job list. `starts` holds the offset at which each page
+ * begins, from the second page up to the current one.
  */
 interface Listing {
   readonly filter?: JobsQuery["filter"];
@@ -63,7 +63,7 @@ function Queues({ source, log, queue, choose }: QueuesProps) {
     } catch (thrown) {
       setOutcome({ error: `The request to ${what} has failed: ${failureOf(thrown)}` });
     }
-    // A copy of the state makes `useQueuePage` reload the list at once.
+    // Setting the state to a copy of itself makes `useQueuePage` reload the list at once.
     setListing((present) => ({ ...present }));
   };
   const act = mayChange && shown ? (change: QueueChange) => void send(shown, change) : undefined;
@@ -104,7 +104,8 @@ function targetOf(change: QueueChange, name: string): string {
 }
 
 /**
- * Polls the server for a page of jobs. After a failure, it returns the last page with the error.
+ * Polls the server for a page of jobs. After a failure, it returns the error together with the page
+ * that was last loaded.
  */
 function useQueuePage(
   source: ServedSource,
@@ -112,8 +113,8 @@ function useQueuePage(
   listing: Listing,
 ): Answer<QueuePage> {
   const [answer, setAnswer] = useState<Answer<QueuePage>>({});
-  // The id of the queue shown by default is remembered, so that another queue cannot take its
-  // place.
+  // If the user has chosen no queue, the id of the first queue shown is remembered, so that a later
+  // poll does not switch to another queue.
   const [first, setFirst] = useState<number>();
   const id = queue ?? first;
   useEffect(() => {

@@ -69,8 +69,8 @@ interface FieldProps {
 }
 
 /**
- * The longest key or text to search for. Both fit into a request, even if every character is
- * escaped.
+ * The longest key or text to search for. A key and a text of this length fit into one request, even
+ * if every character is escaped.
  */
 const MAX_CHARACTERS = 600;
 

@@ -13,7 +13,7 @@ interface Props {
   readonly load: (offset: number) => Promise<WholeRecord>;
 }
 
-/** The records that a search has found, and how far it has come. */
+/** Shows the records that a search has found, and the search's progress. */
 export function Results({ search, end, close, load }: Props) {
   const { query, step, wanted, searched, records: found, isDone, isRunning, error } = search;
   const newest = search.isNewestFirst ? undefined : step?.newest;

@@ -72,7 +72,7 @@ export class Search {
   #nextQuery(): Query {
     const { query, searched, wanted } = this;
     if (searched === undefined || wanted === undefined) return query;
-    // The first step has turned the times into offsets.
+    // Later requests omit the times, because the first response has converted them to offsets.
     const rest = { ...query, ...wanted, time: undefined, toTime: undefined };
     return this.isNewestFirst ? { ...rest, before: searched.from } : { ...rest, from: searched.to };
   }

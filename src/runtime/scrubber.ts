@@ -7,7 +7,10 @@ import type { Tracer } from "./tracer.ts";
 const READ_BYTES = 1 << 20;
 /** The shortest pause after all logs have been read. */
 const REST_MS = 1000;
-/** The pause grows by this much per log, because even visiting an empty log costs time. */
+/**
+ * The pause after reading all logs grows by this much per log, because even an empty log costs
+ * time.
+ */
 const REST_MS_PER_LOG = 100;
 /** A log that has been read completely waits for larger logs, but at most for this many reads. */
 const MAX_RESTED_READS = 4096;

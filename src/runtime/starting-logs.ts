@@ -2,7 +2,10 @@ import type { LogId } from "../common/log-id.ts";
 
 /** Clients are asked to wait only if at least this many logs are starting. */
 const MANY_LOGS = 12;
-/** The wait for each starting log: about half of what a busy node needs to open one and elect. */
+/**
+ * How long clients are asked to wait, per log that is starting. It is about half the time that a
+ * busy node needs to open a log and elect its leader.
+ */
 const WAIT_MS_PER_LOG = 10;
 const MAX_WAIT_MS = 500;
 
@@ -12,8 +15,9 @@ const MAX_WAIT_MS = 500;
  */
 export class StartingLogs {
   /**
-   * When a starting log last elected its preferred leader. Elections take turns, so the other logs
-   * keep waiting for their preferred leaders while such elections go on.
+   * The time at which a starting log last elected its preferred leader. The logs hold their
+   * elections in turn, so the others keep waiting for their preferred leaders as long as such wins
+   * continue.
    */
   preferredWonMs = Number.NEGATIVE_INFINITY;
   readonly #logs = new Set<LogId>();

@@ -5,10 +5,15 @@ import type { NodeMetrics, Series } from "./metrics/metrics.ts";
 import { type Problem, problemsOf } from "./problems.ts";
 import type { Tracer } from "./tracer.ts";
 
-/** Clients retry failed calls, so only a few distinct stack traces are logged in each period. */
+/**
+ * Only a few distinct stack traces are logged in each period of this length, because clients retry
+ * failed calls and so repeat the exceptions.
+ */
 const LOG_PERIOD_MS = 60_000;
 const STACKS_IN_PERIOD = 5;
-/** How long an exception shows as a problem. That is enough for an alert to fire. */
+/**
+ * How long the node reports a problem after an exception. It is long enough for an alert to fire.
+ */
 const PROBLEM_MS = 10 * 60_000;
 
 /**

@@ -7,7 +7,8 @@ const REQUESTS: ReadonlyMap<string, string> = new Map([
   ["TriggerSnapshot", "take a snapshot"],
   ["Roll", "begin a new segment"],
   ["Upgrade", "raise the cluster version"],
-  // This text covers both cases, because the log line does not say whether the call was a dry run.
+  // The text says "check or make", because the log line does not say whether the call was a dry
+  // run.
   ["ChangeMember", "check or make a change of the members"],
   ["TransferLeadership", "hand over the leadership"],
   ["PreferLeaders", "set the preferred leaders"],
@@ -35,8 +36,8 @@ const REFUSALS: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * Returns the sentence for a line of the JSON log that records an administrative call. It is empty
- * if the client repeats the call by itself, and undefined for any other line.
+ * Turns a line of the JSON log that records an administrative call into a sentence. Returns an
+ * empty string if the client retries the call by itself, and undefined for any other kind of line.
  */
 export function adminText(line: Readonly<Record<string, unknown>>): string | undefined {
   const { identity, address, call, result } = line;

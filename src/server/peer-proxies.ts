@@ -16,7 +16,9 @@ export interface PeerProxy {
   readonly proxy: string;
 }
 
-/** Returns the route through the supervisor's proxies, or undefined if it has none. */
+/**
+ * Returns the route to the peers through the supervisor's proxies, or undefined without proxies.
+ */
 export async function supervisedRoute(self: NodeId): Promise<PeerRoute | undefined> {
   const path = process.env[PROXIES_VARIABLE];
   if (!path) return undefined;

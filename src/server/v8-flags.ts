@@ -44,9 +44,9 @@ export function fitHeap(countLogs: () => number, hasWorkers: () => boolean): voi
   const fitsMarking = !isGiven(MARKING);
   const fit = (): void => {
     const hasManyLogs = countLogs() >= MANY_LOGS;
-    // With many logs the heap is large. Marking it in one pause would stop a node with a CPU limit
-    // for longer than an election timeout. Incremental marking is never turned off again, because
-    // V8 may be in the middle of it.
+    // Turn on incremental marking, because many logs make the heap large. Marking it in one pause
+    // would stop a node with a CPU limit for longer than an election timeout. The flag is never
+    // turned off again, because V8 may be in the middle of marking.
     if (fitsMarking && hasManyLogs) setFlagsFromString("--incremental-marking");
     const percent = hasManyLogs ? GROWTH_PERCENT.manyLogs : GROWTH_PERCENT.fewLogs;
     if (fitsOld) setFlagsFromString(`--heap-growing-percent=${percent}`);
@@ -77,7 +77,8 @@ let optimizeAgain: NodeJS.Timeout | undefined;
 
 /**
  * Pauses V8's optimizing compiler while many logs start. Their startup code runs just often enough
- * to be optimized, which takes a tenth of the processor time, and most of it never runs again.
+ * to be optimized. That would take a tenth of the processor time, although most of this code never
+ * runs again.
  */
 export function pauseOptimizer(isPaused: boolean): void {
   if (isGiven(OPTIMIZER)) return;

@@ -72,8 +72,8 @@ export async function transferLeadership(
   // must not wait for that, because this node's disk may hang.
   if (to !== "" && !voters.includes(to)) await log.replica().reader.offsets("linearizable");
   const { ready, role } = log.status().raft ?? {};
-  // A leader that is not ready yet would refuse the transfer with a final error, so the client gets
-  // one that it can retry.
+  // Throw a retryable error here, because a leader that is not ready yet would refuse the transfer
+  // with an error that clients do not retry.
   if (role === "leader" && ready === false)
     throw new LogError("UNAVAILABLE", "the leader is not ready yet", { hint: "try again" });
   return log.replica().transfer.request(to === "" ? undefined : to);

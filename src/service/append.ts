@@ -94,7 +94,10 @@ export function appendStream(context: ServiceContext, pending: PendingAppends, c
   new AppendStream(context, pending, call).start();
 }
 
-/** For the call queue, this many streamed appends or this many bytes count as one call. */
+/**
+ * In the call queue, which limits the work per turn of the event loop, this many streamed appends
+ * or this many bytes count as one call.
+ */
 const WORK_PER_CALL = { appends: 8, bytes: 32 << 10 };
 
 interface Opened extends OpenProducer {
@@ -190,7 +193,8 @@ class AppendStream {
 
   /**
    * Proposes waiting appends until the call queue's allowance for this turn of the event loop is
-   * used up. One message may hold seconds of work.
+   * used up. The limit is needed because the appends of a single message may take seconds to
+   * propose.
    */
   #take(): void {
     const { queue } = this.#context;
@@ -268,7 +272,7 @@ class AppendStream {
     try {
       proposals.append({ payload: batch, recordCount, producer, expect, span }, settle);
     } catch (thrown) {
-      // The replica may never answer this append, and may still write it.
+      // The outcome is unknown, because the replica may never answer this append and yet write it.
       log.unexpected(thrown);
       settle(copyError(visibleError(thrown), { outcome: "unknown" }));
     }
@@ -340,7 +344,8 @@ class AppendStream {
   readonly #pauseOrResume = (): void => {
     if (this.#ended) return;
     const pending = this.#pending;
-    // The stream asks to be woken, as it may have no pending append whose answer would resume it.
+    // Ask for a callback when there is room again, because this stream may have no pending append
+    // whose answer would resume it.
     if (pending.full) pending.whenRoom(this.#pauseOrResume);
     const lacksRoom = pending.full || pending.isUsedUp(this.#share);
     const mustPause = lacksRoom || this.#writesBlocked || this.#untaken.length > 0;

@@ -114,7 +114,7 @@ type StreamKind = (typeof STREAM_KINDS)[number];
  * long-lived signal would keep the memory of every call.)
  */
 export class OpenCalls {
-  /** Called whenever {@link needLeader} marks a call. */
+  /** Called whenever {@link needLeader} registers a call. */
   onLeaderNeeded: (() => void) | undefined;
   readonly #controllers = new Map<AbortSignal, AbortController>();
   readonly #streams = new Map<AbortSignal, StreamKind>();
@@ -167,7 +167,10 @@ export class OpenCalls {
     return [...this.#readers.values()];
   }
 
-  /** Marks a call to be ended when this node loses contact with the leader, or stays behind. */
+  /**
+   * Registers a call that must be ended if this node loses contact with the leader or lags behind
+   * it.
+   */
   needLeader(signal: AbortSignal): void {
     if (this.#controllers.has(signal)) this.#needLeader.add(signal);
     this.onLeaderNeeded?.();

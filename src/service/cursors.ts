@@ -52,7 +52,8 @@ export async function names(
   await measureLags(node, [log]);
   const activityOf = (id: number) => {
     const source = sources.get(id);
-    // The caller learns nothing about the readers of a log that is hidden from it.
+    // An empty name means that the caller may not see the source log, so its readers are hidden
+    // too.
     if (source?.name === "") return undefined;
     return log.replica().cursors.activityOf(id, source ?? { highWatermark, logStartOffset });
   };

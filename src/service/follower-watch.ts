@@ -4,7 +4,7 @@ import { LEADERLESS_PATIENCE_MS, type ServiceContext } from "./context.ts";
 
 /**
  * A follower that lags behind the leader's commits by more than this time ends its linearizable
- * tails.
+ * tails (streaming reads that follow the log).
  */
 const MAX_TAIL_LAG_MS = 2000;
 
@@ -39,7 +39,10 @@ export class FollowerWatch {
     this.#cancelCheck?.();
   }
 
-  /** Ends the calls when this node has known no leader for longer than an election takes. */
+  /**
+   * Starts or cancels the timer that ends the calls once this node has known no leader for longer
+   * than an election takes.
+   */
   #leaderChanged(): void {
     const { log, scheduler } = this.#context;
     if (log.healthy) {

@@ -1,8 +1,8 @@
 import type { LogApi, NodeApi } from "../runtime/node-api.ts";
 
 /**
- * Measures the lag in time of each consumer group in these logs, for lists and metrics. Never
- * rejects.
+ * Measures how far each consumer group in these logs is behind, as a time, for lists and metrics.
+ * Never rejects.
  */
 export async function measureLags(node: NodeApi, logs = node.logs()): Promise<void> {
   const measured = logs.map(async (log) => {

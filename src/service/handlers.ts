@@ -45,7 +45,10 @@ export interface NodeServiceOptions {
   readonly scheduler: Scheduler;
   /** The network that reaches the client ports of the other members. */
   readonly network: CallNetwork;
-  /** The queue in which the calls of the port wait. By default, the service has its own. */
+  /**
+   * The queue in which the calls to this network port wait. By default, the service creates its
+   * own.
+   */
   readonly queue?: CallQueue;
   readonly continueSpan?: ServiceContext["continueSpan"];
 }
@@ -205,7 +208,7 @@ function failure({ log }: ServiceContext, thrown: unknown): unknown {
   return isOwnError(thrown) ? errorAbout(log.name, thrown) : thrown;
 }
 
-/** Starts the handler of a stream. Every error that ends the stream passes {@link failure}. */
+/** Starts the handler of a stream. Any error that ends the stream goes through {@link failure}. */
 function serveStream(context: ServiceContext, call: ServerStream<never>, start: () => void): void {
   const end = call.end.bind(call);
   call.end = (thrown) => end(thrown === undefined ? undefined : failure(context, thrown));

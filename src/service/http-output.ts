@@ -76,8 +76,8 @@ export class RecordOutput {
   }
 
   /**
-   * Sends the stream's position as a last event id, if the stream has skipped records since its
-   * last event.
+   * If the stream has skipped records since its last event, sends its position as an event id, so
+   * that a client that reconnects resumes from there.
    */
   writePosition(): void {
     if (this.#scheduler !== undefined && this.#passed !== undefined)

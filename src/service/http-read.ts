@@ -17,7 +17,10 @@ import { tailMessages } from "./tail.ts";
 /** The bytes of records that are converted to text in one step. */
 const PAGE_BYTES = 256 << 10;
 
-/** The tail can be local, because the read of the offsets already had the requested consistency. */
+/**
+ * The options of the streaming read. Local consistency is enough, because the log's offsets were
+ * already read with the consistency that the client requested.
+ */
 const LOCAL_TAIL = {
   consistency: "CONSISTENCY_LOCAL",
   rawFrames: false,
@@ -116,7 +119,8 @@ class HttpRead {
     for await (const { message } of tailMessages(this.#context, tail, signal)) {
       if (wanted === "start" && from > 0 && message.keyIndexed === true)
         throw lostBeginning(from, `from=${from}`);
-      // The headers wait for the first record, so that an error can still set the status.
+      // The headers are not sent before the first record, so that an error can still set the
+      // status.
       const hasNone = message.records.length === 0;
       if (hasNone && message.nextOffset < Math.min(highWatermark, this.#end)) continue;
       if (!response.headersSent) {

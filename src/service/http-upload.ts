@@ -71,7 +71,9 @@ export class Upload {
   readonly #condition: Condition | undefined;
   /** The character set that the request names, unless it is UTF-8. */
   readonly #otherCharset: string | undefined;
-  /** The time from which queues may run the records, if a header of the request names one. */
+  /**
+   * The earliest time at which queues may run the records as jobs, if a request header gives one.
+   */
   readonly #runAtMs: number | undefined;
   readonly #marks = new TextMarks();
   readonly #warnings: Set<string>;

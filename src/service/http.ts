@@ -118,7 +118,7 @@ export async function startHttp(
   };
 }
 
-/** A request is delayed until at most this many further connections have been accepted. */
+/** A request is delayed only until this many further connections have been accepted. */
 const MAX_AWAITED_ARRIVALS = 16;
 
 /**
@@ -132,7 +132,7 @@ class Arrivals {
 
   /**
    * Resolves after a turn of the event loop without a new connection, or after
-   * `MAX_AWAITED_ARRIVALS`.
+   * `MAX_AWAITED_ARRIVALS` new connections.
    */
   settled(): Promise<void> {
     return (this.#settled ??= this.#watch());

@@ -8,7 +8,7 @@ import { inRange } from "./work-options.ts";
 const MAX_UINT32 = 2 ** 32 - 1;
 
 /**
- * Returns the open jobs that a request asks for, as far as they fit into a message.
+ * Returns the unfinished jobs that a request asks for, as many as fit into one message.
  * @param mayRead whether the caller may see keys and errors
  */
 export function jobPage(

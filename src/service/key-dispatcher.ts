@@ -31,8 +31,8 @@ interface Range {
 const READ_BYTES = 1 << 20;
 
 /**
- * The abort reason when a dispatcher has no tails left. One error is reused, as each new one
- * captures a stack.
+ * The abort reason when a dispatcher has no tails left. One error object is reused, because
+ * creating one captures a stack trace, which is slow.
  */
 const NO_TAILS = new LogError("ABORTED", "no tail selects keys any more");
 
@@ -70,8 +70,8 @@ class KeyDispatcher {
   readonly #stopping = new AbortController();
   readonly #subscribers = new KeySubscribers<KeySubscription>();
   /**
-   * The sleeping tails whose clients know the current position. Other sleeping tails wait in the
-   * pacer.
+   * The sleeping tails whose clients know the current position. The other sleeping tails wait in
+   * `#pacer`, which wakes them in turn to send their clients a new position.
    */
   readonly #upToDate = new Set<KeySubscription>();
   /**
@@ -142,8 +142,8 @@ class KeyDispatcher {
     const frames = [...iterateFrames(bytesOfRun(answer.run))];
     const { baseOffset = this.position, recordCount = 0 } = frames.at(-1)?.header ?? {};
     const end = answer.nextOffset ?? ((baseOffset + recordCount) as Offset);
-    // Compaction may have dropped a tombstone in this range. Each tail must read the range itself,
-    // because only its own read reports that to its client.
+    // Compaction may have dropped a tombstone in this range. So each tail must read the range
+    // itself, because only its own read tells its client that a deletion may be missing.
     if (this.position < (answer.compactedTo ?? 0)) return this.#dispatchToAll(end);
     for (const [tails, range] of this.#matches(frames))
       for (const tail of tails) tail.concerns(range);
@@ -236,7 +236,7 @@ export class KeySubscription implements Disposable {
   }
 
   /**
-   * Resolves when the tail must read, or should send its position.
+   * Resolves when the tail must read records, or should send its position to its client.
    * @param sent the offset up to which the tail has sent everything
    * @throws LogError if the call has ended, or this node gets no further commits
    */

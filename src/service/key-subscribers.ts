@@ -29,7 +29,7 @@ export class KeySubscribers<T> {
   }
 
   /**
-   * Returns a set for each subscribed key or prefix that matches.
+   * Returns one set of subscribers for each subscribed key or prefix that matches a key.
    * @param name the key, in the form that {@link keyName} returns
    */
   of(name: string): ReadonlySet<T>[] {

@@ -78,7 +78,8 @@ class BackwardSearch {
   }
 
   /**
-   * Searches backwards in ranges of doubling length. Each range is read forwards, as a log must be.
+   * Searches the log backwards in ranges of doubling length. Each range is read forwards, because a
+   * log can be read only in that direction.
    */
   async inLog(count: number, lowest: number, before: number): Promise<Found> {
     const { reader } = this.#context.log.replica();
@@ -86,7 +87,7 @@ class BackwardSearch {
     for (let length = FIRST_RANGE; found.offsets.length < count; length *= 2) {
       const from = Math.max(found.from - length, lowest, reader.logStartOffset);
       if (from >= found.from || this.#readBytes >= STEP_BYTES) break;
-      // The first range is always completed, so that every step makes progress.
+      // The first range has no byte limit, so that every call of `lastOfKey` makes progress.
       const maxBytes = length === FIRST_RANGE ? Number.POSITIVE_INFINITY : 2 * STEP_BYTES;
       const range = await this.#inRange(from, found.from, maxBytes);
       if (range === undefined) break;
@@ -96,8 +97,8 @@ class BackwardSearch {
   }
 
   /**
-   * Searches from the batch that holds `from` up to `to`. Returns undefined if the step has read
-   * `maxBytes` before that, or a trim has deleted a part of the range.
+   * Searches from the batch that contains `from` up to `to`. Returns undefined if the whole search
+   * has read `maxBytes` before reaching `to`, or if a trim has deleted a part of the range.
    */
   async #inRange(from: number, to: number, maxBytes: number): Promise<Found | undefined> {
     const offsets: number[] = [];

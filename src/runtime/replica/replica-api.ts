@@ -39,13 +39,15 @@ export interface SettingsApi {
   current(): LogSettings | undefined;
   /** On the leader, changes some settings. Returns all settings once the change is applied. */
   change(changes: Partial<LogSettings>): Promise<LogSettings>;
-  /** Throws if the log, as this node has applied it, cannot take these changes. */
+  /** Throws if these changes are not allowed, judging by the state that this node has applied. */
   check(changes: Partial<LogSettings>): void;
 }
 
 /** Decides whether this node should lead the log. */
 export interface FitnessApi {
-  /** Notes that a call needs another log. This node is unfit while it cannot read that log. */
+  /**
+   * Notes that a call needs the log `id`. While this node cannot read that log, it should not lead.
+   */
   needsSource(id: LogId): void;
 }
 

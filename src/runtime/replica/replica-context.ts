@@ -57,7 +57,7 @@ export interface EventPayload {
   readonly refused?: (reason: string) => void;
 }
 
-/** An entry on its way into the log. The core reads only the fields of `Proposal`. */
+/** An entry that is being proposed. The Raft core reads only the fields of `Proposal`. */
 export interface ProposedEntry extends Proposal, StampInput {
   /** Called once with the outcome. Undefined for entries that nobody waits for. */
   readonly settle: Settle | undefined;

@@ -136,8 +136,8 @@ export class Replica implements ReplicaApi {
     this.messages = new PeerMessages(context);
     const pins = new TransferPins((worthBytes) => {
       const { segmentBytes } = withLongerSegments(this.proposals.settings, this.state);
-      // On a low disk, room for appends matters more than keeping entries for a follower that
-      // catches up.
+      // When the disk is nearly full, room for appends matters more than keeping entries for a
+      // follower that is catching up.
       const extraBytes = context.budgets.lowDisk.isLow ? 0 : worthBytes;
       return MAX_HELD_BACK_SEGMENTS * segmentBytes + extraBytes;
     });
@@ -281,7 +281,7 @@ export class Replica implements ReplicaApi {
     return this.rest.isResting;
   }
 
-  /** Does all periodic work of the replica. Returns whether the next check is urgent. */
+  /** Does all periodic work of the replica. Returns whether it should be called again soon. */
   check(): boolean {
     this.#cleaner.tick();
     this.#tier.wake();
@@ -328,7 +328,8 @@ export class Replica implements ReplicaApi {
 
   /** The reason why this node cannot store the entries that the others have committed, if any. */
   get standstill(): string | undefined {
-    // If all disks are full, nothing is committed, and the nodes stay in service for a trim.
+    // Report nothing unless the others have committed more. If all disks are full, nothing is
+    // committed, and the nodes must keep serving so that a client can trim the log.
     if (this.messages.leaderCommit <= this.state.appliedIndex) return undefined;
     return this.#isDiskFull ? "its disk is too full to take entries" : this.core.diskStall;
   }
@@ -518,7 +519,8 @@ export class Replica implements ReplicaApi {
     if (state.settings !== this.#tracedSettings) {
       this.#tracedSettings = state.settings;
       tracer.trace("settings.applied", { ...state.settings });
-      // The further partitions of a topic copy these settings.
+      // Request a check of the node's logs, because the topic's other partitions copy these
+      // settings.
       this.#context.budgets.checks.alert();
     }
     this.#followKeys();
@@ -573,7 +575,8 @@ export class Replica implements ReplicaApi {
     this.#encryptionKeys = keys;
     try {
       needKeys(this.#context, keys);
-      // A snapshot brings a new list even if the keys are the same, or if there are none.
+      // Compare the keys by value, because installing a snapshot replaces the list even if the keys
+      // are the same, or if there are none.
       const isSame = newest?.keyId === before?.keyId && newest?.from === before?.from;
       if (newest !== undefined && !isSame) tracer.trace("key.changed", { ...newest });
     } catch (thrown) {

@@ -6,8 +6,9 @@ import type { DiskMarks } from "../peers/disk-marks.ts";
 import type { LogTime } from "./log-time.ts";
 
 /**
- * A resting leader sends a heartbeat after this many election timeouts if a follower does not have
- * the log open. So a node that has closed the log still learns who leads it.
+ * The leader of an idle log *rests*, which means that it sends no heartbeats. If a follower does
+ * not have the log open, the leader sends one anyway after this many election timeouts, so that the
+ * follower's node still learns who leads the log.
  */
 const RETRY_TIMEOUTS = 6;
 
@@ -46,8 +47,8 @@ export class Rest {
     const pulseEveryMs = Math.max(beatMs, Math.min(2 * beatMs, silenceMs / 2));
     const leftMs = (heardMs: number): number => budgets.processor.leftOf(silenceMs, heardMs);
     const beganMs = clock.nowMs();
-    // A restarted node may answer at the level of the node (with *pulses*) long before it has
-    // opened its logs.
+    // A restarted node may answer *pulses* (heartbeats between nodes, shared by all their logs)
+    // long before it has opened its logs.
     const mayAnswer = (peer: NodeId): boolean =>
       this.#marks.isSettled(peer) ||
       budgets.processor.leftOf(RETRY_TIMEOUTS * silenceMs, beganMs) <= 0;
@@ -58,9 +59,10 @@ export class Rest {
   }
 
   /**
-   * Whether a message may be the late answer to a heartbeat from before the rest. It must not wake
-   * the leader, whose heartbeats would end the next rest in the same way. A follower that has sent
-   * it to wake its leader succeeds later, with a pre-vote at the latest.
+   * Whether a message may be a late answer to a heartbeat that the leader sent before it began to
+   * rest (to send no heartbeats while idle). Such an answer must not wake the leader, because the
+   * answers to its new heartbeats would then end the next rest too. If a follower sent the message
+   * in order to wake the leader, it succeeds later, at the latest with a pre-vote.
    */
   isLateAnswer(from: NodeId, message: Message, term: number): boolean {
     if (!this.isResting || message.type !== "AppendEntriesResult") return false;

@@ -64,7 +64,10 @@ export class Settings implements SettingsApi {
     return problem && `this partition cannot take the settings of its topic: ${problem}`;
   }
 
-  /** On the leader, copies the topic's settings if they differ. The next call retries a failure. */
+  /**
+   * On the leader, copies the topic's settings if they differ. If that fails, the next call
+   * retries.
+   */
   followTopic(): void {
     if (this.#isCopying || !this.#proposals.open || !this.differFromTopic) return;
     this.#isCopying = true;
@@ -100,7 +103,8 @@ export class Settings implements SettingsApi {
     if (partition === 0) return undefined;
     if (this.#partitionZeroId === undefined) {
       const { logs = [] } = neighbour(DEFAULT_LOG.id)?.state.catalogue ?? {};
-      // In a catalogue without this log, the name may belong to an earlier or a later topic.
+      // Look up partition 0 by name only if the catalogue lists this log. Otherwise the name may
+      // belong to an earlier or a later topic.
       if (logs.some(({ id }) => id === logRef.id))
         this.#partitionZeroId = [DEFAULT_LOG, ...logs].find(({ name }) => name === topic)?.id;
     }

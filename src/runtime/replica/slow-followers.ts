@@ -5,11 +5,11 @@ import { FOLLOWER_LIVE_MS } from "./maintenance/retention.ts";
 import type { Pin } from "./maintenance/transfer-pins.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 
-/** A follower that has stored nothing for this long keeps no segments from being deleted. */
+/** Once a follower has stored nothing for this long, the leader stops keeping segments for it. */
 const STALLED_MS = 30_000;
 /**
- * A round that is longer than the last counts as a fault only from this length on, so that a burst
- * of appends does not count.
+ * A catch-up {@link Round} that takes longer than the previous one counts as a problem only if it
+ * also exceeds this time, so that a burst of appends is not reported.
  */
 const LONG_ROUND_MS = 30_000;
 
@@ -40,8 +40,8 @@ interface Follower {
 
 /**
  * Watches on the leader whether the followers catch up, and reports a follower that does not. Until
- * a follower that got a snapshot has caught up, its pin keeps the later entries from being deleted.
- * Progress is measured in time, because the number of missing entries says little: an entry may
+ * a follower that got a snapshot has caught up, a {@link Pin} keeps the entries after the snapshot
+ * from being deleted. Progress is measured in time and not in missing entries, because an entry may
  * have a few bytes or some megabytes.
  */
 export class SlowFollowers {
@@ -64,7 +64,10 @@ export class SlowFollowers {
     this.#of(to).lacksRoom = code === "STORAGE_FULL";
   }
 
-  /** Takes over the pin of a snapshot that has arrived. The pin then moves with the follower. */
+  /**
+   * Called when a follower has received a snapshot. Takes over `pin`, which keeps the entries after
+   * the snapshot from being deleted, and advances it as the follower stores them.
+   */
   delivered(to: NodeId, index: LogIndex, pin: Pin): void {
     const { clock, core } = this.#context;
     const follower = this.#of(to);
@@ -78,7 +81,7 @@ export class SlowFollowers {
     };
   }
 
-  /** Looks at the followers again, and returns whether the next check is urgent. */
+  /** Checks the progress of the followers. Returns whether it should be called again soon. */
   check(): boolean {
     const { clock, core } = this.#context;
     const { lastIndex, peers } = core.status();
@@ -90,7 +93,7 @@ export class SlowFollowers {
     return [...this.#followers.values()].some(({ snapshot }) => snapshot !== undefined);
   }
 
-  /** Releases all pins, because this node does not lead any more. */
+  /** Stops keeping entries for any follower. Called when this node loses the leadership. */
   clear(): void {
     for (const peer of this.#followers.keys()) this.#forget(peer);
   }
@@ -108,7 +111,7 @@ export class SlowFollowers {
     const { lacksRoom, needsAnother, round } = follower;
     if (lacksRoom) return "has no room for a snapshot, which needs twice its size";
     if (needsAnother) return "needs another snapshot, because it did not catch up after the last";
-    // A follower that stores nothing at all has a fault that it reports itself.
+    // A follower that stores nothing at all is not reported here, because it reports its own fault.
     if (round === undefined || this.#isStalled(follower)) return undefined;
     const fallsBehind = round.wasGrowing || this.#isGrowing(round);
     return fallsBehind ? "falls further and further behind" : undefined;
@@ -118,7 +121,10 @@ export class SlowFollowers {
     return this.#context.clock.nowMs() - advancedMs >= STALLED_MS;
   }
 
-  /** A round is longer than the last only if the log grows faster than the follower stores it. */
+  /**
+   * Whether this catch-up round is long, and longer than the previous one. That happens only if the
+   * log grows faster than the follower stores it.
+   */
   #isGrowing({ previousMs, sinceMs }: Round): boolean {
     return this.#context.clock.nowMs() - sinceMs > Math.max(LONG_ROUND_MS, previousMs);
   }
@@ -127,11 +133,13 @@ export class SlowFollowers {
     const nowMs = this.#context.clock.nowMs();
     const follower = this.#of(peer);
     if (matchIndex !== follower.matchIndex) follower.advancedMs = nowMs;
-    // A follower on a new disk begins again, and its first round says nothing about its speed.
+    // A follower with a replaced disk starts from scratch, so the timing of its catch-up starts
+    // over.
     if (matchIndex < follower.matchIndex) follower.round = undefined;
     follower.matchIndex = matchIndex;
     if (this.#isStalled(follower)) follower.snapshot?.pin.release();
-    // A follower with a low disk reports that itself, and starts again when it has room.
+    // A follower with a nearly full disk reports that itself. The timing of its catch-up starts
+    // over when it has room.
     if (diskLow) Object.assign(follower, { round: undefined, lacksRoom: false });
     const { round } = follower;
     if (round !== undefined && (matchIndex < round.lastIndex || state === "snapshot")) {

@@ -54,7 +54,10 @@ export function plainName(context: Context, { encrypted, hash, name }: Cursor): 
 export class QueueTexts {
   readonly #context: Context;
   readonly #hash: string;
-  /** Equal errors get equal ciphertexts, so that their jobs can share them. */
+  /**
+   * Recently encrypted error texts. Reusing them gives equal errors equal ciphertexts, so that the
+   * queue stores such an error only once.
+   */
   readonly #recent = new Map<string, StoredText>();
 
   /** @param hash the hash of the queue's name */

@@ -46,7 +46,9 @@ export class TimeoutsInTurns implements Timeouts {
   #goesFirst = false;
   /** The latest term that had a leader, or in which this node started. */
   #ledTerm: number | undefined;
-  /** Cancels the timer of a campaign that is due, but was put off. */
+  /**
+   * Cancels the timer of a campaign that was postponed although the election timeout has expired.
+   */
   #cancelDelayedCampaign: Cancel | undefined;
   /** The number of syncs that the shared disk had finished at the last timeout. */
   #syncsDone = 0;
@@ -65,14 +67,15 @@ export class TimeoutsInTurns implements Timeouts {
     this.#cancelDelayedCampaign?.();
     this.#cancelDelayedCampaign = undefined;
     this.#reportBusyDisk();
-    // Posting any event first tells the core how long this node ran late, which may move the
-    // deadline.
+    // Post an event before acting on the timeout. Any event tells the Raft core how long this node
+    // was stalled, and the core may then extend the election deadline.
     if (leader.role !== "leader" && this.#isDue) core.post({ type: "woken" });
     if (leader.role === "leader" || !this.#isDue)
       return core.post({ type: "timedOut", ...(early && { early }) });
     const waitMs = Math.max(this.#backoffMs(), this.#gate.waitMs());
     if (waitMs < 1) return this.#getInLine();
-    // A leader may appear meanwhile, and its silence must be noticed in time.
+    // Wait at most one election timeout, because a leader may appear meanwhile and then fail, which
+    // must be noticed in time.
     const { electionTimeoutMsMax } = this.#context.options;
     this.#cancelDelayedCampaign = scheduler.after(Math.min(waitMs, electionTimeoutMsMax), () =>
       this.#resumePutOff(),
@@ -99,7 +102,10 @@ export class TimeoutsInTurns implements Timeouts {
     } else if (this.#cancelDelayedCampaign !== undefined) this.#resumePutOff();
   }
 
-  /** A log that has begun to rest has no deadline any more, and a timeout would only wake it. */
+  /**
+   * Resumes a postponed campaign, unless the log has begun to rest (it is idle and needs no
+   * heartbeats). A resting log has no election deadline, and a timeout would only wake it.
+   */
   #resumePutOff(): void {
     this.#cancelDelayedCampaign?.();
     this.#cancelDelayedCampaign = undefined;

@@ -38,7 +38,8 @@ export class UnappliedChanges {
     const frames = this.#frames;
     const before = frames.findLastIndex((held) => held.header.index <= header.index);
     if (header.index <= this.#droppedUpTo || frames[before]?.header.index === header.index) return;
-    // Records do not change the state. Other bytes are copied, so that their message can be freed.
+    // The payload of a data entry is left out, because records do not change the state. Other
+    // entries are copied, so that the network message that contains them can be freed.
     const frame = { header, bytes: header.type === "data" ? NO_BYTES : Buffer.from(bytes) };
     if (before === frames.length - 1) frames.push(frame);
     else frames.splice(before + 1, 0, frame);
@@ -46,7 +47,7 @@ export class UnappliedChanges {
     if (this.#bytes > this.#maxBytes) this.drop((frames.at(-1) ?? frame).header.index);
   }
 
-  /** Removes and returns the held entries up to `index`. */
+  /** Removes the entries up to `index` from memory, and returns them. */
   take(index: LogIndex): readonly Frame[] {
     return this.#remove(0, this.#countUpTo(index));
   }

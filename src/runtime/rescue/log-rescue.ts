@@ -77,8 +77,8 @@ export class LogRescue {
     const others = rest.map((one) => one.place);
     const opened = await openOnOverlay(ports, place);
     try {
-      // Only the default log's compacted files must be intact. A node can run with a named log
-      // closed.
+      // Only the default log's compacted files must be intact, because a node can still run if it
+      // fails to open any other log.
       if (place.identity.log === undefined) await requireCompactedLog(opened);
       const repaired = await repairFromCopies(ports, others, opened, best);
       const survivors = trials.map(({ survivor }) => survivor);

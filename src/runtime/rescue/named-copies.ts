@@ -27,7 +27,7 @@ export interface LeftOutLog extends NamedLog {
   readonly why: string;
 }
 
-/** A lost partition of a topic that the new cluster keeps. It begins again without records. */
+/** A lost partition whose topic the new cluster keeps. The partition is recreated empty. */
 export interface EmptiedLog extends LeftOutLog {
   /** A surviving partition of the same topic, from which the settings are taken. */
   readonly sibling: KeptLog;
@@ -129,7 +129,9 @@ export function descriptorOf({ id, name, rescue }: KeptLog, node: Voter): LogDes
   return { id, name, voters, preferred: [], settings, clusterVersion, firstChain };
 }
 
-/** Returns the descriptor of a lost partition, which begins again empty with `node` as voter. */
+/**
+ * Returns the descriptor of a lost partition, which is recreated empty with `node` as its voter.
+ */
 export function emptiedDescriptor(
   { id, name, sibling }: EmptiedLog,
   node: Voter,

@@ -6,10 +6,10 @@ import { byCreation, topicOf, topicsOverTime } from "../../common/topics.ts";
 import type { EmptiedLog, KeptLog, LeftOutLog, NamedPlan } from "./named-copies.ts";
 
 /**
- * Completes the partitions of every topic that has a surviving log, and makes the topics' names
- * unique. A lost partition is created empty, because a different partition count would send keys to
- * different partitions.
- * @param created the highest sequence number that the rescued catalogue knows
+ * Adds the missing partitions of every topic that has a surviving log, and makes the topics' names
+ * unique. A lost partition is recreated empty, because a different partition count would send keys
+ * to different partitions.
+ * @param created the highest sequence number of a log id that the rescued catalogue knows
  */
 export function wholeTopics(
   found: readonly (KeptLog | LeftOutLog)[],
@@ -50,16 +50,17 @@ function isKept(log: KeptLog | LeftOutLog): log is KeptLog {
 }
 
 /**
- * Two topics share a name if the deletion of the older one was lost. Clients expect the newer
- * topic, so the older one gets its id appended to its name.
+ * Returns a new name for the older of two topics with the same name, by appending its id. This
+ * happens if the deletion of the older topic was lost. Clients expect the newer one under the name.
  */
 function nameOfOlder({ id, name }: NamedLog): string {
   return `${topicOf(name).slice(0, MAX_EARLY_LOG_NAME_LENGTH - id.length - 1)}.${id}`;
 }
 
 /**
- * Returns an id for a lost partition whose id is unknown. It takes a free sequence number before
- * that of the log `next`, but never one up to `created`, which the catalogue treats as deleted.
+ * Returns an id for a lost partition whose id is unknown. The id gets an unused sequence number
+ * below that of the log `next`. The number is above `created`, because the catalogue treats
+ * unlisted logs with numbers up to `created` as deleted.
  */
 function takeIdBefore(next: LogId, taken: Set<number>, created: number): LogId {
   let sequence = sequenceOf(next);

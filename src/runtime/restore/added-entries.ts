@@ -44,7 +44,8 @@ export function descriptorsOf(
     const firstChain = contents.firstChain ?? crc32(id);
     const listed = main.state.catalogue.logs.find((log) => log.id === id);
     const founded = listed ?? { id, name, settings, clusterVersion, firstChain };
-    // The topic's settings may have changed since an empty partition was created.
+    // An empty partition takes the topic's current settings, because they may have changed since
+    // the partition was created.
     const followsTopic = contents.end.index === 0 && logsOfTopic(named, name).length > 1;
     const log = followsTopic ? { ...founded, settings, clusterVersion } : founded;
     const first = keepAll && contents.end.index === 0 ? unlimited(log.settings) : log.settings;

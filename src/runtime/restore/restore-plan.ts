@@ -23,8 +23,8 @@ export interface RestoreRequest extends BackupPlace {
   /** The restore point. If omitted, it is the end of the newest backup. */
   readonly to?: RestorePoint | undefined;
   /**
-   * The name of the log that ends at `to`. A time also applies to the other partitions of its
-   * topic. If omitted, all logs end there.
+   * The name of the log that is restored only up to `to`. If `to` is a time, it also applies to the
+   * other partitions of the log's topic. If the name is omitted, `to` applies to all logs.
    */
   readonly log?: string | undefined;
 }
@@ -69,8 +69,8 @@ export function namedLogsOf(backups: readonly Backup[]): readonly NamedLog[] {
 }
 
 /**
- * Returns the cluster version of the new cluster. A backup from a lagging node may state too low a
- * version for its logs, so the version that their names need counts too.
+ * Returns the cluster version of the new cluster. It is at least the version that the names of the
+ * logs require, because a backup from a lagging node may state too low a version.
  */
 export function clusterVersionOf(backups: readonly Backup[]): number {
   const versions = backups.map((backup) => {

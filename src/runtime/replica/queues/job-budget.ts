@@ -6,11 +6,12 @@ interface State {
 }
 
 /**
- * Limits the total number of open jobs in all queues of a node. Every node replicates every log, so
- * the count includes the logs that other nodes lead, as far as this node has applied them.
+ * Limits the total number of open jobs in all queues of a node. A job is open from when its queue
+ * reads its record until it is finished or dropped. Every node replicates every log, so the count
+ * includes the logs that other nodes lead, as far as this node has applied them.
  */
 export class JobBudget {
-  /** The states of the node's open logs. */
+  /** The replicated state of each log that runs on this node. */
   readonly states = new Set<State>();
   readonly #limit: number;
 

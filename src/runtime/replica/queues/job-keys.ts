@@ -47,7 +47,9 @@ export class JobKeys {
     return this.#queue.definition.byKey && this.#texts.isExposed(this.#storedSecret);
   }
 
-  /** The secret that the next deal must store, or undefined if the queue already has it. */
+  /**
+   * The secret that the queue's next `deal` entry must store. Undefined if it is stored already.
+   */
   get newSecret(): StoredText | undefined {
     const isSet = contentOf(this.#queue.secret ?? "") === contentOf(this.#storedSecret);
     return isSet ? undefined : this.#storedSecret;
@@ -58,7 +60,9 @@ export class JobKeys {
     return this.#isInRow(job) ? job.keyHash : (this.#hashes.get(job.offset) ?? UNKNOWN_KEY);
   }
 
-  /** Notes the key of a job that is open or is being opened, and returns its hash. */
+  /**
+   * Remembers the key of a job that is in the queue's state or about to be, and returns its hash.
+   */
   note({ key, offset }: LogRecord): number {
     if (!this.#queue.definition.byKey) return NO_KEY;
     const hash = key === undefined ? NO_KEY : this.#hash(key);
@@ -77,7 +81,9 @@ export class JobKeys {
     if (job === undefined || this.#isInRow(job)) this.#hashes.delete(offset);
   }
 
-  /** Called when a key gets its first open job. Schedules a read of the key for display. */
+  /**
+   * Called when a key without unfinished jobs gets one. Schedules a read of the key for display.
+   */
   began(hash: number, offset: number): void {
     if (
       this.#keyPrefixes.size + this.#keysToRead.length < MAX_DETAILED_JOBS &&
@@ -86,7 +92,7 @@ export class JobKeys {
       this.#keysToRead.push(offset);
   }
 
-  /** Called when a key has no open job any more. */
+  /** Called when the last unfinished job of a key has left the queue. */
   ended(hash: number): void {
     this.#keyPrefixes.delete(hash);
   }

@@ -6,7 +6,10 @@ import type { LogRecord } from "../../../wire/messages/log-messages.ts";
 import type { KnownRecords } from "./job-records.ts";
 import type { RoundInput } from "./round-input.ts";
 
-/** Chooses the records that one deal *opens*, which adds them to the queue's state as jobs. */
+/**
+ * Chooses the records that the queue's next `deal` entry *opens*. To open a record is to add it to
+ * the queue's replicated state as a job.
+ */
 export class JobOpener {
   readonly #input: RoundInput;
   readonly #records: KnownRecords;
@@ -20,7 +23,7 @@ export class JobOpener {
   readonly #busyKeys = new Set<number>();
   #waiting = 0;
 
-  /** @param closed the jobs that the same round closes */
+  /** @param closed the jobs that the same `deal` entry removes from the queue */
   constructor(input: RoundInput, records: KnownRecords, closed: ReadonlySet<number>) {
     this.#input = input;
     this.#records = records;
@@ -67,7 +70,10 @@ export class JobOpener {
     return openJobs < maxOpenJobs && this.#waiting < roundJobs && schedule.knowsAllKeys;
   }
 
-  /** Marks a key as used by this deal, and returns whether no earlier open job has that key. */
+  /**
+   * Notes that a job with this key is being opened. Returns true if no earlier open job has the
+   * key.
+   */
   #takeKey(keyHash: number): boolean {
     if (keyHash === NO_KEY) return true;
     if (this.#busyKeys.has(keyHash)) return false;

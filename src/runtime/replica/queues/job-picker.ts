@@ -7,27 +7,33 @@ import { Pace } from "./pace.ts";
 import type { RoundInput } from "./round-input.ts";
 
 /**
- * After this many already open jobs, a new job is dealt, so that retries cannot starve new jobs.
+ * After this many jobs that were waiting in the queue's state, the workers get one new job from the
+ * log, so that retries cannot starve new jobs.
  */
 const OPEN_JOBS_PER_NEW_JOB = 3;
-/** A round stops searching a lane after this many of its jobs have found no suitable worker. */
+/** The search of a {@link Lane} stops after this many of its jobs have found no suitable worker. */
 const LOOK_AHEAD = 16;
 
-/** Decides which of the waiting and new jobs one deal gives to the workers that have room. */
+/**
+ * Decides which waiting and new jobs the next `deal` entry assigns to workers with free capacity.
+ */
 export class JobPicker {
   readonly pace: Pace;
-  /** The dead jobs that must be parked, because no worker has a dead-letter log. */
+  /**
+   * The jobs that have no attempts left and must be parked (kept for an operator), because no
+   * worker has a dead-letter log.
+   */
   readonly deadJobsToPark: OpenJob[] = [];
   readonly #input: RoundInput;
   readonly #assigner: JobAssigner;
   readonly #closed: ReadonlySet<number>;
   readonly #seen = new Set<number>();
-  /** The jobs that found no worker in this round. They return to their lanes afterwards. */
+  /** The jobs that found no worker. `pick` puts them back into the schedule when it is done. */
   readonly #passedOver: { readonly lane: Lane; readonly due: Due }[] = [];
   readonly #misses = new Map<Lane, number>();
   #jobsLeftToExamine: number;
 
-  /** @param closed the jobs that the same round closes */
+  /** @param closed the jobs that the same `deal` entry removes from the queue */
   constructor(input: RoundInput, assigner: JobAssigner, closed: ReadonlySet<number>) {
     this.pace = new Pace(input.queue, input.logMs);
     this.#input = input;
@@ -36,7 +42,7 @@ export class JobPicker {
     this.#jobsLeftToExamine = input.roundJobs;
   }
 
-  /** The monotonic time at which another round may be able to deal more, without any new event. */
+  /** The monotonic time at which more jobs may become assignable, even if nothing else happens. */
   get nextLookMs(): number {
     if (this.#jobsLeftToExamine === 0) return this.#input.nowMs;
     return Math.min(this.#assigner.nextLookMs, monotonic(this.pace.nextLookMs, this.#input));
@@ -45,7 +51,8 @@ export class JobPicker {
   pick(opener: JobOpener): void {
     const { schedule } = this.#input;
     while (!this.#assigner.isFull) if (!this.#dealFrom("dead")) break;
-    // Suspect jobs are dealt before ordinary ones, because they reduce a worker's capacity.
+    // Jobs that are suspected of crashing workers are assigned before ordinary ones, because they
+    // reduce a worker's capacity.
     while (this.#mayStart) if (!this.#dealFrom("suspect")) break;
     while (this.#mayStart) {
       if (schedule.dealtSinceNewJob >= OPEN_JOBS_PER_NEW_JOB && this.#dealNew(opener)) continue;
@@ -69,7 +76,10 @@ export class JobPicker {
     return true;
   }
 
-  /** Deals the first due job of a lane that finds a worker. Returns whether it has dealt one. */
+  /**
+   * Assigns the first job in a {@link Lane} that is ready to run and finds a worker. Returns
+   * whether there was such a job.
+   */
   #dealFrom(lane: Lane): boolean {
     const { nowMs, schedule } = this.#input;
     while (this.#jobsLeftToExamine > 0 && (this.#misses.get(lane) ?? 0) < LOOK_AHEAD) {
@@ -85,7 +95,10 @@ export class JobPicker {
     return false;
   }
 
-  /** Returns the job that a lane entry names, unless the entry is stale or a duplicate. */
+  /**
+   * Returns the job that an entry of the schedule refers to, unless the entry is stale or a
+   * duplicate.
+   */
   #validJob(due: Due, lane: Lane): OpenJob | undefined {
     if (this.#closed.has(due.offset) || this.#seen.has(due.offset)) return undefined;
     const job = this.#input.schedule.jobOf(due, this.#closed);
@@ -94,7 +107,9 @@ export class JobPicker {
     return job;
   }
 
-  /** Tries to give a job to a worker. If the job must wait, returns the lane for it. */
+  /**
+   * Tries to give a job to a worker. If the job must wait, returns the {@link Lane} to put it in.
+   */
   #offer(job: OpenJob, { dueMs }: Due): Lane | undefined {
     const isDead = job.step === "bury";
     const { workers } = this.#input;

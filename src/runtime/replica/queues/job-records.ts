@@ -13,7 +13,10 @@ import type { JobSchedule } from "./job-schedule.ts";
 import { ReadLoop, type ReadLoopPorts } from "./read-loop.ts";
 import type { SourceReader } from "./queues-api.ts";
 
-/** The sizes of a read that fetches new records, and of one that fetches an open job's record. */
+/**
+ * The size in bytes of a read ahead for new jobs, and of a read for a job that the queue already
+ * has.
+ */
 const AHEAD_READ_BYTES = 256 << 10;
 const OPEN_READ_BYTES = 32 << 10;
 /**
@@ -24,7 +27,7 @@ const SMALL_BATCH_RECORDS = 64;
 const NEAR_SHARE = 1 / 8;
 /** The memory counted for a record besides its bytes. */
 const RECORD_OVERHEAD_BYTES = 256;
-/** The keys of at most this many open jobs are fetched in one pass. */
+/** The keys of at most this many jobs are read from the log at a time. */
 const KEYS_AT_ONCE = 256;
 /** After this long without a new record, the node checks that its replica is not lagging. */
 const QUIET_MS = 5000;
@@ -33,7 +36,7 @@ const ASK_AGAIN_MS = 100;
 
 /** What the leader knows about the records of a queue's jobs. */
 export interface KnownRecords {
-  /** The offset of the oldest record in the log that has the jobs. */
+  /** The offset of the oldest record in the source log, from which the queue reads its jobs. */
   readonly logStartOffset: number;
   /** Returns the records that were read ahead: from the queue's `next` offset up to `readTo`. */
   ahead(): Iterator<LogRecord, undefined>;
@@ -96,7 +99,8 @@ export class JobRecords implements KnownRecords {
     for (const offset of this.#ahead.offsets()) {
       if (offset >= next) break;
       const record = this.#ahead.take(offset) as LogRecord;
-      // Keep the records of running jobs, and of the oldest due jobs while there is room.
+      // Keep the records of running jobs. While the cache has room, also keep those of jobs without
+      // a delay.
       if (jobs.held.has(offset) || (!this.#open.isHalfFull && jobs.get(offset)?.delayMs === 0))
         this.#open.add(record);
     }
@@ -104,8 +108,9 @@ export class JobRecords implements KnownRecords {
   }
 
   /**
-   * Takes entries that the leader has just appended, which saves reading them back. Returns false
-   * unless they begin with the queue's next job, are small and are not encrypted.
+   * Caches the records of entries that the leader has just appended, which saves reading them back.
+   * Returns false unless the entries begin with the queue's next job, are small and are
+   * unencrypted.
    */
   offer(block: FrameBlock): boolean {
     const isAwaited = this.readTo === this.#queue.next && this.readTo === block.baseOffset(0);
@@ -126,7 +131,8 @@ export class JobRecords implements KnownRecords {
    */
   read(wanted: readonly number[], schedule: JobSchedule): void {
     this.#open.shrink();
-    // Refill only below half, because each small refill would read the same batch again.
+    // Refill the buffer only when it is less than half full, because many small refills would read
+    // the same batch again and again.
     if (this.#aheadLoop.isIdle && !this.#ahead.isHalfFull && this.readTo >= this.logStartOffset)
       this.#aheadLoop.run(this.#readAhead());
     if (!this.#openLoop.isIdle) return;
@@ -159,7 +165,9 @@ export class JobRecords implements KnownRecords {
     if (this.readTo === from && this.#keepAhead(frames, from)) this.readTo = end;
   }
 
-  /** Adds the records from offset `from` on to the read-ahead buffer. Returns false if it fills. */
+  /**
+   * Adds the records from offset `from` on to the read-ahead buffer. Returns false if it gets full.
+   */
   #keepAhead(frames: readonly Frame[], from: number): boolean {
     for (const record of recordsOf(frames, from)) {
       this.#ahead.add(copyOf(record));
@@ -211,7 +219,10 @@ export class JobRecords implements KnownRecords {
     return page;
   }
 
-  /** Also caches the waiting jobs of a read, because neighbours often become due together. */
+  /**
+   * Caches those `records` that belong to waiting jobs, because neighbouring jobs often become
+   * ready to run at the same time.
+   */
   #cacheWaitingJobs(records: Iterable<LogRecord>, kept: KeptRecords): void {
     for (const record of records) {
       if (kept.isHalfFull) return;

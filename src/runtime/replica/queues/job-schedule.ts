@@ -6,8 +6,8 @@ import type { JobKeys } from "./job-keys.ts";
 import { JobsByKey } from "./jobs-by-key.ts";
 
 /**
- * A heap of jobs that wait for a worker. Most jobs wait in `any`. Jobs that only some workers may
- * take have lanes of their own, so that they do not block the rest.
+ * A *lane* is a heap of jobs that wait for a worker. Most jobs wait in the lane `any`. Jobs that
+ * only some workers may take have lanes of their own, so that they do not block the other jobs.
  */
 export type Lane = "any" | "dead" | "lastAttempt" | "retry" | "suspect";
 
@@ -20,15 +20,16 @@ export interface Moment {
 /** The schedule is rebuilt when it has more entries than this plus four for each open job. */
 const STALE_ENTRIES = 4096;
 /**
- * One step indexes this many times more jobs by key than it puts into lanes. Keys are more urgent,
- * because no new job can be opened until all open jobs are indexed by key.
+ * For each job that one call of `follow` may schedule, it may index this many jobs by key. Indexing
+ * is more urgent, because the queue takes no new job until all its open jobs are indexed.
  */
 const KEYED_PER_SCHEDULED = 32;
 
 /**
- * The leader's in-memory index of the open jobs: which of them may run, and when. It is derived
- * from the replicated state and kept up to date, so that a round need not scan all waiting jobs. A
- * lane may hold stale or duplicate entries, so each entry is checked when it is taken out.
+ * The leader's in-memory index of a queue's open (unfinished) jobs, which says which of them may
+ * run, and when. It is derived from the replicated state and kept up to date, so that the leader
+ * need not scan all waiting jobs to assign some. The heaps in `lanes` may contain stale or
+ * duplicate entries, so each entry is checked when it is taken out.
  */
 export class JobSchedule {
   readonly keys: JobKeys;
@@ -40,17 +41,19 @@ export class JobSchedule {
     retry: new DueHeap(),
     suspect: new DueHeap(),
   };
-  /** How many already open jobs were dealt since a new job was last dealt. */
+  /** How many waiting jobs were given to workers since a worker last got a new job from the log. */
   dealtSinceNewJob = 0;
   readonly #queue: Queue;
-  /** The jobs whose producers set a start time that has not come, ordered on the log's clock. */
+  /**
+   * The jobs whose producers set a start time that is still in the future, ordered by that time.
+   */
   readonly #futureJobs = new DueHeap();
   readonly #byKey = new JobsByKey();
-  /** The key hashes of the jobs that the entries in flight may change, by offset. */
+  /** The key hashes, by offset, of the jobs that appended but unapplied entries may change. */
   readonly #changing = new Map<number, number>();
   /** The open jobs below this offset are indexed in `#byKey`. */
   #keyedTo = 0;
-  /** The open jobs below this offset were put into lanes, as far as they can run. */
+  /** The open jobs below this offset have been added to `lanes`, if they are able to run. */
   #scheduledTo = 0;
   #lacksKey = false;
   #trimmed: { readonly logStartOffset: number; readonly count: number } | undefined;
@@ -98,7 +101,7 @@ export class JobSchedule {
     }
   }
 
-  /** Returns the monotonic time at which a job becomes due, or now if indexing is unfinished. */
+  /** Returns the monotonic time at which the next job may run, or now if indexing is unfinished. */
   nextLookMs(moment: Moment): number {
     if (this.#scheduledTo < (this.#lacksKey ? this.#keyedTo : this.#queue.next))
       return moment.nowMs;
@@ -108,7 +111,9 @@ export class JobSchedule {
     return lookMs;
   }
 
-  /** Returns the job that a lane entry names, if it can run after the `closed` jobs are gone. */
+  /**
+   * Returns the job that a heap entry refers to, if it can run once the `closed` jobs are removed.
+   */
   jobOf({ attempt, offset }: Due, closed: ReadonlySet<number>): OpenJob | undefined {
     const job = this.#queue.jobs.get(offset);
     if (job?.attempt !== attempt || !isWaiting(job)) return undefined;
@@ -120,7 +125,10 @@ export class JobSchedule {
     return this.#byKey.first(keyHash, (offset) => this.#isOpen(offset) && !closed?.has(offset));
   }
 
-  /** Schedules the next job of a key. It is due no earlier than now, so that keys take turns. */
+  /**
+   * Schedules the next job of a key. The job queues up behind those that are already waiting for a
+   * worker, so that keys take turns.
+   */
   scheduleNextOfKey(keyHash: number, moment: Moment, closed?: ReadonlySet<number>): void {
     const offset = this.firstOf(keyHash, closed);
     if (offset !== undefined)
@@ -139,8 +147,9 @@ export class JobSchedule {
   }
 
   /**
-   * Returns how many unfinished jobs retention has deleted. A result of zero is cached, because
-   * counting may have to walk over many parked jobs.
+   * Returns how many unfinished jobs have lost their records to retention. A result of zero is
+   * cached, because counting may have to walk over many parked jobs (failed jobs kept for
+   * operators).
    */
   trimmed(logStartOffset: number): number {
     if (this.#trimmed?.logStartOffset !== logStartOffset || this.#trimmed.count > 0)

@@ -1,6 +1,8 @@
 import { HashTable } from "./hash-table.ts";
 
-/** The job offsets of one key. Those before index `first` are removed, which avoids `shift`. */
+/**
+ * The job offsets of one key. Those before index `first` count as removed, which avoids `shift`.
+ */
 interface JobList {
   offsets: number[];
   first: number;
@@ -13,7 +15,7 @@ export class JobsByKey {
   readonly #firsts = new HashTable();
   /** The job lists of the keys that have had several jobs. Most keys need only `#firsts`. */
   readonly #lists = new Map<number, JobList>();
-  /** The number of stored offsets. A closed job counts until the older jobs of its key close. */
+  /** The number of stored offsets. A finished job counts until all older jobs of its key finish. */
   size = 0;
 
   /** Adds the newest job of a key, and returns whether it is the only one. */

@@ -20,7 +20,9 @@ const ESCAPED_BYTES = 6;
 export interface Delivery {
   readonly id: JobId;
   readonly sinceMs: number;
-  /** Whether the job was sent on an earlier stream, where the worker may have reported it. */
+  /**
+   * Whether the job was sent on an earlier stream, on which the worker may have sent its outcome.
+   */
   readonly isEarlier?: boolean;
 }
 
@@ -28,7 +30,10 @@ export interface Delivery {
 export class JoinedWorker {
   readonly holder: Holder;
   readonly options: WorkerOptions;
-  /** The jobs that were sent to the worker, by offset, until it is told that they have ended. */
+  /**
+   * The jobs that were sent to the worker, by offset. Each stays until the worker is told that it
+   * has ended.
+   */
   readonly delivered: Map<number, Delivery>;
   /** The outcomes that the worker has reported and the leader has not answered, oldest first. */
   outcomes: Outcome[] = [];
@@ -82,8 +87,9 @@ export class JoinedWorker {
   }
 
   /**
-   * Lifts the time limits of the jobs whose outcomes have arrived. An outcome may wait for disk
-   * space until after a reconnect, and its job must not time out because of that.
+   * Removes the time limits of the jobs whose outcomes have arrived. A job must not time out only
+   * because its outcome waits for disk space, which may last until after the worker has
+   * reconnected.
    */
   endTimeLimits(): void {
     for (const { id } of this.outcomes) {

@@ -1,15 +1,17 @@
 import type { Queue } from "../../../statemachine/queues.ts";
 
 /**
- * A late round may start the jobs that the rate limit allowed during the last `CATCH_UP_MS`, or
- * during `CATCH_UP_SHARE` of the limit's period if that is shorter.
+ * If the leader is late in assigning jobs, it may catch up on the starts that the rate limit
+ * allowed during the last `CATCH_UP_MS`, or during `CATCH_UP_SHARE` of the limit's period if that
+ * is shorter.
  */
 const CATCH_UP_MS = 100;
 const CATCH_UP_SHARE = 1 / 20;
 
 /**
- * Enforces a queue's pause and rate limit within one round. Job starts are spaced evenly. The
- * spacing includes the catch-up time, so that no period exceeds the limit even after a late round.
+ * Enforces a queue's pause and rate limit while the leader plans one `deal` entry, which assigns
+ * jobs to workers. Job starts are spaced evenly. The spacing allows for the catch-up time (see
+ * `CATCH_UP_MS`), so that no period exceeds the limit even when the leader catches up.
  */
 export class Pace {
   readonly #logMs: number;
@@ -36,7 +38,9 @@ export class Pace {
     return this.mayStart ? Number.POSITIVE_INFINITY : Math.ceil(this.#nextStartMs);
   }
 
-  /** The earliest time of the next start. The deal stores it, so that a new leader obeys it. */
+  /**
+   * The earliest time of the next job start. It is replicated, so that a new leader obeys it too.
+   */
   get nextStartMs(): number | undefined {
     return this.#hasStarted && this.#intervalMs > 0 ? this.#nextStartMs : undefined;
   }

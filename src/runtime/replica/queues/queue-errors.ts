@@ -43,8 +43,9 @@ function difference(
   if (wanted.byKey !== queue.byKey) return queue.byKey ? "is ordered by key" : "has no order";
   const { window = queue.window } = wanted;
   if (wanted.id !== undefined) return undefined;
-  // Also accept the queue's original window, because running workers still send it after an
-  // operator has changed the window, and the smaller default of earlier releases.
+  // Besides the queue's current window (its limit of unfinished jobs), two values are accepted. One
+  // is the original window, which running workers still send after an operator has changed it. The
+  // other is the smaller default that workers of earlier releases send.
   const isDefault = window === SMALL_QUEUE_WINDOW && queue.window === DEFAULT_QUEUE_WINDOW;
   if (isDefault || window === queue.window || window === settings.window) return undefined;
   return `has a window of ${settings.window}, not ${window}`;

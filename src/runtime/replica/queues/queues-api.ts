@@ -39,7 +39,9 @@ export interface WantedQueue {
   /** The log that has the jobs. Undefined if that is the log which stores the queue. */
   readonly source: LogId | undefined;
   readonly byKey: boolean;
-  /** The most jobs that may be open at once. If undefined, the worker accepts any window. */
+  /**
+   * The most unfinished jobs that the queue may track at once. If undefined, any limit is accepted.
+   */
   readonly window: number | undefined;
   /** The offset at which a new queue begins. If undefined, it begins at the oldest record. */
   readonly first: number | undefined;
@@ -56,7 +58,7 @@ export interface WorkerOptions extends Omit<Holder, "id"> {
   readonly name: string;
   readonly places: number;
   readonly retryDelayMs: number;
-  /** A retry delay is lengthened by a random share of at most this value. */
+  /** A retry delay is lengthened by a random fraction of itself, which is at most this value. */
   readonly retryJitter?: number | undefined;
   readonly jobTimeoutMs: number;
   readonly skipTrimmed: boolean;
@@ -71,14 +73,14 @@ export interface JoiningWorker {
   readonly stream: WorkerStream;
 }
 
-/** The leader's connection to a worker. It is not used before `join` has resolved. */
+/** The leader's connection to a worker. The leader does not use it before `join` has resolved. */
 export interface WorkerStream {
   /** Whether the send buffer is so full that the worker should get no more jobs. */
   readonly isCongested: boolean;
   answer(closed: readonly JobId[], taken: readonly JobId[]): void;
   send(job: Job): void;
   /**
-   * Tells the worker why the queue waits for disk space, or with undefined that it does not. An
+   * Tells the worker why the queue waits for disk space. Undefined means that the wait is over. An
    * unchanged reason is not sent again.
    */
   waitsForSpace(reason: string | undefined): void;
@@ -124,14 +126,19 @@ export interface Outcome {
 
 interface JobSelection {
   readonly offsets: readonly number[];
-  /** Whether the command also applies to all parked jobs. */
+  /**
+   * Whether the command also applies to all parked jobs, which have failed and await an operator.
+   */
   readonly parked: boolean;
-  /** The offset of the oldest record in the log that has the jobs. */
+  /** The offset of the oldest record in the source log, from which the queue reads its jobs. */
   readonly logStartOffset: number;
 }
 
 export type QueueCommand =
-  /** `delayed` selects all jobs that are not due yet. `failed` selects only those that have run. */
+  /**
+   * `delayed` selects all jobs that wait for a later time. `failed` selects only those delayed jobs
+   * that have already run.
+   */
   | ({ readonly kind: "retry"; readonly delayed: boolean; readonly failed: boolean } & JobSelection)
   /** With `lost`, the queue gives up the jobs whose records are deleted, and continues. */
   | ({ readonly kind: "drop"; readonly lost: boolean } & JobSelection)
@@ -145,17 +152,20 @@ export interface SourceLog {
 }
 
 /**
- * Returns this node's replica of the log that has a queue's jobs. Undefined as `source` means the
- * log that stores the queue.
+ * Returns this node's replica of the log from which a queue reads its jobs. If `source` is
+ * undefined, that is the log that stores the queue itself.
  * @throws LogError
  */
 export type SourceOf = (source: LogId | undefined) => SourceLog;
 
-/** What a scan of a queue's source log has found about jobs, including those not opened yet. */
+/**
+ * The result of scanning a queue's source log. It also covers jobs that the queue has not read yet.
+ */
 export interface SourceSurvey {
   /**
-   * The earliest due time among the jobs that the queue has not opened yet. It is infinite if there
-   * are none, and undefined if the scan gave up among too many jobs with future start times.
+   * The earliest time at which a job that the queue has not read yet may run. It is infinite if
+   * there is no such job, and undefined if the scan gave up because too many jobs start in the
+   * future.
    */
   readonly unopenedDueMs: number | undefined;
   /** Counts the delayed jobs whose records `retention.ms` may delete before they are due. */
@@ -171,11 +181,13 @@ export interface QueueStatus {
   /** Returns how many jobs retention has deleted before they were done, which stops the queue. */
   trimmed(logStartOffset: number): number;
   survey(): JobSurvey;
-  /** Undefined unless this node is the leader and has scanned the log that has the jobs. */
+  /** Undefined unless this node is the leader and has scanned the queue's source log. */
   readonly sourceSurvey: SourceSurvey | undefined;
-  /** Returns the due time of the job that has waited longest, whether it is opened or not. */
+  /**
+   * Returns since when the longest-waiting job has been ready to run, even if it is still unread.
+   */
   oldestDueMs(): number | undefined;
-  /** Whether the node's limit of open jobs is reached while the queue's own window has room. */
+  /** Whether the queue is held back by the node's limit on unfinished jobs, and not by its own. */
   isOverBudget(): boolean;
   stateOf(job: OpenJob): JobState;
   isDelayed(job: OpenJob): boolean;

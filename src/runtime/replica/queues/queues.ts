@@ -120,7 +120,8 @@ export class Queues implements QueuesApi {
       if (this.#dealers.size > 0) this.#endDealers(this.#context.leader.refusal());
       return;
     }
-    // Start all dealers now, so that the leases of workers that never reconnect can expire.
+    // Start the dealer of every queue without waiting for a worker, so that the leases of workers
+    // that never reconnect can expire.
     for (const queue of this.#context.state.queues.all()) this.#dealerOf(queue);
   }
 
@@ -167,7 +168,8 @@ export class Queues implements QueuesApi {
     const offsets = await wanted.reader().offsets("linearizable");
     const offset = firstOffset(wanted, offsets, skipTrimmed);
     const hash = hashOf(name);
-    // The entry is ignored if another worker creates the queue first, or the limits are reached.
+    // Applying the entry has no effect if another worker creates the queue first, or if the log has
+    // reached its limits for queues by then.
     if (state.queues.find(hash) === undefined && window <= state.queues.room(isLarge)) {
       const storedName = new QueueTexts(this.#context, hash).seal(name);
       const queue = { hash, name: storedName, source, byKey, window };
@@ -199,8 +201,8 @@ export class Queues implements QueuesApi {
   }
 
   /**
-   * Marks this node as unfit to lead, because it cannot read a queue's jobs. Repeats the read, even
-   * after losing the leadership, and removes the mark when the read succeeds.
+   * Declares this node unfit to lead, because it cannot read a queue's jobs. Retries the read, even
+   * after losing the leadership, and declares the node fit again when the read succeeds.
    */
   async #stalled({ id }: Queue, error: LogError, retry: () => Promise<void>): Promise<void> {
     const { scheduler, state, tracer } = this.#context;

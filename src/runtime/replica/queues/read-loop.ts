@@ -55,7 +55,8 @@ export class ReadLoop {
   }
 
   #failed(error: LogError): void {
-    // Trimmed records are no fault of this node. The next round stops the queue or skips them.
+    // Trimmed records are no fault of this node. The next time that the leader assigns jobs, it
+    // stops the queue or skips these records.
     if (this.#closed.aborted || error.code === "OFFSET_TRIMMED") return;
     this.#ports.unexpected(error);
     if (this.#isOverdue) return this.#report(error);

@@ -9,11 +9,12 @@ import type { JoinedWorker } from "./joined-worker.ts";
 import type { SpaceWait } from "./space-wait.ts";
 
 /**
- * Everything from which the leader plans a round, taken while no entry of the queue is in flight.
+ * The input of a *round*, in which the leader plans the next entries of a queue. It is collected
+ * when all earlier entries of the queue have been applied.
  */
 export interface RoundInput extends Moment {
   readonly queue: Queue;
-  /** The log's cluster version, which decides what fields a deal may have. */
+  /** The log's cluster version, which decides what fields a `deal` entry may have. */
   readonly clusterVersion: number;
   /** The workers, beginning with the one that has waited longest for a job. */
   readonly workers: readonly JoinedWorker[];
@@ -22,14 +23,19 @@ export interface RoundInput extends Moment {
   readonly space: Pick<SpaceWait, "holdsBack">;
   /** The records of the jobs. Undefined while no worker is connected. */
   readonly records: KnownRecords | undefined;
-  /** The most open jobs that the queue's window and the node's limit allow. */
+  /**
+   * The most unfinished jobs that the queue may track, given its own limit and the node's limit.
+   */
   readonly maxOpenJobs: number;
-  /** A round stops taking outcomes from workers when they reach this size. */
+  /** A round stops taking outcomes from workers when the outcomes add up to this many bytes. */
   readonly roundBytes: number;
-  /** A round examines at most this many open jobs, and opens at most this many that must wait. */
+  /**
+   * A round examines at most this many of the queue's jobs, and adds at most this many new jobs
+   * that cannot run yet.
+   */
   readonly roundJobs: number;
   readonly random: Random;
-  /** Returns the time at which a held job was dealt, on the same clock as `nowMs`. */
+  /** Returns the time at which a job was assigned to its worker, on the same clock as `nowMs`. */
   sinceMs(job: OpenJob): number;
   seal(text: string): StoredText;
 }

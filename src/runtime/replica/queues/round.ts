@@ -23,8 +23,9 @@ import { bytesOf, type JoinedWorker } from "./joined-worker.ts";
 import type { RoundInput } from "./round-input.ts";
 
 /**
- * A new error text is stored only while the queue has fewer distinct texts than this, by the job's
- * next step. The limits favour parked and dead jobs, whose errors an operator will need.
+ * A job's new error text is stored only while the queue has fewer distinct texts than the limit for
+ * the job's next step. Jobs that will not run again have higher limits, because an operator will
+ * need their errors.
  */
 const KEPT_ERRORS: Readonly<Record<NextStep, number>> = {
   run: MAX_DETAILED_JOBS / 2,
@@ -39,11 +40,13 @@ const MAX_UNSTORED_RESULTS = 1000;
 /** The entries that the leader appends together for a queue: the results, and then the deal. */
 export interface Round {
   readonly results: readonly AppendBatch[];
-  /** The `deal` entry. Undefined if the round has no change besides the results. */
+  /**
+   * The entry that records the changes to the queue's jobs. Undefined if there are only results.
+   */
   readonly deal: Deal | undefined;
   /** The workers' outcomes that this round commits. */
   readonly outcomes: ReadonlySet<Outcome>;
-  /** The time at which another round may find something to do. */
+  /** The time at which the leader should plan again, because there may be something to do then. */
   readonly dueMs: number;
 }
 
@@ -60,7 +63,9 @@ class RoundPlanner {
   readonly #closed = new Set<number>();
   readonly #letterEnds = new Map<LogId, number>();
   readonly #released = new Map<number, Release>();
-  /** The jobs whose results wait for disk space. They are not taken even from a lost worker. */
+  /**
+   * The jobs whose results wait for disk space. Their worker keeps them even if its lease expires.
+   */
   readonly #unstored = new Set<number>();
   #outcomeBytes = 0;
   #opening: Opening;
@@ -140,7 +145,8 @@ class RoundPlanner {
     const { health, random } = this.#input;
     const { holder, options } = worker;
     const release = withJitter(afterFailure(job, error, options, outcome), options, random);
-    // If the handler gives up, the job is at fault, so the worker's health is not affected.
+    // If the handler has asked for no further attempt, the job is at fault, so the failure does not
+    // count against the worker.
     if (release.failures > job.failures && !outcome?.givesUp) health.failed(holder.id, job);
     const { errors } = this.#queue.jobs;
     const isKept = errors.size < KEPT_ERRORS[release.step] || errors.usesOf(error) > 0;
@@ -192,7 +198,10 @@ class RoundPlanner {
     this.#dueMs = picker.nextLookMs;
   }
 
-  /** Schedules the successor of each job that this round closes, so the same round can deal it. */
+  /**
+   * For each job that is being closed, schedules the next job with the same key, so that the same
+   * entry can assign it to a worker.
+   */
   #scheduleSuccessors(): void {
     const { schedule } = this.#input;
     for (const offset of this.#closed) {

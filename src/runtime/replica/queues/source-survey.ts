@@ -10,9 +10,12 @@ import { readPage } from "./job-records.ts";
 import type { SourceLog, SourceOf, SourceSurvey } from "./queues-api.ts";
 
 const RANGE_BYTES = 64 << 10;
-/** A survey gives up after reading this many ranges without finding a job that is due. */
+/** A survey gives up after this many reads of the log have found no job that is ready to run. */
 const MAX_RANGES = 4096;
-/** Counting the expiring jobs walks over all open jobs, so it is cached for 1 ms per this many. */
+/**
+ * The count of jobs that retention may delete before they run is cached for 1 ms per this many
+ * jobs, because counting walks over all the queue's unfinished jobs.
+ */
 const JOBS_PER_MS = 20;
 
 /** A summary of the records from offset `from` up to `end`, which were fetched by one read. */
@@ -34,8 +37,9 @@ interface SurveyCache {
 }
 
 /**
- * Scans the source logs of queues on demand, for metrics and descriptions. A queue opens a job only
- * when a worker has room, so only the source shows how long a backlog has waited, if it is due.
+ * Scans the source logs of queues on demand, for metrics and descriptions. A queue reads a new job
+ * only when a worker has room for it. So only the source log shows whether the backlog is ready to
+ * run, and how long it has waited.
  */
 export class SourceSurveys {
   readonly #context: ReplicaContext;
@@ -96,7 +100,8 @@ export class SourceSurveys {
     const { highWatermark, logStartOffset } = await reader.offsets("local");
     let from = Math.max(next, logStartOffset);
     const known = cache.ranges.filter((one) => one.from >= from);
-    // If the log has grown, read the last range again. Slow appends would create many tiny ones.
+    // If the log has grown, the last range is read again and extended. Otherwise infrequent appends
+    // would create many tiny ranges.
     if (highWatermark !== cache.highWatermark) known.pop();
     cache.highWatermark = highWatermark;
     const ranges: RangeSummary[] = [];
@@ -148,7 +153,7 @@ export class SourceSurveys {
   }
 }
 
-/** Returns how long retention keeps the record of a job that is not closed. */
+/** Returns how long retention keeps the record of an unfinished job. */
 function keptMsOf({ settings }: SourceLog): number {
   const expires = settings !== undefined && deletes(settings) && !settings.retentionKeepUnprocessed;
   return (expires ? settings.retentionMs : undefined) ?? Number.POSITIVE_INFINITY;
@@ -161,7 +166,7 @@ function countExpiring({ jobs }: Queue, source: SourceLog, keptMs: number, nowMs
   for (const job of jobs.values()) {
     if (!isDelayed(job, nowMs)) continue;
     while ((segments[at]?.nextOffset ?? Number.POSITIVE_INFINITY) <= job.offset) at++;
-    // An open job does not store its record's timestamp. Both of these times are upper bounds.
+    // A job does not store its record's timestamp, so use the lower of two upper bounds for it.
     const appendedMs = Math.min(job.sinceMs, segments[at]?.lastTimestamp ?? job.sinceMs);
     if (job.sinceMs + job.delayMs > appendedMs + keptMs) count++;
   }

@@ -18,7 +18,7 @@ export class SpaceWait {
     this.#proposals = proposals;
   }
 
-  /** Checks the disk space before a round, and returns the time of the next check. */
+  /** Checks the disk space before jobs are assigned, and returns the time of the next check. */
   look(workers: readonly JoinedWorker[], nowMs: number): number {
     const lack = this.#proposals.lackOfSpace("ordinary");
     if (lack === undefined && !this.refusesRecords) return Number.POSITIVE_INFINITY;
@@ -35,7 +35,7 @@ export class SpaceWait {
       : Number.POSITIVE_INFINITY;
   }
 
-  /** Returns whether records of this kind must wait for disk space, and notes that they do. */
+  /** Returns whether records of this kind must wait for disk space. If so, notes that they wait. */
   holdsBack(kind: "results" | "dead letters"): boolean {
     if (this.refusesRecords) this.#waiting.add(kind);
     return this.refusesRecords;

@@ -13,9 +13,9 @@ const MANY_FAILURES = 20;
 const MANY_SUCCESSES = 10;
 /** A failing worker gets one job per this interval, to test whether it has recovered. */
 const PROBE_EVERY_MS = 1000;
-/** A worker that has run a job for this long is not one that fails every job immediately. */
+/** Once a worker has run a job for this long, it is clearly not failing every job immediately. */
 const QUICK_FAILURE_MS = 500;
-/** The leader remembers which worker has failed a job for at most this many jobs. */
+/** For at most this many jobs, the leader remembers which worker has failed them. */
 const REMEMBERED_JOBS = 16_384;
 
 /** The failures of a worker since its last success. */
@@ -97,9 +97,10 @@ export class WorkerHealth {
   }
 
   /**
-   * Whether the worker could be a broken one that failed this job before an election or under
-   * another id. That is ruled out if the worker has finished a job, or has been running one for a
-   * while and has failed none. It is also ruled out if a working worker has failed this job.
+   * Whether the worker might be broken and might already have failed this job, before an election
+   * or under another id. That is ruled out if the worker has finished a job, or has been running
+   * one for a while and has failed none. It is also ruled out if the job last failed on a worker
+   * that has finished other jobs.
    */
   isUnproven({ delivered, holder }: JoinedWorker, offset: number, nowMs: number): boolean {
     const streak = this.#streakOf(offset);
@@ -120,9 +121,9 @@ export class WorkerHealth {
   }
 
   /**
-   * Whether operators are told that the worker is failing. That also requires a failure at a time
-   * when another worker succeeded. After an outage that hit all workers, the first one to recover
-   * gets all retries, and the other workers must not be reported because of that.
+   * Whether operators are told that the worker is failing. Beyond `isFailing`, the worker must have
+   * failed at a time when another worker succeeded. Otherwise an outage of all workers would get
+   * healthy ones reported, because the first worker to recover finishes all their failed jobs.
    */
   isReportedFailing(workerId: number): boolean {
     const streak = this.#streaks.get(workerId);

@@ -14,7 +14,10 @@ import type { JoiningWorker, Outcome, WorkerSession } from "./queues-api.ts";
 import { jobsByWorker, skipsTrimmed } from "./round.ts";
 import { earlierDeliveries, idOf, JoinedWorker } from "./joined-worker.ts";
 
-/** Placeholder options for a worker that holds jobs but has not reconnected after an election. */
+/**
+ * Placeholder options for a worker that has jobs assigned but has not reconnected after an
+ * election.
+ */
 const ABSENT = {
   ...WORKER_DEFAULTS,
   name: "",
@@ -22,7 +25,10 @@ const ABSENT = {
   jobTimeoutMs: Number.POSITIVE_INFINITY,
 };
 
-/** The workers of one queue on the leader. Sends them jobs and answers once those are committed. */
+/**
+ * Manages the workers of one queue on the leader. Sends them their jobs, and the answers to their
+ * outcomes, once the entries that record these are committed.
+ */
 export class WorkerPool {
   readonly health = new WorkerHealth();
   readonly #context: ReplicaContext;
@@ -44,7 +50,9 @@ export class WorkerPool {
     this.#changed = changed;
   }
 
-  /** Starts a lease for each worker that holds jobs but has not connected to this leader yet. */
+  /**
+   * Starts a lease for each worker that has jobs assigned but has not connected to this leader yet.
+   */
   awaitHolders(nowMs: number): void {
     const { outcomeBytes } = this.#context.budgets.limits;
     for (const [id, jobs] of jobsByWorker(this.#queue)) {
@@ -108,7 +116,7 @@ export class WorkerPool {
     return worker;
   }
 
-  /** Returns the time at which a held job was dealt, on the monotonic clock. */
+  /** Returns the time at which a job was assigned to its worker, on the monotonic clock. */
   sinceMs(job: OpenJob): number {
     const { clock, log, time } = this.#context;
     const known = this.#sinceMs.get(job);
@@ -118,14 +126,14 @@ export class WorkerPool {
     return sinceMs;
   }
 
-  /** Marks the workers whose leases have expired, and returns the time of the next check. */
+  /** Sets `isLost` on the workers whose leases have expired. Returns the time of the next check. */
   checkLeases(nowMs: number): number {
     return Math.min(...this.all().map((worker) => worker.checkLease(nowMs)));
   }
 
   /**
    * Tells each worker which of its jobs have ended.
-   * @param committed the outcomes that the latest round has committed
+   * @param committed the outcomes that have just been committed
    */
   answer(committed: ReadonlySet<Outcome>): void {
     for (const worker of this.all()) worker.answer(this.#queue, committed);

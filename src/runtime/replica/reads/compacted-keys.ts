@@ -87,7 +87,7 @@ export class CompactedKeys implements CompactedKeysApi {
     return this.#position;
   }
 
-  /** A message that says that the log has too many keys to be read by key, if it has. */
+  /** If the log has too many keys to be read by key, a message that says so. */
   get overflow(): string | undefined {
     return this.#full && tooManyKeys(this.#full.limit, this.#budgets.keys.limit).message;
   }

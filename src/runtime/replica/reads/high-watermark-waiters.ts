@@ -65,7 +65,7 @@ export class HighWatermarkWaiters {
     this.refuse(closing());
   }
 
-  /** Rejects all present waits. */
+  /** Rejects the promises of all callers that are currently waiting. */
   refuse(error: LogError): void {
     for (const waiter of this.#waiters) waiter.reject(error);
   }

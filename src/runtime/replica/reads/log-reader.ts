@@ -213,7 +213,8 @@ export class LogReader {
   }
 
   /**
-   * Sends the readers that need newer entries to other nodes, until this one applies an entry.
+   * Fails the reads that need newer entries, and tells their clients to ask another node. This
+   * lasts until this node applies an entry.
    * @param reason why this node does not get the entries that are committed
    */
   leftBehind(reason: string): void {

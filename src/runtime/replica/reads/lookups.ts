@@ -2,11 +2,12 @@ import { deferred } from "../../../common/promises.ts";
 import { Semaphore } from "../../../common/semaphore.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
-/** Lists and metrics wait no longer than this, so that they work while a disk or a store hangs. */
-const PATIENCE_MS = 300;
 /**
- * How long the result of a lookup stays valid, although its consumer may have moved on meanwhile.
+ * Lists and metrics wait at most this long for a lookup, so that they still work while a disk or an
+ * object store hangs.
  */
+const PATIENCE_MS = 300;
+/** How long the result of a lookup is reused, even if the group or queue has advanced meanwhile. */
 export const FRESH_MS = 1000;
 /**
  * The number of lookups that read at once. It is small, so that a hanging disk does not block all
@@ -27,7 +28,10 @@ export class Lookups {
     this.#context = context;
   }
 
-  /** @param forget is called if the lookup fails; the readers of the record get the error */
+  /**
+   * Starts a lookup for the group or queue `id`, unless one is running.
+   * @param forget is called if the lookup fails. The error is not passed on to the caller.
+   */
   start(id: number, lookUp: () => Promise<void>, forget: () => void): void {
     if (this.#running.has(id)) return;
     const lookup = lookUp()
@@ -39,7 +43,10 @@ export class Lookups {
     this.#running.set(id, lookup);
   }
 
-  /** Never rejects. Slow lookups go on afterwards, and serve the next caller. */
+  /**
+   * Waits up to `PATIENCE_MS` for the running lookups, and never rejects. Slower lookups continue,
+   * and the next caller gets their results.
+   */
   async waitBriefly(): Promise<void> {
     if (this.#running.size === 0) return;
     const { promise, resolve } = deferred<void>();

@@ -145,8 +145,8 @@ export interface KeyIndexApi {
    */
   offsets(key: Uint8Array, from: Offset, limit: number, options: CallOptions): Promise<KeyOffsets>;
   /**
-   * Finds the last `limit` records of `key` below `before`, highest first, once the index knows all
-   * records below that offset. Some of them may have been trimmed.
+   * Waits until the key index covers all records below `before`. Then finds the last `limit`
+   * records of `key` below that offset, highest first. Some of these records may have been trimmed.
    * @throws LogError as `newest` does
    */
   offsetsBefore(

@@ -180,7 +180,10 @@ function findSame(
 const FIRST_TIMEOUT_MS = 1000;
 const PIECE_TIMEOUT_MS = 5000;
 
-/** Returns a transport whose requests end when the log stops, which waits for its repairs. */
+/**
+ * Returns a transport whose requests are aborted when the log stops. Without that, stopping would
+ * be delayed, because it waits for the log's repairs.
+ */
 export function untilStopped({
   stopped,
   transport,

@@ -38,7 +38,10 @@ const MAX_KEPT_CHECKPOINTS = 2;
 export class FileServer {
   readonly #context: ReplicaContext;
   readonly #sessions = new Map<NodeId, Session>();
-  /** The checkpoints that are partly read. Without them, each piece would read the whole file. */
+  /**
+   * The checkpoints that peers are fetching piece by piece. They are cached, because otherwise each
+   * request for a piece would read the whole file.
+   */
   readonly #checkpoints = new Map<LogIndex, KeptCheckpoint>();
   #stopped = false;
 

@@ -300,7 +300,8 @@ export class SnapshotReceiver {
     const { freeBytes, low } = await this.#context.directory.space.check();
     const { staged } = this.#incoming ?? {};
     const stagedBytes = staged?.offer.hash === hash ? staged.bytes : 0;
-    // A snapshot replaces old segments, so it may be the only way to free a low disk.
+    // A snapshot that fits is accepted even on a nearly full disk, because it replaces old segments
+    // and may be the only way to free space.
     const isAllowed = !low || this.#context.budgets.lowDisk.fits(totalBytes);
     // Twice the size, because compacted files are copied out of the staged file.
     if (isAllowed && freeBytes >= 2 * totalBytes - stagedBytes) return;

@@ -45,7 +45,9 @@ export class SnapshotSender {
   readonly #repair: Pick<FileRepair, "repairIfCorrupt">;
   /** The running transfers, by receiver. */
   readonly #transfers = new Map<NodeId, Transfer>();
-  /** For each receiver, how many offers in a row have found it unavailable. */
+  /**
+   * For each receiver, how many snapshot offers in a row have failed because it was unavailable.
+   */
   readonly #unanswered = new Map<NodeId, number>();
   /** How often `#requestedBy` has asked for each entry. */
   readonly #requests = new Map<LogIndex, number>();
@@ -168,9 +170,9 @@ export class SnapshotSender {
   }
 
   /**
-   * Returns the size of the entries after the snapshot, if the log is compacted by key. The next
-   * snapshot may grow by that much. So a pin may keep all that the follower lacks now, and ends
-   * only if the follower falls further behind.
+   * Returns the size of the entries after the snapshot if the log is compacted by key, and
+   * otherwise 0. The next snapshot may grow by that much. So the leader may keep all the entries
+   * that the follower lacks now, and gives them up only if the follower falls further behind.
    */
   #bytesToCompact({ last }: SnapshotContent): number {
     const { log, state } = this.#context;

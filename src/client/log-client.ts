@@ -241,8 +241,8 @@ const MEMBERS_TIMEOUT_MS = 1000;
 /** Matches a wildcard listening address, to which a client cannot connect. */
 const ANY_ADDRESS = /^(0\.0\.0\.0|\[::\]):/;
 /**
- * The delay before the client first asks for the members. Many clients make one call and close, and
- * they need no other nodes than their endpoints.
+ * The delay before the client first asks for the cluster's members. Many clients make one call and
+ * close, so they never need more nodes than the endpoints that they were given.
  */
 const FIRST_MEMBERS_DELAY_MS = 500;
 
@@ -283,8 +283,8 @@ async function followMembers(
  * Asks one node for the members' addresses and adopts them. Returns whether the node has answered.
  */
 async function learnMembersAt(context: ClientContext, address: string): Promise<boolean> {
-  // A failure is harmless: an older node lacks the call, and a node that is down may be gone for
-  // good.
+  // A failure is ignored, because it is expected: an older node does not support this call, and a
+  // node that is down may never come back.
   const members = await membersBy(context, address).catch(() => undefined);
   if (members !== undefined) context.endpoints.learned(members);
   return members !== undefined;

@@ -45,8 +45,8 @@ export interface LogInfo {
   /** True if no majority confirms these numbers, so they may be out of date. */
   readonly unconfirmed?: true;
   /**
-   * True if the node has closed the log or has not opened it yet. Then `bytes` is unknown, and so
-   * are the offsets if `term` is 0.
+   * True if the answering node has closed the log or has not opened it yet. In that case, `bytes`
+   * is unknown. If `term` is 0, the offsets are unknown too.
    */
   readonly notOpen?: true;
 }
@@ -60,8 +60,8 @@ export interface Logs {
    */
   create(name: string, settings?: Partial<LogSettings>, options?: CreateLogOptions): Promise<Log>;
   /**
-   * Adds partitions until the log has this many. Kafka's producers then send most keys to other
-   * partitions than before.
+   * Adds partitions until the log has `partitions` of them. Afterwards, Kafka's producers send most
+   * keys to a different partition than before.
    * @throws LogError LOG_NOT_FOUND; INVALID_ARGUMENT unless the number is higher than it is now
    */
   extend(name: string, partitions: number, options?: LogOptions & CallOptions): Promise<void>;
@@ -195,7 +195,7 @@ export function logInfo({ bytes, id, name, notOpen, status, unconfirmed }: WireL
   };
 }
 
-/** @throws LogError if the leader was too old for one of the settings of the new log */
+/** @throws LogError if the leader's version is too old to know one of the new log's settings */
 function checkSettingsKnown(
   name: string,
   changes: ChangeSettingsRequest["changes"],

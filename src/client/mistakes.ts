@@ -251,8 +251,8 @@ export function refuseMistakes(call: string, given: unknown, names: AnyNames, pa
 }
 
 /**
- * Whether a time seems to count seconds and not milliseconds since 1970. Such a number is after
- * 2001 as seconds, but in early 1970 as milliseconds.
+ * Whether a timestamp seems to be in seconds, not milliseconds, since 1970. That is assumed if it
+ * is a date after 2001 when read as seconds, but in early 1970 when read as milliseconds.
  */
 export function looksLikeSeconds(time: unknown): boolean {
   const number = time instanceof Date ? time.getTime() : time;

@@ -9,7 +9,8 @@ const FIRST_NOTICE_MS = 3000;
 const NEXT_NOTICE_MS = 60_000;
 
 /**
- * A period in which a running worker reaches no leader. It regularly reports why it waits.
+ * A period in which a running worker cannot reach a leader. During it, the user regularly gets a
+ * notice that says why the worker is waiting.
  */
 export class Outage implements Disposable {
   /** The failure that best explains the outage. */

@@ -45,8 +45,9 @@ export class ProducerSession {
   readonly #sender: BatchSender;
   readonly #name: string | undefined;
   /**
-   * Whether later batches may be sent while a conditional one is unanswered. False for a named
-   * producer and with `stopOnFailure`, where a failed append affects the later ones.
+   * Whether later batches may be sent while a batch with a conditional append is unanswered. False
+   * for a named producer and with `stopOnFailure`, because there a failed append affects the later
+   * ones.
    */
   readonly #mayPipelineConditions: boolean;
   /** A random number with which a named producer identifies itself when it reopens its name. */
@@ -55,9 +56,9 @@ export class ProducerSession {
   #producerId: number;
   readonly #closing = new Scope();
   #lastFailure: LogError | undefined;
-  /** The address of the node that has opened the current stream. */
+  /** The address of the node that has accepted the current append stream. */
   #uploadsTo: string | undefined;
-  /** The last time at which the link of an earlier stream was congested. */
+  /** The last time at which the network link of an earlier append stream was congested. */
   #congestedMs = Number.NEGATIVE_INFINITY;
   /** True if the last stream ended because the leader temporarily accepts no appends. */
   #isRefused = false;
@@ -182,8 +183,8 @@ export class ProducerSession {
 
   /** Opens a stream and appends on it. Resolves with the reason when the stream ends. */
   async #serve(address: string, retries: Retries): Promise<LogError> {
-    // A named producer keeps its epoch after an idle stream: a new epoch would cost a log entry,
-    // and that stream has left no unanswered append to fence off.
+    // A named producer keeps its epoch if its last stream was closed for being idle. That stream
+    // has left no unanswered append to fence off, and a new epoch would cost a log entry.
     const keepsEpoch = this.#wasIdle && this.#name !== undefined;
     this.#wasIdle = false;
     const channel = await this.#context.binding.channel(address, this.#closing.signal);
@@ -217,8 +218,8 @@ export class ProducerSession {
       else this.#resend(stream, this.#unwritten());
       this.#sender.stream = stream;
       this.#sender.schedule();
-      // Closing idle streams only shortens the search for lost acknowledgements, which needs
-      // retries.
+      // Idle streams are closed only if retries are on. Closing them serves only to shorten the
+      // search of the log for appends whose acknowledgements were lost, which is part of a retry.
       if (this.#context.policy.enabled)
         this.#closeWhenIdle(stream, scope.signal).catch(() => undefined);
       return await stream.ended;
@@ -234,7 +235,7 @@ export class ProducerSession {
   }
 
   /**
-   * Closes the stream after a whole period in which it was idle.
+   * Closes the stream once it has been idle for a whole `IDLE_PERIOD_MS`.
    * @throws LogError the reason of the signal, if the stream ends before it is idle
    */
   async #closeWhenIdle(stream: AppendStream, signal: AbortSignal): Promise<void> {
@@ -332,7 +333,7 @@ export class ProducerSession {
     return [...this.#buffer.sent()];
   }
 
-  /** Resends batches that are not in the log, in order and with the same sequences. */
+  /** Resends batches that are not in the log, in order and with their original sequence numbers. */
   #resend(stream: AppendStream, batches: readonly SentBatch[]): void {
     for (const batch of batches) {
       markWritten(batch, true);

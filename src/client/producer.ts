@@ -287,8 +287,8 @@ export class LogProducer<V> implements Producer<V> {
   }
 
   /**
-   * Holds an append back, and all later ones with it, until the log has confirmed that retention
-   * will keep the job until it is due.
+   * Delays the append of a job, and all later appends, until the log has confirmed that retention
+   * will not delete the job before its scheduled time.
    */
   async #holdUntilChecked(
     append: PendingAppend,

@@ -45,13 +45,16 @@ import {
 } from "./queue-redrive.ts";
 import { isFinal } from "./retries.ts";
 
-/** Selects open jobs: those in one state, those that are not due yet, or those that have failed. */
+/**
+ * Selects among a queue's unfinished jobs: those in one state, those whose scheduled time has not
+ * come yet, or those that have failed.
+ */
 export type JobFilter = OpenJob["state"] | "delayed" | "failed";
 
 export interface DescribeQueueOptions extends CallOptions {
   /** Lists the jobs from this offset on. */
   readonly from?: number | undefined;
-  /** The most jobs that are listed, up to 16 384, which is the default. */
+  /** The maximum number of jobs to list. The default, 16 384, is also the highest value. */
   readonly maxJobs?: number | undefined;
   /** Lists only the jobs that match. The queue's counts still include all jobs. */
   readonly filter?: JobFilter | undefined;
@@ -71,9 +74,12 @@ const FILTERS: Record<JobFilter, true> = {
   failed: true,
 };
 
-/** A setting that is left out stays as it is. */
+/** Changes to a queue's settings. A setting that is left out stays as it is. */
 export interface QueueChanges {
-  /** The most jobs that can be open at once. A smaller window closes no job. */
+  /**
+   * The most jobs that can be open at once, meaning read from the log but not finished. Lowering it
+   * does not affect the jobs that are already open.
+   */
   readonly window?: number | undefined;
   /** The most jobs that may start in a period. `null` removes the limit. */
   readonly rate?: QueueRate | null | undefined;
@@ -116,9 +122,9 @@ export interface QueueAdmin {
     options?: CallOptions,
   ): Promise<number>;
   /**
-   * Appends the dead letters of a queue as new jobs to the log that the queue reads. Every other
-   * reader of that log gets them too. Each letter is appended once, even if the call is interrupted
-   * or repeated.
+   * Appends a queue's dead letters (the copies of jobs that were given up) as new jobs to the log
+   * that the queue reads. Every other reader of that log gets them too. Each dead letter is
+   * appended once, even if the call is interrupted or repeated.
    * @throws LogError PRODUCER_FENCED if a second call for the queue has taken over
    */
   redriveQueue(name: string, options?: RedriveOptions): Promise<RedriveResult>;
@@ -126,7 +132,10 @@ export interface QueueAdmin {
   pauseQueue(name: string, options?: CallOptions): Promise<void>;
   /** Lets the jobs of a paused queue start again. */
   resumeQueue(name: string, options?: CallOptions): Promise<void>;
-  /** Changes the window or the rate limit of a queue, while its workers keep running. */
+  /**
+   * Changes a queue's limit of unfinished jobs (`window`) or its rate limit, while its workers keep
+   * running.
+   */
   changeQueue(name: string, changes: QueueChanges, options?: CallOptions): Promise<void>;
   /** Deletes a queue and ends its workers. The records stay. */
   deleteQueue(name: string, options?: CallOptions): Promise<void>;
@@ -291,8 +300,9 @@ async function retry(
 }
 
 /**
- * Whether a retry or a drop has taken effect: the queue has read past all these offsets, and
- * `needsChange` is false for each of their jobs that is still open.
+ * Whether a request to retry or drop the jobs at `offsets` has taken effect. It has if the queue
+ * has read past all these offsets, and `needsChange` is false for each of these jobs that is still
+ * unfinished.
  */
 async function areChanged(
   describeQueue: Describe,
@@ -312,7 +322,10 @@ async function areChanged(
   return offsets.length > 0;
 }
 
-/** Requests the state of queues, preferably from the leader, which alone knows workers and keys. */
+/**
+ * Requests the state of queues. It prefers to ask the leader, because only the leader knows the
+ * workers and the jobs' keys.
+ */
 async function askForQueues(
   context: ClientContext,
   atLeader: AtLeader,
@@ -338,13 +351,15 @@ async function askForQueues(
     (await askLeader({ timeoutMs })) ??
     (await callCluster(context, "read", "Queues", request, { ...options, signal }));
   if (answer.queues.length > 0 || answer.unconfirmed !== true) return answer;
-  // An empty list that no majority confirms proves nothing, so the call keeps waiting for a leader.
+  // The list is empty, but no majority has confirmed it, so it may be out of date. The call
+  // therefore keeps waiting for a leader.
   return (await askLeader(options)) ?? answer;
 }
 
 /**
- * Requests the queues as confirmed by a majority. A node waits only briefly for that, too briefly
- * after an election or over a long distance. A linearizable read then provides the confirmation.
+ * Requests the state of the queues, confirmed by a majority. The node waits only briefly for the
+ * majority, which may not be enough after an election or on a slow network. If its answer is
+ * unconfirmed, this function makes a linearizable read and then asks again.
  */
 async function confirmedQueues(
   channel: Channel,

@@ -27,7 +27,10 @@ export interface QueueOptions<V = Uint8Array> {
   readonly order?: "key" | undefined;
   /** Decodes the values of jobs, and encodes results that are neither strings nor bytes. */
   readonly codec?: Codec<V> | undefined;
-  /** The most jobs that can be open at once. Default 250 000, or that of the existing queue. */
+  /**
+   * The most jobs that can be open at once, meaning read from the log but not finished. The default
+   * is 250 000, or the current value if the queue exists.
+   */
   readonly window?: number | undefined;
   /** Where a new queue begins. Default `start`. An existing queue continues where it is. */
   readonly from?: From | undefined;
@@ -43,7 +46,10 @@ export interface WorkOptions {
   readonly deadLetters?: string | undefined;
   /** The delay after a job's first failure. It doubles with each failure. Default 1000. */
   readonly retryDelayMs?: number | undefined;
-  /** Lengthens each retry delay by a random fraction of up to this, from 0 to 1. Default 0. */
+  /**
+   * Lengthens each retry delay by a random fraction. This is the largest such fraction, from 0 to
+   * 1. Default 0.
+   */
   readonly retryJitter?: number | undefined;
   /** A job that runs for this long has failed, and its signal aborts. Default two hours. */
   readonly jobTimeoutMs?: number | undefined;

@@ -1,7 +1,8 @@
-// This file appends a queue's dead letters, the copies of jobs that were given up, to the queue's
-// source log again. A named producer uses the offset of each letter as its sequence number, so the
-// source itself remembers which letters were sent. A consumer group could track that too, but
-// between two runs it would look like a lagging consumer.
+// This file appends a queue's dead letters (the copies of jobs that were given up) to the log that
+// the queue reads, called the source log. It appends them through a named producer, with each
+// letter's offset as the sequence number, so the source log itself remembers which letters were
+// sent. A consumer group could track that too, but between two calls it would look like a lagging
+// consumer.
 import { createHash } from "node:crypto";
 import { LogError } from "../common/errors.ts";
 import { deletedSource } from "../common/log-errors.ts";
@@ -44,9 +45,12 @@ const REDRIVE_OPTIONS: Names<RedriveOptions> = {
 export interface RedriveResult {
   /** The number of jobs that were appended, or that would be without `dryRun`. */
   readonly redriven: number;
-  /** The number of dead letters that were left out, as already handled or as before `from`. */
+  /**
+   * The number of dead letters that were skipped, because an earlier call has handled them or
+   * because they come before `from`.
+   */
   readonly skipped: number;
-  /** The number of logs of dead letters that are deleted, or hidden from the caller. */
+  /** The number of dead-letter logs that have been deleted, or that the caller may not see. */
   readonly missingLogs: number;
 }
 
@@ -56,7 +60,7 @@ interface LetterLog {
   readonly first: number;
   readonly end: number;
   readonly producerName: string;
-  /** The state that the source log has of the producer `producerName`, from an earlier redrive. */
+  /** What the source log has stored about the producer `producerName` in an earlier redrive. */
   readonly earlier: WireName | undefined;
 }
 
@@ -65,7 +69,7 @@ export type AskNames = (log: ClientContext, options: CallOptions) => Promise<Nam
 
 /** The largest clock skew that is assumed between the leaders of two logs. */
 const MAX_CLOCK_SKEW_MS = 120_000;
-/** Extra waiting time, because the clocks of two nodes run at slightly different rates. */
+/** Added to a wait for another node's clock, because clocks run at slightly different rates. */
 const MARGIN_MS = 1000;
 const LETTERS_AT_ONCE = 1000;
 
@@ -86,7 +90,10 @@ export class Redrive {
   readonly #logIds: readonly string[];
   readonly #options: RedriveOptions;
   readonly #call: CallOptions;
-  /** Hashes of the jobs whose dead letters were read. A worker can write the same letter twice. */
+  /**
+   * Hashes of the jobs whose dead letters were read. They detect duplicates, because a worker can
+   * write the same dead letter twice.
+   */
   readonly #seen = new Set<string>();
 
   constructor(context: ClientContext, name: string, queue: QueueInfo, options: RedriveOptions) {
@@ -165,8 +172,8 @@ export class Redrive {
       !(await producer.append(jobOf(letter), { ...this.#call, sequence: letter.offset })).duplicate;
     const askSourceMs = async (): Promise<number> => {
       using scope = openScope(this.#source, this.#call);
-      // Reading `lastSequence` opens the producer, which stamps it with the source log's current
-      // time.
+      // Reading `lastSequence` connects the producer. That sets the producer's `usedTimestamp` to
+      // the current time of the source log.
       await within(scope.signal, producer.lastSequence);
       const names = await askNames(this.#source, this.#call);
       return producerIn(names, log.producerName)?.usedTimestamp ?? Number.POSITIVE_INFINITY;
@@ -183,9 +190,9 @@ export class Redrive {
   }
 
   /**
-   * Waits until the source log's clock has passed the timestamps of these letters, and returns the
-   * time reached. A later redrive can then be sure that a letter which is newer than the producer's
-   * last use has not been sent.
+   * Waits until the source log's clock has passed the timestamps of these dead letters, and returns
+   * the time reached. Because of this wait, a later redrive can be sure that a letter has not been
+   * sent if its timestamp is after the producer's `usedTimestamp`.
    */
   async #waitUntilAfter(letters: readonly LogRecord[], sourceMs: number): Promise<number> {
     const { closing, scheduler } = this.#source;
@@ -220,7 +227,8 @@ export class Redrive {
   #isFirstLetter({ headers, key, value }: LogRecord): boolean {
     if (headers.get("balsa-queue") !== this.#name) return false;
     if (headers.get("balsa-log") !== this.#source.binding.name) return false;
-    // After a restore, or in a new log with the same name, another job can have the same offset.
+    // The hash includes the key and the value, because two jobs can have the same offset after a
+    // restore, or after the log was created again.
     const job = hashOf([headers.get("balsa-offset") ?? "", key ?? "", value ?? ""]);
     if (this.#seen.has(job)) return false;
     this.#seen.add(job);
@@ -244,7 +252,10 @@ export class Redrive {
   }
 }
 
-/** The decoded headers of a record, plus the stored ones with exact bytes and repeated names. */
+/**
+ * A map of a record's decoded headers. It also keeps the headers as they were stored, with their
+ * exact bytes and any repeated names.
+ */
 class ExactHeaders extends Map<string, string> {
   readonly stored: readonly RecordHeader[];
 
@@ -255,7 +266,8 @@ class ExactHeaders extends Map<string, string> {
 }
 
 /**
- * Rebuilds the original job from its dead letter. The due time is dropped, so that it runs at once.
+ * Rebuilds the original job from its dead letter. The job's scheduled time is dropped, so that the
+ * job runs at once.
  */
 function jobOf({ createTime, headers, key, value }: LogRecord): AppendInput<Uint8Array> {
   const { stored } = headers as ExactHeaders;

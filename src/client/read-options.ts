@@ -43,8 +43,9 @@ export interface ReadOptions<V = Uint8Array> {
 
 export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions {
   /**
-   * Where the tail begins. Default `start`. With a time in the future, the tail waits for the first
-   * record of that time. `{ lastOfKey: n }` begins with the newest n records of `key` before `to`.
+   * Where the tail begins. Default `start`. If it is a time in the future, the tail waits for the
+   * first record at or after that time. `{ lastOfKey: n }` begins with the newest n records that
+   * have the key `key` and come before `to`.
    */
   readonly from?: From | { readonly lastOfKey: number } | undefined;
   /**
@@ -143,7 +144,8 @@ function checkTo(to: NonNullable<TailOptions["to"]>): void {
     throw invalid(`to has both timestamp and ${surplus}`, "give { timestamp } alone, or a number");
   const { timestamp } = to;
   checkTime("to.timestamp", timestamp);
-  // Null, "" and seconds would be times in 1970, and the tail would end without a record.
+  // Null, "" and a number of seconds are refused. They would be read as times in 1970, so the tail
+  // would end without a record.
   if (typeof timestamp !== "number" && !isDate(timestamp))
     throw invalid(`to.timestamp is ${shownOption(timestamp)}`, TIME_HINT);
   if (looksLikeSeconds(timestamp))
@@ -247,11 +249,15 @@ function checkTime(name: string, time: number | Date): void {
 /** Asks a node for the start and end of the log, and optionally for the offset at a time. */
 type AskOffsets = (atTimestamp: number | undefined) => Promise<OffsetsResponse>;
 
-/** A time up to this far ahead does not count as the future, because clocks differ. */
+/**
+ * A time up to this far ahead of the local clock is not refused as being in the future, because
+ * clocks differ.
+ */
 const MAX_AHEAD_MS = 60_000;
 
 /**
- * Resolves `from` to the offset that a group or a queue stores, as confirmed by a majority.
+ * Converts `from` to the start offset that a consumer group or a queue stores. The offsets that it
+ * uses are confirmed by a majority.
  * @throws LogError INVALID_ARGUMENT for a time in the future, which has no offset yet
  */
 export function startOffset(
@@ -275,7 +281,7 @@ export function startOffset(
   });
 }
 
-/** Whether the log has a record of the time that was asked for, or a later one. */
+/** Whether the log has a record whose timestamp is at or after the requested time. */
 export function hasRecordAt({ highWatermark, offsetAtTimestamp }: OffsetsResponse): boolean {
   return (offsetAtTimestamp ?? highWatermark) < highWatermark;
 }

@@ -9,13 +9,14 @@ import { Backlog, type TimeLimit } from "./backlog.ts";
  */
 const SLOTS = { least: 4, most: 512 };
 /**
- * The limit grows by one after this many answers, so a busy node refuses about one in this many
- * reads.
+ * The limit on concurrent reads grows by one after this many answers. So a node that stays busy
+ * refuses about one in this many reads.
  */
 const ANSWERS_PER_SLOT = 16;
 
 /**
- * The slot of one read in flight. Disposing of it counts as an answer, unless `failed` was called.
+ * The permit for one read in flight. Disposing of it records that the read was answered, unless
+ * `failed` was called before.
  */
 export interface ReadSlot extends Disposable {
   failed(error: LogError): void;

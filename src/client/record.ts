@@ -27,8 +27,8 @@ export interface LogRecord<V = Uint8Array> {
    */
   readonly timestamp: number;
   /**
-   * The time that the producer gave the record, if any, in milliseconds since 1970. These times are
-   * in no order. Kafka's producers give -1 for an unknown time.
+   * The time that the producer gave the record, if any, in milliseconds since 1970. A later record
+   * may have an earlier time. Kafka's producers give -1 for an unknown time.
    */
   readonly createTime?: number | undefined;
   /**
@@ -58,8 +58,9 @@ export interface AppendInput<V = string | Uint8Array> {
 export type Appendable<V = string | Uint8Array> = AppendInput<V> | (V & (string | Uint8Array));
 
 /**
- * The known fields of a record to append. `createTime` is accepted separately if it is valid, so
- * that an invalid one causes the warning about an unknown field.
+ * The fields that a record to append may have without causing an "unknown field" warning.
+ * `createTime` is missing here on purpose, so that an invalid value causes that warning. A valid
+ * `createTime` is accepted by a separate check.
  */
 const INPUT_FIELDS: Names<Omit<AppendInput, "createTime">> = {
   key: true,

@@ -2,8 +2,8 @@ import { invalid, kindOf } from "./append-arguments.ts";
 import type { LogRecord } from "./record.ts";
 
 /**
- * Returns the value of a record, a job or a change of a view, for a program that expects one.
- * @throws LogError INVALID_ARGUMENT if the value is `null`, as that of a tombstone is
+ * Returns the value of a record, a job or a view's change, without `null` in its type.
+ * @throws LogError INVALID_ARGUMENT if the value is `null`, as in a tombstone
  */
 export function requireValue<V>(record: Pick<LogRecord<V>, "offset" | "value">): V {
   checkIsRecord("requireValue", record, "value");
@@ -15,7 +15,7 @@ export function requireValue<V>(record: Pick<LogRecord<V>, "offset" | "value">):
 }
 
 /**
- * Returns the key of a record, a job or a change of a view, for a program that expects a string.
+ * Returns the key of a record, a job or a view's change as a string.
  * @throws LogError INVALID_ARGUMENT if there is no key, or if its bytes are not UTF-8
  */
 export function requireKey(record: Pick<LogRecord, "offset" | "key">): string {

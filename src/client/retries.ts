@@ -12,8 +12,8 @@ import type { RetryBudget } from "./retry-budget.ts";
 /** Options for retries. Each retry follows a random delay from 0 to a limit that doubles. */
 export interface RetryOptions {
   /**
-   * A call that has no `timeoutMs` of its own gives up after this long. Default 30 000. The default
-   * does not apply to a queue's running worker, which then waits for ever.
+   * A call that has no `timeoutMs` of its own gives up after this long. Default 30 000. If this
+   * option is not set, a queue's running worker never gives up.
    */
   readonly maxElapsedMs?: number | undefined;
   /** The upper bound of the first random delay. Default 20. */
@@ -94,7 +94,8 @@ const CAUSES: Readonly<Record<ErrorCode, "call" | "node" | "transient">> = {
   STORAGE_FULL: "transient",
   TIMEOUT: "transient",
   UNAVAILABLE: "transient",
-  // The leader may merely have seen a newer stream of this same producer, so a retry can succeed.
+  // The leader may have fenced the stream only because it saw a newer stream of this same producer.
+  // In that case, a retry can succeed.
   PRODUCER_FENCED: "transient",
 };
 
@@ -109,8 +110,8 @@ export function isTransient({ code }: LogError): boolean {
 }
 
 /**
- * Returns the error for a caller that stops waiting. After a timeout it is the last failure, if
- * there is one, because that says more than the timeout does.
+ * Returns the error to throw when a caller stops waiting. If the wait ended by a timeout, this is
+ * the last failure, if there was one, because that failure explains more than the timeout does.
  */
 export function gaveUp(end: LogError, last: LogError | undefined, elapsedMs?: number): LogError {
   if (end.code !== "TIMEOUT" || last === undefined) return end;
@@ -124,7 +125,7 @@ export interface RetryContext {
   readonly scheduler: Scheduler;
   readonly random: Random;
   readonly endpoints: Endpoints;
-  /** All calls to nodes go through this binding. */
+  /** The client's link to one log. All calls to nodes go through it. */
   readonly binding: LogBinding;
   readonly policy: RetryPolicy;
   /** Limits the rate of retries of the client, over all its logs. */
@@ -135,7 +136,8 @@ export interface RetryContext {
 
 interface RetryLimits {
   /**
-   * The retries end after failing for this long. Without it, only the caller's signal ends them.
+   * The retries end after failing for this long. If it is not set, only the caller's signal ends
+   * them.
    */
   readonly patienceMs?: number;
   /** The longest pause between attempts, even if a node's `retryAfterMs` asks for more. */
@@ -143,15 +145,21 @@ interface RetryLimits {
 }
 
 /**
- * For this long after a failure, an election is assumed to be running: one takes a few tenths of a
- * second, and those of many logs take seconds. Exponential backoff would overshoot its end, so a
- * search for the leader pauses for at most `ELECTION_PAUSE_SHARE` of the time spent so far.
+ * For this long after a failure, the client assumes that an election is running. One election takes
+ * a few tenths of a second, and the elections of many logs take seconds. During this time, each
+ * pause in the search for the leader is at most `ELECTION_PAUSE_SHARE` of the time spent so far,
+ * because exponential backoff would sleep long past the end of the election.
  */
 const ELECTION_MS = 5000;
 const ELECTION_PAUSE_SHARE = 0.1;
-/** The upper bound of the pauses at the start of an election, when little time has been spent. */
+/**
+ * The longest pause early in an election, while `ELECTION_PAUSE_SHARE` would give a shorter one.
+ */
 const ELECTION_PAUSE_MS = 50;
-/** A retry waits for the retry budget as long as its call has been failing, within these bounds. */
+/**
+ * The bounds on how long a retry waits for the retry budget. Between these bounds, it waits at most
+ * as long as its call has been failing.
+ */
 const MIN_BUDGET_WAIT_MS = 1000;
 export const MAX_BUDGET_WAIT_MS = 5000;
 /**
@@ -176,7 +184,10 @@ export class Retries {
   readonly #target: "leader" | "member";
   #limits: RetryLimits;
   readonly #backoff: Backoff;
-  /** The start of the current run of attempts. Undefined from a success until the next failure. */
+  /**
+   * When the current series of attempts began. After a success, it is undefined until the next
+   * failure.
+   */
   #sinceMs: number | undefined;
   /** The time from which `patienceMs` counts. */
   #waitsSinceMs: number | undefined;
@@ -187,8 +198,9 @@ export class Retries {
   readonly #corruptSinceMs = new Map<string, number>();
   #hasAskedForMembers = false;
   /**
-   * The nodes at which this retry loop has failed, until it has tried all. The client's concurrent
-   * calls share one preferred node, so they could otherwise keep sending this loop back to it.
+   * The nodes at which this retry loop has failed. The set is cleared once all nodes are in it. It
+   * is needed because the client's concurrent calls share one preferred node, so other calls could
+   * keep sending this loop back to a node that has failed it.
    */
   readonly #tried = new Set<string>();
   /**
@@ -220,9 +232,10 @@ export class Retries {
   }
 
   /**
-   * Handles a failed attempt, and waits until the next one is due.
+   * Handles a failed attempt, and waits until it is time for the next one.
    * @param address the node that has failed, or undefined if the loop does not choose its node
-   * @throws LogError the last real error, if there is to be no further attempt
+   * @throws LogError the failure that best explains the problem, if there is to be no further
+   * attempt
    */
   async after(address: string | undefined, thrown: unknown, signal: AbortSignal): Promise<void> {
     if (signal.aborted) throw this.#interrupted(address, signal);
@@ -254,12 +267,13 @@ export class Retries {
     return gaveUp(new LogError("TIMEOUT", "no node serves the call"), this.#last, waitedMs);
   }
 
-  /** Waits until the attempt after this error is due, or the signal aborts. Never rejects. */
+  /** Waits until it is time to retry after this error, or the signal aborts. Never rejects. */
   async pause({ retryAfterMs = 0 }: LogError, signal: AbortSignal): Promise<void> {
     const { binding, learnMembers, retryBudget, scheduler } = this.#context;
     const [corrupt] = this.#corruptSinceMs.keys();
     if (corrupt !== undefined && !this.#hasAskedForMembers) {
-      // Another member may have an intact copy, but a new client knows only its given endpoints.
+      // Asks the corrupt node for the other members, because one of them may have an intact copy,
+      // and a new client knows only the endpoints that it was given.
       await within(signal, learnMembers(corrupt)).catch(() => undefined);
       this.#hasAskedForMembers = true;
     }
@@ -305,7 +319,8 @@ export class Retries {
   }
 
   /**
-   * Restarts the time limit of the retries, but not the backoff. It suits a short-lived success.
+   * Restarts the time limit of the retries, but does not reset the backoff. It is meant for an
+   * attempt that succeeded only for a short time.
    */
   renewPatience(): void {
     this.#waitsSinceMs = undefined;
@@ -359,11 +374,14 @@ export class Retries {
     return leader !== undefined && nowMs - (corrupt.get(leader) ?? nowMs) >= HANDOVER_MS;
   }
 
-  /** Returns the error for a caller that has stopped waiting, perhaps for the node at `address`. */
+  /**
+   * Returns the error for a caller that has timed out or aborted. `address` is the node whose
+   * answer the caller was waiting for, if any.
+   */
   #interrupted(address: string | undefined, signal: AbortSignal): LogError {
     const end = LogError.from(signal.reason);
-    // The silent node is avoided from now on. Otherwise every call with a short timeout would end
-    // there.
+    // After a timeout, the client avoids the node that did not answer. Otherwise every call with a
+    // short timeout would go to that node and time out too.
     if (address !== undefined && end.code === "TIMEOUT") this.#avoid(address, end);
     return gaveUp(end, this.#last, this.#elapsedMs);
   }

@@ -2,7 +2,10 @@ import type { Cancel, Clock, Scheduler } from "../common/ports.ts";
 
 /** The capacity of the budget, which is the largest burst of retries. */
 const MAX_RETRIES = 100;
-/** The budget gains one retry in this time. Nodes with a tenth of a core can afford that rate. */
+/**
+ * The budget gains one retry per this interval. Even a node with a tenth of a CPU core can handle
+ * that rate.
+ */
 const REFILL_MS = 50;
 /**
  * A successful retry adds this many retries to the budget, because others will probably succeed
@@ -10,8 +13,8 @@ const REFILL_MS = 50;
  */
 const RETRIES_PER_SUCCESS = 10;
 /**
- * Calls that have failed for long must leave this many retries in the budget for fresh failures,
- * such as a failover in another log.
+ * A call that has been failing for a long time may not use the last this many retries of the
+ * budget. They are reserved for new failures, such as a failover in another log.
  */
 const RESERVE = 50;
 

@@ -42,7 +42,7 @@ import {
 import { Retries } from "./retries.ts";
 import { TimeSlice } from "./time-slice.ts";
 
-/** The options of a tail, with those that only the client itself uses. */
+/** The public options of a tail, plus those that only the client library itself uses. */
 export interface InnerTailOptions<V> extends TailOptions<V> {
   /** Called when the loop has asked for the next record, and there is none before `position`. */
   readonly onPassed?: ((position: number) => void) | undefined;
@@ -89,13 +89,16 @@ export interface Tail<V = Uint8Array> extends AsyncIterable<LogRecord<V>>, Async
 
 /** The state of one attempt to read the tail from one node. */
 interface Attempt {
-  /** The tail's slot among the client's concurrent reads. It is released at the first message. */
+  /**
+   * The tail's permit under the client's limit on concurrent reads. It is released when the first
+   * message arrives.
+   */
   readonly slot: ReadSlot;
   /** True once the node has advanced the tail, or has reported that it has no more records. */
   isServed: boolean;
   /**
-   * True if an answer has failed the client's own checks. That error is thrown and not retried,
-   * because no node would ever report it.
+   * True if the client's own checks have rejected an answer. That error is thrown to the caller and
+   * not retried, because no node knows of the problem or would ever report it.
    */
   hasBadAnswer: boolean;
 }
@@ -125,7 +128,8 @@ export class TailIterator<V> implements Tail<V> {
   #position: number | undefined;
   #end: number | undefined;
   /**
-   * The start time from the option `from`. It is cleared when a record of that time has arrived.
+   * The start time from the option `from`. It is cleared when a record at or after that time has
+   * arrived.
    */
   #startMs: number | undefined;
   readonly #toMs: number | undefined;
@@ -270,7 +274,8 @@ export class TailIterator<V> implements Tail<V> {
     const { clock, policy, readWindow } = this.#context;
     const retries = new Retries(this.#context, "member", { patienceMs: policy.maxElapsedMs });
     const sinceMs = clock.nowMs();
-    // A tail's signal usually just stops the tail, so it is not treated as a timeout.
+    // `hasSignal` is false because a tail's signal is usually just the way to stop the tail, and
+    // not a time limit.
     const limit = { timeoutMs: this.#options.timeoutMs ?? Infinity, hasSignal: false };
     await this.#lookUp({ signal });
     while (!this.#done) {
@@ -300,8 +305,8 @@ export class TailIterator<V> implements Tail<V> {
           await this.#lookUp({ signal });
           continue;
         }
-        // An answer followed by CORRUPT at the same position is not progress, so the backoff is not
-        // reset.
+        // If the node answered but then reported CORRUPT before the tail advanced, nothing was
+        // gained, so the backoff is not reset.
         const isStuck = error.code === "CORRUPT" && this.#position === from;
         if (attempt.isServed && !isStuck) retries.reset();
         if (await this.#skip(error)) continue;
@@ -319,7 +324,10 @@ export class TailIterator<V> implements Tail<V> {
     return this.#end === undefined ? this.#toMs : undefined;
   }
 
-  /** Opens a scope that ends at the time of `to`, because no record may arrive to end the tail. */
+  /**
+   * Returns a scope that is aborted when the end time from the option `to` has passed. Without it,
+   * the tail would keep waiting if no further record arrives.
+   */
   #untilEndTime(signal: AbortSignal): Scope | undefined {
     const { clock, scheduler } = this.#context;
     if (this.#endMs === undefined) return undefined;
@@ -378,7 +386,7 @@ export class TailIterator<V> implements Tail<V> {
     await onSkipped?.(this.#skipped);
   }
 
-  /** Reads from one node, and notes in `attempt` how that goes. */
+  /** Reads from one node, and records the progress in `attempt`. */
   async *#stream(
     address: string,
     signal: AbortSignal,
@@ -510,7 +518,7 @@ export class TailIterator<V> implements Tail<V> {
     return hasCome || hasRecordAt(answer) ? answer.offsetAtTimestamp : undefined;
   }
 
-  /** Returns the offset of the oldest of the key's newest `wanted` records. */
+  /** Finds the newest `wanted` records of the key, and returns the offset of the oldest of them. */
   async #startOfLast(wanted: number, options: CallOptions): Promise<number> {
     const key = this.#keys?.key as Uint8Array;
     const isEndKnown = this.#end !== undefined && this.#end <= this.#highWatermark;

@@ -5,7 +5,7 @@ import { kindOf } from "./append-arguments.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** The most errors that are visited, because causes can form a circle. */
+/** The most errors to visit in a chain of causes. It is limited because causes can form a cycle. */
 const MAX_VISITED = 32;
 /** The most causes, and the most items of a list of errors, that the text shows. */
 const MAX_SHOWN = 3;
@@ -30,7 +30,8 @@ function messagesOf(thrown: unknown, visited: Set<unknown>): readonly string[] {
   if (visited.has(thrown) || visited.size >= MAX_VISITED) return [];
   visited.add(thrown);
   const { cause, error, errors, issues } = thrown as Fields;
-  // Validators such as zod have a list of issues, and their message is that list as long JSON.
+  // Errors of validators such as zod have a list of issues. The list is used in place of their
+  // message, which is the same list as long JSON.
   if (isList(issues) && issues.every(messageOf)) return [listed(issues, issueText)];
   const inner = cause ?? (typeof error === "object" ? error : undefined);
   const causes = inner === undefined || inner === null ? [] : messagesOf(inner, visited);

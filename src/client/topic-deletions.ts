@@ -12,8 +12,9 @@ interface Partition {
 }
 
 /**
- * Deletes a key in the partitions of a topic after partition 0. It looks for the key in each one,
- * because Kafka clients hash keys in different ways, and adding partitions moves most keys.
+ * Deletes a key in all partitions of a topic other than partition 0. It looks for the key in each
+ * partition, because Kafka clients hash keys in different ways, and adding partitions moves most
+ * keys.
  */
 export class TopicDeletions {
   readonly #context: ClientContext;
@@ -57,7 +58,8 @@ export class TopicDeletions {
     options: CallOptions & DelayOptions,
   ): Promise<OfTopic<AppendAck>> {
     const lookup = this.#lookUp();
-    // If `openScope` throws for invalid options, `first` rejects too, and must not stay unhandled.
+    // If the options are invalid, `openScope` throws before `first` is awaited. `first` then
+    // rejects too, and this handler prevents an unhandled rejection.
     first.catch(() => undefined);
     using scope = openScope(this.#context, options);
     const ack = await first;
@@ -76,8 +78,9 @@ export class TopicDeletions {
   }
 
   /**
-   * Looks up the topic's partitions. Concurrent deletions share a request, but never one that began
-   * before them, which could miss a new partition.
+   * Looks up the topic's partitions. Concurrent deletions share one request. A deletion never uses
+   * a request that was sent before the deletion began, because the answer could miss a new
+   * partition.
    */
   #lookUp(): Promise<readonly string[]> {
     if (this.#nextLookup !== undefined) return this.#nextLookup;
@@ -119,8 +122,8 @@ async function mayHave(
     const { record } = await callCluster(context, "read", "Get", request, { signal, timeoutMs });
     return record?.value !== undefined;
   } catch (thrown) {
-    // The lookup needs the right to read and a log that supports it. Without them, the key may
-    // exist.
+    // The lookup fails if the caller may not read, or if the log does not support lookups by key.
+    // The key is then assumed to exist.
     const { code } = LogError.from(thrown);
     if (code === "PERMISSION_DENIED" || code === "INVALID_ARGUMENT") return true;
     throw thrown;

@@ -112,8 +112,8 @@ export interface View<V = Uint8Array> extends AsyncDisposable {
   entry(key: string, options?: GetOptions): Promise<Entry<V> | undefined>;
   put(key: string, value: V, options?: ChangeOptions): Promise<AppendAck>;
   /**
-   * Appends a tombstone. In a topic, it also deletes the key in each further partition that has it,
-   * unless the call has a condition.
+   * Deletes the key by appending a tombstone. If the topic has several partitions, it also deletes
+   * the key in every other partition that has it, unless the call has a condition.
    */
   del(key: string, options?: ChangeOptions): Promise<OfTopic<AppendAck>>;
   /**
@@ -153,7 +153,7 @@ export class KeyValueView<V> implements View<V> {
   #deletions: TopicDeletions | undefined;
   #position: number | undefined;
 
-  /** @param writers the client's set of writers, which it flushes before it closes */
+  /** @param writers the set of writers that the client flushes before it closes */
   constructor(
     context: ClientContext,
     { codec = codecs.bytes as unknown as Codec<V>, prefix = "" }: ViewOptions<V>,

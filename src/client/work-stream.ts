@@ -86,8 +86,8 @@ export class WorkStream {
 
   /**
    * Stops using the stream, but keeps its gRPC call open until the returned function is called. If
-   * the call were cancelled now, the worker would have only a moment to rejoin before losing its
-   * jobs.
+   * the call were cancelled at once, the leader would give the worker only a moment to rejoin
+   * before taking its jobs away.
    */
   abandon(reason: LogError): Cancel {
     this.#end(reason);

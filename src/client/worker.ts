@@ -34,7 +34,10 @@ export class Worker<V> {
   #settings: WorkerSettings;
   readonly #runner: JobRunner<V>;
   readonly #retries: Retries;
-  /** The longest wait for a leader. It applies between the worker's first join and its stop. */
+  /**
+   * The longest wait for a leader. It applies from the time the worker first joins its queue until
+   * the worker is stopped.
+   */
   readonly #maxOutageMs: number;
   #outage: Outage | undefined;
   /** The jobs that the leader has neither closed nor taken, by offset. */
@@ -50,11 +53,11 @@ export class Worker<V> {
   #lastWait: Scope | undefined;
   #isStopping = false;
   #stream: WorkStream | undefined;
-  /** Cancels the call of a stream that the worker has left in order to join again. */
+  /** Cancels the gRPC call of the previous stream, which the worker keeps open while it rejoins. */
   #cancelAbandoned: Cancel | undefined;
   #joined = { queueId: 0, workerId: 0 };
   #hasOldLeader = false;
-  /** The features that an older leader ignores, and of which the worker has already warned. */
+  /** The features for which the worker has already warned that an older leader ignores them. */
   readonly #ignoredFeatures = new Set<string>();
   /** Why the last stream ended, unless the worker has joined again since. */
   #lastFailure: LogError | undefined;
@@ -98,7 +101,8 @@ export class Worker<V> {
   }
 
   /**
-   * Switches to a dead-letter log that was created again, and rejoins to tell the leader its id.
+   * Switches to a new dead-letter log after the old one was deleted. The worker rejoins its queue
+   * to tell the leader the id of the new log.
    */
   useDeadLetters(deadLettersId: string): void {
     this.#settings = { ...this.#settings, deadLettersId };
@@ -113,9 +117,9 @@ export class Worker<V> {
   }
 
   /**
-   * Ends a stream that has joined with the id of the old dead-letter log, so that the worker
-   * rejoins. It does so only after the join is answered, so that the old join cannot overtake the
-   * new one.
+   * Ends the stream if its join request named the old dead-letter log, so that the worker rejoins.
+   * The stream is ended only after that request is answered, so that the old join cannot reach the
+   * leader after the new one.
    */
   #leaveOutdatedStream(): void {
     const stream = this.#stream;

@@ -118,9 +118,9 @@ const OPTIONAL_FIELDS = [
 ] as const;
 
 /**
- * Hides empty and redundant fields when an error is printed; code can still read them. Node.js
- * ignores a custom `inspect` method for an uncaught error, but it skips fields that are not
- * enumerable, and does not call getters.
+ * Hides empty and redundant fields when an error is printed; code can still read them. It uses
+ * non-enumerable fields and getters, which Node.js does not print. A custom `inspect` method would
+ * not work, because Node.js ignores it for an uncaught error.
  */
 function printBriefly(error: LogError): void {
   for (const name of OPTIONAL_FIELDS)

@@ -40,7 +40,8 @@ export function readsText(steps: readonly { readonly readBytes: number }[]): str
 }
 
 /**
- * For each trace event, a function that words it from the event's fields ("facts") and its term.
+ * For each trace event, a function that builds its text from the event's fields ("facts") and its
+ * term.
  */
 export type EventTexts = {
   readonly [Name in TraceEventName]?: (facts: FactsOf<Name> & { readonly term: Fact }) => string;
@@ -198,8 +199,8 @@ function fileText({ file, logId }: FactsOf<"snapshot.damaged"> | FactsOf<"entry.
 }
 
 /**
- * Formats a field of a trace event. Unlike `String` or a template literal, it does not compile for
- * a value that may be undefined.
+ * Formats a field of a trace event. Unlike with `String` or a template literal, passing a value
+ * that may be undefined is a compile error.
  */
 export function text(fact: Fact): string {
   return String(fact);

@@ -1,4 +1,4 @@
-// This file fits the error of a job into the one short line that a queue keeps.
+// This file shortens the error of a failed job to the single line that a queue stores.
 import { MAX_JOB_ERROR_BYTES } from "./limits.ts";
 
 const GAP = " ... ";
@@ -10,7 +10,7 @@ export function isStackFrame(line: string): boolean {
   return /^\s+(?:at \S|from \S+:\d|File "|\.\.\. \d+ )/.test(line);
 }
 
-/** Joins the lines of a text, without those of a stack trace. */
+/** Joins the lines of a text into one line, and leaves out the lines of any stack trace. */
 export function oneLine(text: string): string {
   return text
     .split(/[\r\n]+/)
@@ -20,7 +20,10 @@ export function oneLine(text: string): string {
     .join(" ");
 }
 
-/** Cuts out the middle of a long text, because an error often has its cause at the end. */
+/**
+ * Shortens a long text by cutting out its middle. The end is kept, because an error message often
+ * has its cause there.
+ */
 export function shortened(text: string, maxBytes: number = MAX_JOB_ERROR_BYTES): string {
   // The round trip through UTF-8 also replaces lone surrogates, which Protobuf strings must not
   // have.
@@ -37,8 +40,8 @@ export function shortened(text: string, maxBytes: number = MAX_JOB_ERROR_BYTES):
 }
 
 /**
- * Joins messages into at most `maxBytes`. The longest are shortened first, so that each one
- * appears.
+ * Joins messages into a text of at most `maxBytes`. The longest messages are shortened first, so
+ * that every message appears.
  */
 export function joinedWithin(
   messages: readonly string[],

@@ -21,8 +21,8 @@ export const MAX_APPEND_ENTRIES_BYTES = 1 << 20;
 /** The largest gRPC message in either direction. It holds the largest batch with its envelope. */
 export const MAX_MESSAGE_BYTES = MAX_BATCH_BYTES + (1 << 20);
 /**
- * The largest answer with diagnostics. It exceeds the usual limit of a message, because the metrics
- * of all logs and groups come in one answer.
+ * The size limit of a response with diagnostics. It is higher than that of other messages, because
+ * the metrics of all logs and groups come in one response.
  */
 export const MAX_DIAGNOSTICS_BYTES = 64 << 20;
 /**
@@ -161,25 +161,25 @@ export const DEFAULT_LEASE_MS = 3000;
 /** How many jobs of a queue can be open at once, unless it was created with another window. */
 export const DEFAULT_QUEUE_WINDOW = 250_000;
 /**
- * A queue's default limit of open jobs before cluster version 9. Each queue may also open this many
- * jobs when the node's limit for all queues is reached.
+ * The number of unfinished jobs that each queue may keep in memory even when the node's limit for
+ * all queues is reached. Before cluster version 9, it is also a queue's default limit.
  */
 export const SMALL_QUEUE_WINDOW = 1024;
 /**
- * The most jobs that one worker holds, one page lists, or one request names. Before cluster version
- * 9, it also limits the open jobs of all queues of a log together.
+ * The most jobs that can be assigned to one worker, listed on one page, or named in one request.
+ * Before cluster version 9, it also limits the unfinished jobs of all queues of a log together.
  */
 export const MAX_OPEN_JOBS = 16_384;
 /**
- * The most distinct error texts and keys that a queue keeps, and the most jobs of one page that are
- * listed with these details.
+ * The most distinct error texts and keys that a queue keeps. It is also the most jobs on one page
+ * that are listed with their error text and key.
  */
 export const MAX_DETAILED_JOBS = 8192;
-/** The highest limit of open jobs that a queue can be given. */
+/** The highest allowed `window`, which is a queue's limit on jobs read but not yet finished. */
 export const MAX_QUEUE_WINDOW = 500_000;
 /** The longest delay of a job, which is one leap year. */
 export const MAX_JOB_DELAY_MS = 366 * 86_400_000;
-/** The most jobs and the longest period of a queue's rate limit. */
+/** The upper bounds for a queue's rate limit: its number of jobs, and the length of its period. */
 export const MAX_RATE_JOBS = 1_000_000_000;
 export const MAX_RATE_PERIOD_MS = 31 * 86_400_000;
 /** The queues of a log. Each has its own metrics. */

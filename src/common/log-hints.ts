@@ -34,7 +34,10 @@ export function nameInCommand(name: string | undefined): string {
   return name !== undefined && /^\w[\w.:/@-]*$/.test(name) ? name : "NAME";
 }
 
-/** Returns ` --log NAME` for a command. Without an `=`, a name such as `-x` would be a flag. */
+/**
+ * Returns ` --log NAME` for a suggested command. A name such as `-x` is joined with `=`, because it
+ * would otherwise be read as a flag.
+ */
 export function logSuffix(log: string): string {
   return log.startsWith("-") ? ` --log=${log}` : ` --log ${log}`;
 }
@@ -77,8 +80,8 @@ export function errorAbout(log: string | undefined, error: LogError): LogError {
 }
 
 /**
- * Returns a warning to add to any advice to delete old records, if the log has `key.index`.
- * Otherwise it returns an empty string.
+ * Returns a warning to add to any advice to delete old records. It says that reading a key's
+ * history would then fail by default. Returns an empty string unless the log has `key.index`.
  */
 export function costToHistories(settings: { readonly keyIndex: boolean } | undefined): string {
   if (settings?.keyIndex !== true) return "";

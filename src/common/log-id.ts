@@ -73,7 +73,8 @@ export function isEarlyLogName(name: string): boolean {
 }
 
 /**
- * Returns the stored name of the log that a user means, who may write `orders@0` for `orders`.
+ * Checks a log name that a user has given, and returns the name under which the log is stored. For
+ * example, `orders@0` becomes `orders`.
  * @throws LogError INVALID_ARGUMENT
  */
 export function checkLogName(name: unknown): string {

@@ -2,7 +2,8 @@ import { MAX_APPEND_ENTRIES_BYTES, MAX_UNCOMMITTED_BYTES } from "./limits.ts";
 
 /**
  * The limits at which a node makes work wait or empties a cache (docs/internals/budgets.md). They
- * are a value, and not constants, so that the simulator can make them small enough to be reached.
+ * are fields of an object, not separate constants, so that the simulator can replace them with
+ * values that are small enough to be reached.
  */
 export const NODE_LIMITS = {
   /**
@@ -19,8 +20,8 @@ export const NODE_LIMITS = {
   unsentBytes: 2 << 20,
 
   /**
-   * The bytes of one worker's uncommitted job results. Above this, the leader stops reading from
-   * it.
+   * The bytes of one worker's uncommitted job results. Above this, the leader stops reading that
+   * worker's stream.
    */
   outcomeBytes: 1 << 20,
   /**
@@ -28,31 +29,38 @@ export const NODE_LIMITS = {
    */
   roundBytes: MAX_APPEND_ENTRIES_BYTES / 2,
   /**
-   * A queue's memory for records that it has read ahead, and as much again for those of open jobs.
+   * A queue's memory for records that it has read ahead. The queue may use the same amount again
+   * for the records of its unfinished jobs.
    */
   jobRecordBytes: 1 << 20,
   /**
-   * The open jobs of all queues on the node. Above this, further jobs stay unread in their logs.
+   * The jobs that all queues on the node have read but not finished. Above this, further jobs stay
+   * unread in their logs.
    */
   openJobs: 1_000_000,
 
-  /** The elections that a node starts at once. More would only wait for each other's syncs. */
+  /** The elections that a node starts at once. More would only wait for each other's disk syncs. */
   elections: 3,
   /**
-   * The concurrent snapshot transfers to one peer. With two, a large log does not block small ones.
+   * The concurrent snapshot transfers to one peer. It is two so that the transfer of a large log
+   * does not block those of small logs.
    */
   snapshotsToPeer: 2,
   /**
-   * The concurrent syncs of named logs. Node.js has as many threads for files. Further syncs would
-   * wait in Node's own queue, where the sync of a vote cannot overtake them.
+   * The concurrent disk syncs of all logs but the default log. It equals the number of threads that
+   * Node.js has for file I/O. Further syncs would wait in the queue of Node.js, where the urgent
+   * sync of a vote cannot overtake them.
    */
   syncs: 4,
-  /** The segment files that are open for reading, and separately the compacted and key files. */
+  /**
+   * The segment files that may be open for reading. The same limit applies separately to compacted
+   * files and key index files.
+   */
   readFiles: 32,
 
   /**
-   * The cache of the newest entries, for all logs together. It fits three busy logs or many quiet
-   * ones.
+   * The cache of the newest entries, for all logs together. It is large enough for three busy logs
+   * or many quiet ones.
    */
   cachedFrameBytes: 16 << 20,
   /** The memory for one log's unapplied entries. Entries beyond it are read back from the log. */
@@ -62,11 +70,14 @@ export const NODE_LIMITS = {
   /** The cache of blocks from the files that index records by key, for all logs together. */
   cachedKeyBytes: 32 << 20,
   /**
-   * The memory for sorted sets of keys. Without room there, a request to list keys searches the
-   * log.
+   * The memory for sorted sets of keys. If a log's set does not fit, a request to list keys
+   * searches the log instead.
    */
   orderedKeyBytes: 64 << 20,
-  /** The unwritten (key, offset) pairs of all logs with `key.index`. This many take about 20 MB. */
+  /**
+   * The (key, offset) pairs that are in memory and not yet in an index file, for all logs with
+   * `key.index`. This many take about 20 MB.
+   */
   recentPairs: 1 << 19,
   /**
    * The concurrent reads of records by key. Each one loads the record's whole batch into memory.
@@ -86,8 +97,8 @@ export const NODE_LIMITS = {
    */
   kafkaReadAheadBytes: 64 << 10,
   /**
-   * The concurrent log reads for Kafka clients, whose results do not yet count as
-   * `kafkaMemoryBytes`.
+   * The concurrent log reads for Kafka clients. They need their own limit, because a read in
+   * progress does not count towards `kafkaMemoryBytes`.
    */
   kafkaReads: 32,
   /**
@@ -99,9 +110,9 @@ export const NODE_LIMITS = {
 export type NodeLimits = Readonly<typeof NODE_LIMITS>;
 
 /**
- * Returns the limits scaled down for a small `raft.max.uncommitted.bytes`. The node must stop
- * reading append streams before the leader starts to refuse appends: paused streams are served in
- * turn, while a refused client may starve under a flood.
+ * Returns the limits, scaled down if `raft.max.uncommitted.bytes` is small. The node must stop
+ * reading append streams before the leader starts to refuse appends, because paused streams are
+ * served in turn, while a refused client may starve under heavy load.
  */
 export function limitsBelow(maxUncommittedBytes: number): NodeLimits {
   const share = Math.min(1, maxUncommittedBytes / MAX_UNCOMMITTED_BYTES);

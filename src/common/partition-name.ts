@@ -16,7 +16,8 @@ export function partitionName(topic: string, partition: number): string {
 }
 
 /**
- * The suffix that selects only partition 0, as in `orders@0`. `orders` may mean the whole topic.
+ * The suffix that selects only partition 0, as in `orders@0`. Without it, `orders` may mean the
+ * whole topic.
  */
 const PARTITION_0_SUFFIX = `${SEPARATOR}0`;
 

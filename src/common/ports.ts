@@ -24,13 +24,14 @@ export interface Scheduler {
 export type SinceCongested = () => number;
 
 /**
- * A slow link extends a time limit by at most this long, because the bytes of other calls may fill
- * the link forever. The largest batch needs nine minutes at 64 kbit/s.
+ * A congested link extends a time limit by at most this long. There must be a maximum, because
+ * other calls may keep the link congested forever. It is long enough for the largest batch, which
+ * needs nine minutes at 64 kbit/s.
  */
 export const MAX_EXTENSION_MS: number = 15 * 60_000;
 
 /**
- * Calls `run` after `delayMs`, and once the link has also been free of congestion for `delayMs`.
+ * Calls `run` once `delayMs` has passed and the link has been free of congestion for `delayMs`.
  * Congestion postpones the call by at most {@link MAX_EXTENSION_MS}.
  * @param passedMs the part of `delayMs` that is already over
  */

@@ -55,7 +55,8 @@ export interface JobRow {
   readonly state: "waiting" | "delayed" | "running" | "parked" | "dead";
   readonly attempt: number;
   /**
-   * When a delayed job is due, or else when the job entered its state, in milliseconds since 1970.
+   * For a delayed job, the time at which it may run. For any other job, the time at which it
+   * entered its state. Both are in milliseconds since 1970.
    */
   readonly timestamp: number;
   readonly worker?: string | undefined;

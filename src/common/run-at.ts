@@ -3,15 +3,16 @@ import { elapsedText } from "./event-text.ts";
 import { MAX_JOB_DELAY_MS } from "./limits.ts";
 
 /**
- * The record header that delays a job. Its value is the due time, in decimal milliseconds since
- * 1970.
+ * The record header that delays a job. Its value is the earliest time at which the job may run, as
+ * a decimal number of milliseconds since 1970.
  */
 export const RUN_AT_HEADER = "balsa-run-at";
 
-/** A due time may exceed the longest delay by this much, if the producer's clock is ahead. */
+/** A job's delay may exceed the maximum by this much, because the producer's clock may be ahead. */
 const CLOCK_TOLERANCE_MS = 3_600_000;
 /**
- * A time in this range probably counts seconds by mistake: as milliseconds, it is in early 1970.
+ * A timestamp in this range is probably in seconds by mistake, because as milliseconds it would be
+ * in early 1970.
  */
 const SECONDS = { from: 1e9, to: 1e10 };
 
@@ -34,7 +35,7 @@ export function runAtOf(
   return timeMs;
 }
 
-/** Returns the error for a job that retention would delete before it is due. */
+/** Returns the error for a delayed job that retention would delete before its scheduled time. */
 export function beyondRetention(delayMs: number, keptMs: number): LogError {
   const message =
     `the job is due in ${elapsedText(Math.ceil(delayMs / 1000) * 1000)}, ` +

@@ -188,14 +188,15 @@ export interface NodePicture {
   /** The followers, if the node is a leader. */
   readonly peers: readonly PeerPicture[];
   /**
-   * The most unanswered AppendEntries per follower. It is set only if the scene records every sync.
+   * The limit on unanswered AppendEntries per follower. It is set only if the scene records every
+   * disk sync.
    */
   readonly maxInflightMessages: number;
   /** Clients that tail the log through this node, and the offset that each reads next. */
   readonly readers: readonly ReaderPicture[];
   /**
-   * Set only for another Raft implementation: its commands from `firstIndex` on, and its disk as
-   * JSON.
+   * The node's commands from `firstIndex` on, and the content of its disk as JSON. They are set
+   * only if the node runs a Raft implementation other than Balsa's.
    */
   readonly commands: readonly string[];
   readonly saved: string;
@@ -289,7 +290,7 @@ export interface Query {
   readonly time?: number | undefined;
   /** Only records below this offset are wanted. */
   readonly to?: number | undefined;
-  /** In place of `to`, only records before this time are wanted. */
+  /** If set, only records before this time are wanted. It is an alternative to `to`. */
   readonly toTime?: number | undefined;
   /**
    * If set, the answer has the last matching records below this offset, instead of the first ones.
@@ -359,8 +360,8 @@ export interface GroupMemberInfo {
    */
   readonly name: string;
   /**
-   * One member is `active`, and the others are `waiting`. The active one is `silent` if its lease
-   * has run out. The members of a Kafka group are `subscribed` to the topic.
+   * One member of a group is `active`, and the others are `waiting`. The active member is shown as
+   * `silent` if its lease has expired. The members of a Kafka group are all shown as `subscribed`.
    */
   readonly state: "active" | "waiting" | "silent" | "subscribed";
 }

@@ -49,9 +49,9 @@ export function byCreation(one: Pick<NamedLog, "id">, other: Pick<NamedLog, "id"
 }
 
 /**
- * Groups logs into topics, oldest first. A topic may have been deleted and created again, and the
- * partitions of the two must not mix. So each partition 0, which is created first, begins a new
- * topic.
+ * Groups logs into topics, oldest first. If a topic was deleted and created again, the old and the
+ * new one are separate groups. Each partition 0 starts a new group, because a topic's partition 0
+ * is created first.
  */
 export function topicsOverTime<Log extends NamedLog>(logs: readonly Log[]): readonly Some<Log>[] {
   const topics: [Log, ...Log[]][] = [];

@@ -50,7 +50,8 @@ const POLL_MS = 20;
 const CLOSE_CLIENTS_MS = 1000;
 
 /**
- * The methods and properties that only the simulated cluster has, each with its alternative here.
+ * The methods and properties that only the simulated cluster has, each with advice on what to use
+ * in a real cluster.
  */
 const SIMULATED_ONLY: Readonly<Record<string, string>> = {
   append: "use client.producer().append(record), with a client from await cluster.connect()",
@@ -77,7 +78,8 @@ export class RealCluster implements AsyncDisposable {
   #faults: RealFaults | undefined;
   #closing: Promise<void> | undefined;
 
-  // These getters explain the mistake to JavaScript callers. TypeScript rejects it when compiling.
+  // Defines a getter for each name in `SIMULATED_ONLY`, which tells a JavaScript caller what to use
+  // instead. TypeScript callers already get a compile error.
   static {
     for (const [name, hint] of Object.entries(SIMULATED_ONLY))
       Object.defineProperty(RealCluster.prototype, name, {
@@ -248,8 +250,8 @@ export class RealCluster implements AsyncDisposable {
   }
 
   /**
-   * Makes the node's disk fail in this way, replacing any earlier fault. `byMs` is the delay of
-   * `slow-sync`.
+   * Gives the node's disk a fault, which replaces any earlier one. `byMs` is the delay for the
+   * fault `slow-sync`.
    */
   failDisk(
     node: string,
@@ -284,7 +286,7 @@ export class RealCluster implements AsyncDisposable {
     return this.#process(node).isUp;
   }
 
-  /** Starts injecting random faults of the given kinds, by default of all but `throttle`. */
+  /** Starts injecting random faults of the given kinds. The default is all kinds but `throttle`. */
   startFaults(kinds: readonly RealFault[] = DEFAULT_FAULTS): void {
     this.#checkOpen();
     checkFaults(kinds, REAL_FAULTS);
@@ -296,8 +298,8 @@ export class RealCluster implements AsyncDisposable {
   }
 
   /**
-   * Stops the random faults. It restores all links, and restarts the nodes that a fault has ended.
-   * Resolves when the nodes listen and have a leader.
+   * Stops the random faults. It restores all links, and restarts the nodes that are down because of
+   * a fault. Resolves when the nodes listen and have a leader.
    */
   async stopFaults(): Promise<void> {
     const faults = this.#faults;

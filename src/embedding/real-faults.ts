@@ -13,8 +13,9 @@ import { CALM_MS, ROUND_MS } from "./test-faults.ts";
 export type RealFault = "kill" | "pause" | "network" | "disk" | "throttle";
 
 /**
- * The faults of `balsa chaos` for each kind. Failed writes are left out, because they just end a
- * node as `kill` does. A full disk is left out, because it makes even a correct program fail.
+ * Maps each kind of fault to the faults of `balsa chaos` that it stands for. Failed writes are left
+ * out, because they just stop a node as `kill` does. A full disk is left out, because it makes even
+ * a correct program fail.
  */
 const CHAOS_FAULTS: Readonly<Record<RealFault, readonly FaultPlan["do"][]>> = {
   kill: ["kill", "kill-all"],
@@ -38,7 +39,8 @@ export interface TestControlledNodes {
 }
 
 /**
- * Injects the faults of `balsa chaos` until `stop` is called, in rounds with calm periods between.
+ * Injects the faults of `balsa chaos` until `stop` is called. Periods with faults alternate with
+ * periods without.
  */
 export class RealFaults {
   readonly #cluster: ChaosCluster;
@@ -55,7 +57,7 @@ export class RealFaults {
   ) {
     this.#cluster = protectingControlled(own, controlled);
     this.#done = kinds.length === 0 ? Promise.resolve() : this.#run(scenarioOf(kinds), seed, log);
-    // A failure must not be an unhandled rejection here: `stop` reports it later.
+    // This prevents an unhandled rejection. `stop` reports the failure later.
     this.#done.catch(() => undefined);
   }
 
@@ -94,7 +96,10 @@ function scenarioOf(kinds: readonly RealFault[]): Scenario {
   return parseScenario("test", text, "cluster.startFaults()");
 }
 
-/** Returns a view of the cluster in which no fault undoes what the test has done to a node. */
+/**
+ * Wraps the cluster so that random faults cannot undo what the test itself has done to a node, such
+ * as killing or pausing it.
+ */
 function protectingControlled(
   own: OwnCluster,
   { held, throttled }: TestControlledNodes,

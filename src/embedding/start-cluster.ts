@@ -12,11 +12,14 @@ export interface RealClusterOptions {
   /** Keys of each node's configuration file, such as `{ "log.segment.bytes": "64KiB" }`. */
   readonly config?: Readonly<Record<string, string | number | boolean>> | undefined;
   /**
-   * Turns TLS on. It is a directory from `balsa certs`, with certificates for the nodes and for
-   * `admin`.
+   * The path of a directory that `balsa certs` has created, with certificates for the nodes and for
+   * `admin`. Setting it turns TLS on.
    */
   readonly certificates?: string | undefined;
-  /** A new or empty directory, which is kept. The default is a temporary one, which is deleted. */
+  /**
+   * A new or empty directory for the cluster's files, which is kept after the test. By default, a
+   * temporary directory is used and then deleted.
+   */
   readonly directory?: string | undefined;
   /** The seed for the random choices of `startFaults`. By default, each run has a different one. */
   readonly seed?: number | undefined;
@@ -79,8 +82,8 @@ export async function startCluster(
 }
 
 /**
- * Returns the nodes' environment, without `NODE_OPTIONS`. A debugger or a loader there is meant for
- * the test, and may stop a node.
+ * Returns the environment variables for the nodes, without `NODE_OPTIONS`. A debugger or a loader
+ * in that variable is meant for the test process, and could stop a node.
  */
 function nodesEnvironment(): NodeJS.ProcessEnv {
   // Under Yarn's Plug'n'Play, `NODE_OPTIONS` must stay, because a node finds its packages through
@@ -88,7 +91,9 @@ function nodesEnvironment(): NodeJS.ProcessEnv {
   return "pnp" in process.versions ? process.env : { ...process.env, NODE_OPTIONS: "" };
 }
 
-/** Refuses fake timers that stand still, because every retry would wait for ever. */
+/**
+ * Throws if the test uses fake timers that do not advance, because every retry would wait for ever.
+ */
 async function checkTimers(): Promise<void> {
   if (setTimeout === realTimers.setTimeout) return;
   const doRun = await new Promise<boolean>((answer) => {

@@ -61,7 +61,7 @@ export function checkFaults(names: readonly string[], known: readonly string[]):
   });
 }
 
-/** Maps each node that the groups of a network partition list to the index of its group. */
+/** Maps each node to the index of its group in a network partition. Unlisted nodes are left out. */
 export function groupNumbers(
   groups: readonly (readonly string[])[],
   nodes: readonly string[],
@@ -112,7 +112,8 @@ export interface TestLogOptions extends StateCallOptions {
 }
 
 /**
- * Fills in the name of the log. Refuses a bare string, which would select the default log.
+ * Returns the options with the log's name filled in. It refuses a plain string in place of the
+ * options, because the string would be ignored and the default log would be used.
  * @throws LogError INVALID_ARGUMENT
  */
 export function withLog<Options extends TestLogOptions>(

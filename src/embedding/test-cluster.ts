@@ -261,7 +261,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     return program;
   }
 
-  /** Starts injecting random faults of the given kinds, by default of all but `throttle`. */
+  /** Starts injecting random faults of the given kinds. The default is all kinds but `throttle`. */
   startFaults(faults?: readonly TestFault[]): void {
     const kinds = faultKinds(faults, this.#programs);
     checkFaultsStopped(this.#stopFaults !== undefined);
@@ -434,7 +434,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   }
 
   /**
-   * Stops simulated time for good. A test needs this only if it leaves a loop of its own running.
+   * Stops simulated time permanently. A test needs to call this only if it has started a loop that
+   * would otherwise keep running.
    */
   async close(): Promise<void> {
     this.#time.stop(new LogError("CLOSED", "the cluster is closed"));

@@ -1,16 +1,19 @@
-// Simulated time does not wait for real I/O, and stands still while the test waits for real I/O.
-// This file warns the test's author of both. It fails no test, because some pass all the same.
+// This file warns the author of a test that mixes real I/O with simulated time. There are two
+// problems: simulated time does not wait for a simulated program's real I/O, and it stands still
+// while the test itself waits for real I/O. These are only warnings, because some such tests pass.
 import { processMistakes } from "../client/client-warnings.ts";
 
 const ADVICE = "test such code on real nodes, with startCluster of balsa/testing";
 
 /**
- * The wait before a warning that simulated time stands still. Vitest and Jest time out after 5 s.
+ * The wait before a warning that simulated time stands still. It is shorter than the 5 s after
+ * which Vitest and Jest time out.
  */
 const STANDSTILL_MS = 3000;
 
 /**
- * Patterns for the results of `process.getActiveResourcesInfo()`, by the words used in warnings.
+ * Maps each kind of real I/O, as a warning names it, to a pattern for the matching results of
+ * `process.getActiveResourcesInfo()`.
  */
 const KINDS: Readonly<Record<string, RegExp>> = {
   "the network": /^(TCPSocket|Connect|GetAddrInfo)/,
@@ -22,8 +25,9 @@ const KINDS: Readonly<Record<string, RegExp>> = {
 /** Keeps the real timers, even if a user's test installs fake ones later. */
 const { setTimeout, clearTimeout } = globalThis;
 
-// The resources that were active when the simulation last resumed. All clusters share this list, as
-// they share the event loop. Otherwise one cluster would report the I/O of another one's test.
+// The Node.js resources, such as sockets, that were active when the simulation last resumed. All
+// clusters share this list, because they share the event loop. With separate lists, one cluster
+// would report the I/O of a test that uses another cluster.
 let activeBefore: readonly string[] | undefined;
 
 /**
@@ -48,7 +52,10 @@ export class RealIoWatch {
     this.cancelStandstill();
   }
 
-  /** Called before the event loop or the test's own code runs, which may do real I/O. */
+  /**
+   * Checks whether the simulated steps have started real I/O. It is called before the event loop or
+   * the test's own code runs, because those are allowed to do real I/O.
+   */
   pause(): void {
     const before = activeBefore;
     if (before === undefined) return;
@@ -66,8 +73,8 @@ export class RealIoWatch {
   }
 
   /**
-   * Warns unless simulated time advances soon after a program has started. A later standstill is
-   * not reported, because it looks the same as the end of the test.
+   * Warns if simulated time does not advance soon after a program has started. If time stops later,
+   * there is no warning, because that looks the same as the end of the test.
    */
   watchStandstill(program: string): void {
     const warning =

@@ -11,7 +11,10 @@ import { checkTopic } from "./partitions.ts";
 
 /** The longest time that a request waits for its changes. A timeout of 0 also means this time. */
 const LONGEST_CHANGE_MS = 30_000;
-/** A request with more names than a cluster can have is refused, as it would keep the node busy. */
+/**
+ * A request that names more resources than a cluster can have is refused, because it would keep the
+ * node busy.
+ */
 const MAX_TOPICS_IN_REQUEST = MAX_LOGS + MAX_MEMBERS;
 
 export interface Outcome {
@@ -24,8 +27,8 @@ export const DONE: Outcome = { error: "NONE", message: null };
 /** A scope that is aborted when the request times out or its client disconnects. */
 export class RequestScope extends Scope {
   /**
-   * All topics of the request share this promise, because Node warns if a signal has many
-   * listeners.
+   * Rejects when the scope is aborted. All topics of the request share this one promise, because
+   * Node.js warns if a signal has many listeners.
    */
   readonly #ended: Promise<never>;
 
@@ -44,7 +47,7 @@ export class RequestScope extends Scope {
 
 /**
  * Makes a change to a topic if the caller has the right `admin`, and logs the call.
- * @param logged the equivalent gRPC call, whose name is recorded; undefined for a dry run
+ * @param logged the equivalent gRPC call, under whose name it is logged; undefined for a dry run
  */
 export async function administer(
   context: KafkaContext,

@@ -26,7 +26,10 @@ import {
 } from "./protocol/configs.ts";
 import { changesOf, type TopicSetting, withOthersReset } from "./topic-settings.ts";
 
-/** The request has no timeout of its own. Most clients wait for 30 seconds. */
+/**
+ * The time limit for a change, because the request has no timeout of its own. It is below the 30
+ * seconds that most clients wait.
+ */
 const LONGEST_CHANGE_MS = 20_000;
 const RETRY_PAUSE_MS = 100;
 

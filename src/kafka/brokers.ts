@@ -9,9 +9,9 @@ const FRESH_MS = 500;
 /** How long a client waits for those answers. A paused member must not hold up every client. */
 const PATIENCE_MS = 100;
 /**
- * The first status request to a member may take longer, because it must open a connection. A broker
- * list without that member would be cached by clients, which would then miss the member's consumer
- * groups.
+ * The time limit for the first status request to a member. It is longer than later ones, because
+ * that request must open a connection. If it timed out, clients would cache a broker list without
+ * that member, and would miss the member's consumer groups.
  */
 const FIRST_PATIENCE_MS = 1000;
 
@@ -73,8 +73,8 @@ export class Brokers {
   }
 
   /**
-   * Whether another member leads the default log, or the unreachable members are a majority that
-   * could have elected a leader.
+   * Whether another member may be the leader of the default log. That is so if another member is
+   * known to lead, or if the unreachable members are a majority and could have elected a leader.
    */
   async mayBeLedElsewhere(): Promise<boolean> {
     await this.list();

@@ -20,7 +20,8 @@ export class KafkaBudgets {
   readonly lookups: Semaphore;
   readonly turns: Turns;
   /**
-   * The indexes for searches by time in each log: by the producer's time, and by the append time.
+   * Each log's two indexes for searches by time. One uses the timestamps that producers gave, and
+   * the other the times at which the records were appended.
    */
   readonly createTimes = new WeakMap<ReplicaApi, TimeIndex>();
   readonly appendTimes = new WeakMap<ReplicaApi, TimeIndex>();

@@ -1,8 +1,9 @@
 import type { NodeApi } from "../runtime/node-api.ts";
 
 /**
- * Returns the highest cluster version that this node knows of. The log's status alone can be out of
- * date, because it shows the version on disk, which is written after the upgrade entry is applied.
+ * Returns the highest cluster version that this node knows of. It does not rely on the log's status
+ * alone, because the status shows the version on disk, which is written only after the upgrade
+ * entry is applied.
  */
 export function knownClusterVersion({ defaultLog }: NodeApi): number {
   const applied = defaultLog.recoveredReplica?.clusterVersion() ?? 0;

@@ -9,7 +9,7 @@ import { logOfTopic } from "./partitions.ts";
 import { type DESCRIBE_CONFIGS, RESOURCE, SOURCE } from "./protocol/configs.ts";
 import { describeBroker, type DescribedSetting, describeLog } from "./described-settings.ts";
 
-/** How long a description waits for a log that was just created to be opened on this node. */
+/** How long DescribeConfigs waits for this node to open a log that was just created. */
 const LONGEST_OPENING_MS = 5000;
 const OPENING_PAUSE_MS = 50;
 

@@ -35,7 +35,7 @@ export interface KafkaSocket {
   identify(token: string | undefined): KafkaCaller;
   /** Logs an administrative call. If omitted, nothing is logged. */
   administered?(token: string | undefined, call: AdminCall, result: string, log?: string): void;
-  /** Logs what the port has refused. If omitted, nothing is logged. */
+  /** Logs a request that the Kafka listener has refused. If omitted, nothing is logged. */
   refused?(clientId: string, what: string): void;
 }
 
@@ -173,8 +173,9 @@ export class KafkaConnection implements KafkaSession, Holder {
   };
 
   /**
-   * Discards the queued requests of a client that has disconnected. It stops at a Produce with
-   * `acks=0`, because a producer may close its connection right after sending one.
+   * Discards the queued requests of a client that has disconnected, up to the first Produce with
+   * `acks=0`. That request is kept, because a producer may close its connection right after sending
+   * it.
    */
   #dropAbandoned(): void {
     const input = this.#input;

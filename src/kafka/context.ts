@@ -59,11 +59,14 @@ export interface KafkaSession {
   readonly remote: string;
   /** Aborts when the connection has closed. */
   readonly signal: AbortSignal;
-  /** The client's last read of each partition, by name. A name may later belong to another log. */
+  /**
+   * The client's last read of each partition, by the partition's name. After a log is deleted and
+   * created again, an entry may still describe the old log.
+   */
   readonly lastReads: Map<string, LastRead>;
   /**
-   * The partitions that have refused a batch which the client may retry. A later batch for one of
-   * them must not be appended first.
+   * The partitions for which a batch was refused with a retriable error. A later batch for such a
+   * partition must not be appended before the client has retried the refused one.
    */
   readonly refusedPartitions: Set<string>;
   /** The name that the client has given itself in its last request. */

@@ -1,7 +1,7 @@
 /**
- * Kafka's controller is the leader of the default log. librdkafka keeps sending topic changes to a
- * former controller for minutes, and does not retry them. So the other nodes forward these changes
- * to the controller.
+ * This file forwards topic changes to Kafka's controller, which in Balsa is the leader of the
+ * default log. Forwarding is needed because librdkafka keeps sending topic changes to a former
+ * controller for minutes, and does not retry them.
  */
 import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";

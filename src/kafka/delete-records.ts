@@ -6,7 +6,10 @@ import { KafkaError } from "./errors.ts";
 import { answerPartitions, ledPartition } from "./partitions.ts";
 import { type DELETE_RECORDS, UP_TO_END } from "./protocol/space.ts";
 
-/** Handles DeleteRecords, which is a trim. Clients send it to the leader of each partition. */
+/**
+ * Handles DeleteRecords, which deletes the records before an offset. Clients send it to the leader
+ * of each partition.
+ */
 export const deleteRecords: Handler<typeof DELETE_RECORDS> = async (context, request, call) => {
   using scope = new RequestScope(context, call, request.timeoutMs);
   const topics = await answerPartitions(request.topics, async (partition, topic) => {

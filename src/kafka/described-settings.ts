@@ -25,7 +25,8 @@ export interface DescribedSetting extends SourcedValue {
 }
 
 /**
- * The values that Kafka shows for these settings when they are unset. For all others it shows -1.
+ * The values that Kafka shows for these settings when they are unset. For any other unset setting,
+ * Kafka shows -1.
  */
 const UNSET: Partial<Record<SettingName, string>> = {
   segmentMs: LONG_MAX,
@@ -35,7 +36,7 @@ const UNSET: Partial<Record<SettingName, string>> = {
   maxMessageBytes: String(MAX_KAFKA_MESSAGE_BYTES),
 };
 
-/** The fixed topic settings that are also broker settings of the same name. */
+/** The topic settings with a fixed value that also exist as broker settings of the same name. */
 const ALSO_BROKER_SETTINGS: ReadonlySet<string> = new Set([
   "compression.type",
   "min.insync.replicas",
@@ -50,8 +51,8 @@ const ALSO_BROKER_SETTINGS: ReadonlySet<string> = new Set([
 export function describeLog({ node }: KafkaContext, settings: LogSettings): DescribedSetting[] {
   const defaults = node.catalogue.defaultSettings();
   const stored = [...SETTING_NAMES].map(([key, name]) => {
-    // Kafka does not know this setting. It is shown as a default, because tools copy a topic's
-    // overrides to Kafka clusters.
+    // This setting exists only in Balsa. It is reported as a default and never as an override,
+    // because tools copy a topic's overrides to Kafka clusters, which do not know it.
     if (name === "compactionKeepLastRecord")
       return {
         ...described(key, textOf(settings, name)),

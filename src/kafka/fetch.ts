@@ -21,9 +21,9 @@ type Answer = ResponseOf<typeof FETCH>["topics"][number]["partitions"][number];
 /** A fetch waits at most this long, so that a lost right or leadership is soon noticed. */
 const MAX_WAIT_MS = 5000;
 /**
- * The Fetch version that kafka-go's reader uses. After an uncompressed empty batch, that reader
- * jumps back to offset 1. After a compressed empty batch it keeps its position, so it gets a
- * compressed one.
+ * The Fetch version that kafka-go's reader uses. Empty batches are compressed for this version,
+ * because that reader jumps back to offset 1 after an uncompressed empty batch, but keeps its
+ * position after a compressed one.
  */
 const KAFKA_GO_VERSION = 10;
 
@@ -42,8 +42,9 @@ export const fetch: Handler<typeof FETCH> = async (context, request, call) => {
     (asked, topic) => new PartitionFetch(context, call, topic, asked),
   );
   const all = topics.flatMap(({ partitions }) => partitions);
-  // The partitions that were left out most often are read first. A response is smaller than most
-  // clients allow, so clients do not expect to have to rotate their partitions.
+  // Reads first the partitions that were most often left out of a full response. The node must
+  // rotate the partitions itself, because its responses are smaller than most clients allow, so
+  // clients do not notice that a response was full.
   all.sort((one, other) => other.timesLeftOut - one.timesLeftOut);
   const room = { maxBytes: Math.min(request.maxBytes, MAX_READ_BYTES), bytes: 0, isFull: false };
   const endMs = clock.nowMs() + Math.min(request.maxWaitMs, MAX_WAIT_MS);
@@ -149,8 +150,8 @@ class PartitionFetch {
     } catch (thrown) {
       this.#fail(thrown);
     }
-    // If the read found only a gap in the offsets, it continues, because kafkajs never gets past an
-    // empty batch.
+    // Reads again if this read has found only a gap in the offsets. The response would otherwise
+    // have only an empty batch, and kafkajs never gets past one.
     if (this.#bytes === before && this.#next > from && this.isBehind) await this.read(room);
   }
 
@@ -220,7 +221,8 @@ class PartitionFetch {
    */
   #add(found: ReadAnswer, { log, metrics }: ServiceContext, room: ResponseSpace): void {
     const stored = batchesOf(found, this.#next, usesCreateTime(log.replica()));
-    // The first batch is sent even if it is too large, or its reader would never get past it.
+    // The first batch is sent even if it is too large, because the client would otherwise never get
+    // past it.
     const [free, least] = [room.maxBytes - room.bytes, room.bytes === 0 ? 1 : 0];
     const { count, bytes } = firstBatches(translateBatches(stored), free, least);
     const nextOffset = (stored[count]?.baseOffset ?? found.nextOffset ?? this.#next) as Offset;

@@ -47,8 +47,8 @@ export class LeaderDuties {
   }
 
   /**
-   * Makes the log's time follow the clocks of the majority. It appends a `time` entry if every
-   * member understands that entry.
+   * Corrects the clock that timestamps entries, once a majority of the nodes has disagreed with it
+   * for long enough. If the cluster version allows it, a `time` entry records the correction.
    */
   #updateTime(): void {
     const { log, state, time } = this.#context;

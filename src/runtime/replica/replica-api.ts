@@ -43,7 +43,7 @@ export interface SettingsApi {
   check(changes: Partial<LogSettings>): void;
 }
 
-/** Decides whether this node should lead the log. */
+/** Tells this node which other logs it must be able to read in order to lead this log. */
 export interface FitnessApi {
   /**
    * Notes that a call needs the log `id`. While this node cannot read that log, it should not lead.

@@ -33,8 +33,8 @@ export class JournalWriter {
   /** Whether the newest record says that some slots are needed. */
   #declaresPins = false;
   /**
-   * Whether the newest record announces an erasure. While it does, recovery cannot detect
-   * corruption in the erased slots.
+   * Whether the newest journal record says that slots with deleted entries are being overwritten.
+   * Until another record follows, recovery cannot detect corruption in those slots.
    */
   #declaresErasure = false;
   #isFull = false;

@@ -233,7 +233,10 @@ export class ProposalQueue {
     return changed.promise;
   }
 
-  /** Returns the longest safe delay of a job. Unlike the other calls, it works on a follower. */
+  /**
+   * Returns the time after which retention may delete a delayed job that has not run, or undefined
+   * if there is no such limit. A follower can answer this call too.
+   */
   async delayLimitMs(): Promise<number | undefined> {
     await this.#gate.pass();
     requireFeature(this.#context, "delayedJobs");

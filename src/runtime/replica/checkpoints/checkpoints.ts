@@ -174,7 +174,10 @@ export interface RestoredState {
   readonly state: LogState;
   /** The last entry of the newest intact checkpoint. It is committed, and applied in `state`. */
   readonly committed: EntryId | undefined;
-  /** The newest entries after `committed` that change more than the high watermark, in order. */
+  /**
+   * The newest entries after `committed` that change the state, in log order. An entry is left out
+   * if it only advances the high watermark, which is the offset after the last committed record.
+   */
   readonly changes: readonly Frame[];
   /**
    * The entries up to this index are missing in `changes`, because they did not fit into memory.

@@ -219,8 +219,8 @@ export class KafkaGroups implements KafkaGroupsApi {
 
   /** Returns the entry that deletes a group's stored members. It works without a coordinator. */
   #membersRemoval(cursors: CursorTable, group: string): readonly CursorControl[] {
-    // Reset the coordinator's members too, because a new coordinator may have loaded the stored
-    // ones since the call was accepted.
+    // A new coordinator may have loaded the stored members while this request was waiting, so its
+    // copy of them is cleared too.
     this.#coordinator?.reset(group);
     return rosterChanges(this.#context, cursors, hashOf(KIND, group), undefined);
   }

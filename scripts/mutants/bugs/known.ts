@@ -579,7 +579,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
         file: "common/frame.ts",
         find: '  if (view.byteLength - at < FRAME_HEADER_BYTES) return "cut";\n',
         replace: `  if (view.byteLength - at < FRAME_HEADER_BYTES) return "cut";
-  if (view.getUint32(at + 4, true) > MAX_BATCH_BYTES) throw new RangeError("length out of range");
+  if (view.getUint32(at + 4, true) > MAX_PAYLOAD_BYTES) throw new RangeError("length out of range");
 `,
       },
     ],

@@ -226,10 +226,7 @@ export async function createLog(
   };
 }
 
-/**
- * Checks that the caller may create the log, creates it, and waits until its partitions have
- * leaders.
- */
+/** Creates a log, and waits until its partitions have leaders. It does not check access rights. */
 export async function createNamedLog(
   context: ServiceContext,
   name: string,
@@ -284,10 +281,9 @@ const FIRST_PAUSE_MS = 5;
 const LAST_PAUSE_MS = 100;
 
 /**
- * Waits until all partitions of a new log accept appends, or have been deleted. A node that stops
- * leading the default log may be cut off from the others, and would wait forever. So the call then
- * fails and the client retries at the new leader, but only if the request has a token that makes a
- * retry safe.
+ * Waits until all partitions of a new log accept appends, or have been deleted. If this node stops
+ * leading the default log and `token` makes a retry safe, the wait fails, so that the client
+ * retries at the new leader. This node may be cut off from the others, and would then wait forever.
  */
 async function waitForLeaders(
   { node, scheduler }: ServiceContext,

@@ -3,7 +3,7 @@ import type { NodeLimits } from "../common/node-limits.ts";
 
 /**
  * The memory counted for each append in addition to its batch, so that a flood of empty records
- * also reaches the limit.
+ * also reaches the node's limit on the bytes of unanswered appends.
  */
 const APPEND_OVERHEAD_BYTES = 128;
 
@@ -73,7 +73,10 @@ export class PendingAppends {
     return this.reserve(batch, this.#singles);
   }
 
-  /** Calls `proceed` once, when the count falls below the limit. Call this only at the limit. */
+  /**
+   * Calls `proceed` once, when the bytes of unanswered appends fall below the node's limit. Use it
+   * only while that limit is reached.
+   */
   whenRoom(proceed: () => void): void {
     this.#waiting.add(proceed);
   }

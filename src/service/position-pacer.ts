@@ -2,8 +2,8 @@ import type { Cancel, Scheduler } from "../common/ports.ts";
 
 const TICK_MS = 50;
 /**
- * The number of tails that each tick wakes. This many tails send their current offsets to their
- * clients in well under a millisecond.
+ * The number of tails (streaming reads) that each tick wakes, unless very many wait. This many
+ * tails send their current offsets to their clients in well under a millisecond.
  */
 const TAILS_PER_TICK = 10;
 /**
@@ -17,8 +17,9 @@ interface Sleeper {
 }
 
 /**
- * Wakes sleeping tails in turn, so that each sends its client the offset up to which it has skipped
- * records. This limits the rate of those messages, whatever the rate of appends.
+ * Wakes idle tails (streaming reads) in turn, so that each tells its client up to which offset it
+ * has skipped records of other keys. Taking turns limits the rate of those messages, whatever the
+ * rate of appends.
  */
 export class PositionPacer {
   readonly #scheduler: Scheduler;

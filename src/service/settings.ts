@@ -61,8 +61,8 @@ export function checkTopicSettings(
 }
 
 /**
- * Validates the changes for the other partitions, whose files may rule out settings that partition
- * 0 allows.
+ * Validates the changes for the partitions other than partition 0, because their files may rule out
+ * settings that partition 0 allows.
  */
 function checkPartitions(node: NodeApi, log: LogApi, changes: Partial<LogSettings>): void {
   const wanted = { ...log.replica().settings.current(), ...changes };

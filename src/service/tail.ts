@@ -115,9 +115,9 @@ export async function* tailMessages(
         continue;
       }
       const answer = (history && (await history.read(from, maxBytes))) ?? (await search(from));
-      // The tail has skipped records of other keys, and compaction has dropped tombstones among
-      // them. The new position is sent first, because a watching client would otherwise think that
-      // it had missed a deletion.
+      // If compaction may have dropped tombstones among the records that the tail has skipped, the
+      // new position is sent first. The skipped records have other keys, but a watching client
+      // would otherwise think that it had missed a deletion.
       if (from > position && (answer.deletionsDroppedTo ?? 0) > position) {
         yield positionMessage(replica.reader, from);
         position = from;
@@ -141,8 +141,8 @@ export async function* tailMessages(
 }
 
 /**
- * The memory counted for an unsent message without records. Without it, such messages could pile up
- * without limit for a client that does not read.
+ * The memory counted for an unsent message that has no records. If such messages counted as 0
+ * bytes, they could pile up without limit for a client that does not read.
  */
 const EMPTY_MESSAGE_BYTES = 256;
 

@@ -7,7 +7,10 @@ import type { Simulation } from "./cluster/simulation.ts";
 import type { Nemesis } from "./faults/nemesis.ts";
 import type { ProgressRecord } from "./observations/progress-record.ts";
 
-/** The permanent fault outlasts the default timeout of a call, so that a stuck client fails. */
+/**
+ * How long the permanent fault stays in effect. This exceeds the default timeout of a call, so that
+ * a stuck client fails.
+ */
 const PERIOD_MS = 32_000;
 /**
  * The permanent fault begins this soon after the random faults, often while nodes still catch up.

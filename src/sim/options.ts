@@ -62,8 +62,8 @@ export interface SimulationOptions {
   /** If true, a client has many appends with conditions in flight through one producer. */
   readonly conditions?: boolean | undefined;
   /**
-   * Small limits for the nodes. If omitted, they have the limits of production, which no run
-   * reaches.
+   * Small resource limits for the nodes. If omitted, the nodes use the production limits, which no
+   * simulation reaches.
    */
   readonly limits?: DrawnLimits | undefined;
   /** A test may replace what a node gets from the simulation. */
@@ -124,8 +124,8 @@ export function drawSimulationOptions(random: Random, nodes: number): Simulation
 }
 
 /**
- * Draws limits so small that a few records reach them. A limit that is added to `NodeLimits` must
- * be added here too, which the return type enforces.
+ * Chooses random resource limits that are so small that a few records reach them. A limit that is
+ * added to `NodeLimits` must be added here too, which the return type enforces.
  */
 export function drawLimits(random: Random): DrawnLimits {
   const oneOf = chooser(random);

@@ -22,8 +22,8 @@ const UTILIZATION = { min: 40, max: 55 } as const;
 const SETTINGS = { ...KEEPING_SETTINGS, segmentMs: null } as const;
 
 /**
- * The time limit for each preparation step, for the disturbance, and for the calls that are
- * unanswered at the end.
+ * The time limit for each preparation step, for the injected fault to end, and for the last calls
+ * to be answered.
  */
 const LIMIT_MS = 120_000;
 const MEASURE_MS = 5000;

@@ -55,8 +55,8 @@ const ANSWERED_MS = 10_000;
 const ELECTIONS_PER_FAULT = 8;
 
 /**
- * In a run that ends with a permanent fault or an overload, random faults get this share of the
- * time.
+ * In a run that ends with a permanent fault or an overload, the random faults last for only this
+ * fraction of `faultsMs`.
  */
 const RANDOM_FAULTS_SHARE = 1 / 3;
 

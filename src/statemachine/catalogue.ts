@@ -23,7 +23,7 @@ export interface LogDescriptor extends NamedLog {
   readonly settings: LogSettings;
   /** The cluster version at which the log begins. */
   readonly clusterVersion: number;
-  /** The value of the log's hash chain before entry 1. */
+  /** The initial value of the log's running hash over its entries, before entry 1 is added. */
   readonly firstChain: number;
 }
 
@@ -35,7 +35,10 @@ export interface Catalogue {
   readonly logs: readonly LogDescriptor[];
   /** Deleted logs that may still have objects in the remote store. Undefined if there are none. */
   readonly erasing?: readonly LogId[] | undefined;
-  /** Undefined until a topic is deleted at cluster version 10 or later. */
+  /**
+   * The recently deleted Kafka topics. Undefined until a topic is deleted at cluster version 10 or
+   * later.
+   */
   readonly deletions?: Deletions | undefined;
 }
 

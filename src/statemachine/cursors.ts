@@ -13,7 +13,7 @@ import {
 import { KafkaUsage } from "./kafka-usage.ts";
 
 /**
- * A log stores at most this many cursors (named positions in a log) of each kind. Kafka groups have
+ * A log stores at most this many named producers, and this many consumer groups. Kafka groups have
  * their own limits.
  */
 export const MAX_NAMES = 2048;
@@ -189,7 +189,10 @@ export class CursorTable {
     return this.withHash(hash).find((name) => name.kind === kind);
   }
 
-  /** Returns the cursors with this name hash. Only a Kafka group has several: one per partition. */
+  /**
+   * Returns the cursors whose name has this hash. Only a Kafka group has several cursors, one per
+   * partition.
+   */
   withHash(hash: string): readonly Cursor[] {
     const ids = [...(this.#idsOfHash.get(hash) ?? [])];
     return ids.flatMap((id) => this.#cursors.get(id) ?? []);

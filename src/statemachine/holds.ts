@@ -10,16 +10,16 @@ import type { LogSettings } from "./settings.ts";
  * is being created at that offset or moved back to it.
  */
 export interface Hold {
-  /** The index of the `hold` entry. */
+  /** The index of the `control: hold` entry that created this object. */
   readonly index: number;
   readonly offset: number;
   readonly source: LogId;
 }
 
 /**
- * Another log that stores the state of consumers (queues or groups) of this log. This log's leader
- * deletes records only after its node has applied the other log up to `index`, so that it knows
- * those consumers.
+ * Another log that stores the state of queues or groups which read this log. This log's leader
+ * deletes records only after its own node has applied the other log up to `index`, so that it knows
+ * of those consumers.
  */
 export interface ConsumerLog {
   readonly id: LogId;
@@ -43,8 +43,8 @@ export interface Holds {
   /** The logs that store consumers of this log. Undefined unless the setting is on for this log. */
   readonly consumerLogs: ConsumerLogs | undefined;
   /**
-   * Each {@link Hold} that a consumer stored in this log has taken. There is at most one per source
-   * log.
+   * The {@link Hold}s that protect records for consumers whose state is stored in this log. There
+   * is at most one for each log that those consumers read.
    */
   readonly taken: readonly Hold[];
 }
@@ -86,14 +86,15 @@ export function holdsUnder(holds: Holds, settings: LogSettings, areFirst: boolea
 }
 
 /**
- * Returns the entry that resets the list of consumer logs after a restore or a rescue. The reset is
- * needed because the list may name indexes that the other logs have lost.
+ * Returns the entry that resets the list of {@link ConsumerLog}s after a restore from a backup, or
+ * a rescue of a cluster that lost its majority. The list may then name entries that the other logs
+ * have lost.
  */
 export function renewalsOfHolds({ consumerLogs }: Holds): readonly HoldControl[] {
   return consumerLogs === undefined ? [] : [{ control: "consumerLogs", complete: false, logs: [] }];
 }
 
-/** Parses a control entry. Returns undefined if it is not a valid entry about holds. */
+/** Parses a control entry. Returns undefined if it is not a valid {@link HoldControl}. */
 export function holdControlOf(fields: JsonFields): HoldControl | undefined {
   const { control, offset, source } = fields;
   if (control === "hold" && isId(source) && isCount(offset)) return { control, source, offset };
@@ -102,7 +103,7 @@ export function holdControlOf(fields: JsonFields): HoldControl | undefined {
   return found && { control: "consumerLogs", ...found };
 }
 
-/** Parses the holds of a checkpoint. Returns undefined if they are not valid. */
+/** Parses the {@link Holds} in a checkpoint. Returns undefined if they are not valid. */
 export function holdsOfFields({ consumerLogs: stored, taken }: JsonFields): Holds | undefined {
   const consumerLogs = isPlainObject(stored) ? consumerLogsOf(stored) : undefined;
   if (stored !== undefined && consumerLogs === undefined) return undefined;

@@ -16,7 +16,7 @@ export interface StoredText {
 export interface StoredGeneration extends StoredText {
   /** The hash of the group's name. The cursors of the group have the same hash. */
   readonly hash: string;
-  /** An id that the group's coordinator has given to this version of the members. */
+  /** An id that the group's coordinator has given to this version of the member list. */
   readonly revision: string;
 }
 
@@ -37,7 +37,10 @@ export function generationControlOf(fields: JsonFields): GenerationControl | und
   return generation && { control: "generation", ...generation };
 }
 
-/** Reads a generation from JSON, and returns it with sorted keys. */
+/**
+ * Reads a Kafka group's stored members from JSON, as an object with alphabetically ordered fields.
+ * Returns undefined if the value is not valid.
+ */
 export function generationOf(value: unknown): StoredGeneration | undefined {
   const stored = storedTextOf(value);
   if (stored === undefined) return undefined;

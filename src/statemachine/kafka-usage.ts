@@ -13,7 +13,8 @@ interface Position {
 /** Running totals of what Kafka groups store, so that an offset commit need not scan all groups. */
 export class KafkaUsage {
   /**
-   * For each log, the number of committed offsets in it and the total length of their group names.
+   * For each log that Kafka groups read, the number of offsets that they have committed for it, and
+   * the total length of those groups' names.
    */
   readonly sources = new Map<LogId, { readonly positions: number; readonly nameBytes: number }>();
   metadataBytes = 0;

@@ -33,8 +33,8 @@ export interface OpenJob extends Release {
 export type JobKey = Pick<OpenJob, "keyHash" | "offset">;
 
 /**
- * The `keyHash` of a job whose queue does not order jobs by key, or of a job that is older than the
- * secret with which its queue hashes keys.
+ * The `keyHash` of a job whose queue does not order jobs by key. A job also has it if the queue has
+ * changed its secret for hashing keys since it read the job.
  */
 export const UNKNOWN_KEY = 0;
 export const NO_KEY = 1;
@@ -49,8 +49,8 @@ const ATTEMPT = 32;
 const FAILURES = 36;
 const CRASHES = 40;
 /**
- * The position in a row of a field with two parts. The lowest two bits are the job's next step, and
- * the other bits are the number of its error message in `JobErrors`.
+ * The byte position, within a row, of a field with two parts. The lowest two bits are the job's
+ * `step`, and the other bits are the number of its error message in `JobErrors`.
  */
 const STEP_AND_ERROR = 44;
 const FLOATS = [OFFSET, SINCE, DELAY, KEY_HASH];

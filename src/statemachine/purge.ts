@@ -13,18 +13,21 @@ export interface PurgeMark {
   readonly nextOffset: Offset;
   /** The timestamp of the `control: snapshot` entry. */
   readonly timestamp: number;
-  /** The timestamp of the first purge that covered all records below `nextOffset`. */
+  /**
+   * The timestamp of the earliest snapshot that ordered a purge of all records below `nextOffset`.
+   */
   readonly coveredMs: number;
   /**
-   * The log's clock may jump, and each jump begins a new {@link TimePeriod}. This is the index at
-   * which the period of `timestamp` and `coveredMs` begins, or 0 for the first period.
+   * The index at which the {@link TimePeriod} of `timestamp` and `coveredMs` begins, or 0 for the
+   * first period. A new period begins whenever the log's timestamps jump to follow a corrected
+   * clock.
    */
   readonly period: LogIndex;
 }
 
 /**
- * Describes a new purge. `before` describes the previous purge, and `newest` is the period since
- * the last jump of the log's clock.
+ * Describes a new purge (a full compaction). `before` describes the previous purge, and `newest` is
+ * the period since the last jump in the log's timestamps.
  */
 export function nextPurge(
   before: PurgeMark | undefined,
@@ -33,7 +36,7 @@ export function nextPurge(
 ): PurgeMark {
   const isRepeated = before !== undefined && before.nextOffset === nextOffset;
   const coveredMs = isRepeated ? writtenMs(newest, before.period, before.coveredMs) : timestamp;
-  // The keys are sorted, because checkpoints contain this object.
+  // The fields are in alphabetical order, because checkpoints store this object as it is.
   return { coveredMs, index, nextOffset, period: newest?.index ?? LogIndex(0), timestamp };
 }
 

@@ -77,8 +77,8 @@ export interface LetterLog {
 }
 
 /**
- * The part of a {@link Deal} that *opens* jobs: the queue starts to track further records of its
- * source log as jobs.
+ * The part of a {@link Deal} entry with which the queue starts to track (*opens*) further records
+ * of its source log as jobs.
  */
 export interface Opening {
   /**
@@ -110,7 +110,10 @@ export interface Deal extends Opening {
   readonly id: number;
   /** The offsets of the open jobs that are closed, by the way in which they are closed. */
   readonly close: Readonly<Partial<Record<Closing, readonly number[]>>>;
-  /** The ends of the dead-letter logs, so that a restore can tell if dead letters are missing. */
+  /**
+   * The end offsets of the dead-letter logs, so that a restore from a backup can tell whether dead
+   * letters are missing.
+   */
   readonly letters?: readonly LetterLog[] | undefined;
   readonly release: readonly Release[];
   readonly give: readonly { readonly holder: Holder; readonly offsets: readonly number[] }[];
@@ -125,8 +128,8 @@ export interface Renewal {
   readonly control: "renewQueue";
   readonly id: number;
   /**
-   * Set if the source log was cut back to this offset, which is below the queue's `next`. The queue
-   * then stops.
+   * Set if the source log was truncated to this offset, although the queue had already read beyond
+   * it. The queue then stops until an operator lets it continue.
    */
   readonly end?: number | undefined;
 }
@@ -151,8 +154,8 @@ export type QueueControl =
   | Renewal
   | { readonly control: "changeQueue"; readonly id: number; readonly settings: QueueSettings }
   /**
-   * Adjusts the times in all queues after the log's clock has jumped (`control: time`). `fromMs` is
-   * the timestamp that this entry would have had without the jump.
+   * Adjusts the times in all queues after a `control: time` entry has made the log's timestamps
+   * jump. `fromMs` is the timestamp that this entry would have had without the jump.
    */
   | { readonly control: "shiftQueues"; readonly fromMs: number }
   | { readonly control: "deleteQueue"; readonly id: number };

@@ -21,7 +21,7 @@ import { firstSettings, type Queue, QueueTable, type QueueTotals } from "./queue
  */
 export interface QueuesImage {
   readonly fields: object;
-  /** The job rows, as one array for each queue that has any. */
+  /** The jobs in binary form, as one byte array for each queue that has such jobs. */
   readonly rows: readonly Uint8Array[];
 }
 

@@ -51,8 +51,8 @@ interface QueueState {
   /** The dead-letter logs that the workers of this queue have used. */
   deadLetterLogs: readonly LetterLog[];
   /**
-   * Whether the queue waits for an operator, because a restore or a rescue has cut its source log
-   * back below `next`.
+   * Whether the queue waits for an operator, because its source log has lost records that the queue
+   * had already read. A restore from a backup or a rescue of the cluster can cause that.
    */
   stopped: boolean;
 }
@@ -195,8 +195,8 @@ function changeSettings(queue: QueueState, settings: QueueSettings): void {
 }
 
 /**
- * Adjusts a queue to a jump of the log's clock. A retry delay keeps its length, while a start time
- * that a producer has set stays as it is.
+ * Adjusts a queue's times after the log's timestamps have jumped by `jumpMs`. A retry delay keeps
+ * its length, while a start time that a producer has set stays as it is.
  */
 function shift(queue: QueueState, jumpMs: number): void {
   if (queue.nextStartMs > 0) queue.nextStartMs += jumpMs;
@@ -244,7 +244,10 @@ function changeSecret(queue: QueueState, secret: StoredText): void {
   for (const job of queue.jobs.copy().values()) queue.jobs.set({ ...job, keyHash: UNKNOWN_KEY });
 }
 
-/** Creates a job with all its fields at once, because V8 is very slow to add a field to a copy. */
+/**
+ * Creates a job with all its fields at once, because V8 is very slow to add a field to an object
+ * that was copied with spread syntax.
+ */
 function newJob(opening: Opening, at: number, sinceMs: number): OpenJob {
   const runAt = opening.runAt?.[at] ?? 0;
   const isTime = typeof runAt === "number";
@@ -286,7 +289,7 @@ export function stateOf({ holder, step }: OpenJob): JobState {
   return step === "park" ? "parked" : "waiting";
 }
 
-/** Whether the job waits for a time that has not come. */
+/** Whether the job has a delay that has not ended at `nowMs`. */
 export function isDelayed({ delayMs, sinceMs }: OpenJob, nowMs: number): boolean {
   return delayMs > 0 && sinceMs + delayMs > nowMs;
 }

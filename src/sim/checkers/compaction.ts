@@ -70,7 +70,7 @@ interface Known {
   readonly keyed: KeyedRecords;
   /** True if no tombstone of the run gets old enough to be compacted away. */
   readonly stay: boolean;
-  /** True if a tombstone at the end of the compacted log must stay. */
+  /** True if compaction must keep the log's last record, even if it is a tombstone. */
   readonly keepsLast: boolean;
   readonly found: Findings;
 }

@@ -49,7 +49,7 @@ export interface QueueHistory {
   readonly sourceId: LogId;
   /** All records that the source has ever had, by offset. */
   readonly source: readonly (SeenRecord & { readonly committedMs: number })[];
-  /** The first settings, and each change of them. */
+  /** The queue's initial settings, followed by its settings after each change. */
   readonly settings: (QueueSettings & { readonly entry: CommittedEntry })[];
   next: number;
   /** The jobs below `next`, by offset in ascending order. */

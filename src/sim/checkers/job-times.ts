@@ -33,8 +33,8 @@ function checkRunAt(judged: Judged, { offset, releases, turns }: JobHistory): vo
   const [[release], [turn]] = [releases, turns];
   if (release?.isOpening === true && runAt !== null && runAt < release.entry.timestamp + NEAR_MS)
     add(`entry ${release.entry.index} parks job ${offset}, whose time is right`, offset);
-  // A job with a `release` from before its first run was retried by an operator, so it may run
-  // before its start time.
+  // A job that was parked (set aside) before its first run may run before its start time, because
+  // only an operator's retry lets it run at all.
   if (turn === undefined || (release !== undefined && release.turn === undefined)) return;
   const { index, timeMs, timestamp } = turn.given;
   if (runAt === null) add(`entry ${index} deals job ${offset}, whose time is wrong`, offset);
@@ -49,7 +49,8 @@ function checkDelays(judged: Judged, { offset, releases, turns }: JobHistory): v
     const askedMs = runOf(judged, offset, turn)?.end?.retryAfterMs;
     const hasOutcome = error !== undefined && crashes + failures === faults;
     faults = crashes + failures;
-    // Jitter at most doubles a delay.
+    // The queue adds random jitter to the delay that the handler asked for, which at most doubles
+    // it.
     if (askedMs !== undefined && hasOutcome && (delayMs < askedMs || delayMs > 2 * askedMs))
       add(`job ${offset} is put off for ${delayMs} ms instead of ${askedMs}`, offset);
   }

@@ -156,7 +156,7 @@ function checkRuns({ add, queue, runs }: Judged): void {
  */
 interface Tries {
   turns: number;
-  /** The number of attempts that the queue may count as failures. */
+  /** The number of attempts that the queue is allowed to count as failures. */
   failed: number;
   /** The failures that the queue has counted. */
   counted: number;

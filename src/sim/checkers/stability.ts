@@ -9,8 +9,8 @@ import { isMajority, memberChanges, type MembersSince } from "./members.ts";
 /** A leader without a majority must step down within this many election timeouts. */
 const STEP_DOWN_TIMEOUTS = 2;
 /**
- * For `forMs` after a node was paused or throttled, it may take `factor` times as long to step
- * down.
+ * For `forMs` after a node was paused or short of CPU time, the node may take `factor` times as
+ * long as usual to step down as leader.
  */
 const AFTER_DELAY = { forMs: 5000, factor: 4 };
 /** A one-way cut counts as lasting after this many election timeouts. */

@@ -47,7 +47,10 @@ export function drawBatch(
   };
 }
 
-/** Returns a batch that deletes `key`. The name must be unique in the run. */
+/**
+ * Returns a batch that deletes `key`. `name` identifies the tombstone for the checkers, so it must
+ * be unique in the simulation run.
+ */
 export function tombstoneBatch(name: string, key: string): DrawnBatch {
   const input = inputOf(name, { key, deleted: true }, 0);
   const value = nameOfRecord(toBatchRecord(input, plainValues));

@@ -77,7 +77,10 @@ export class CalmWorkers {
     });
   }
 
-  /** Removes whatever blocks the queue, until all jobs are finished or the time is up. */
+  /**
+   * Keeps undoing pauses, rate limits and job delays, and retrying jobs that wait for an operator,
+   * until all jobs are finished or the time is up.
+   */
   async #waitForJobs({ admin }: Log): Promise<void> {
     while (this.#home.nowMs < this.#fromMs + this.limitMs) {
       await this.#home.sleep(LOOK_EVERY_MS);

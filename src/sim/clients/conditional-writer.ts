@@ -8,7 +8,10 @@ import { type DrawnBatch, tombstoneBatch } from "./batch.ts";
 import type { Run } from "./program.ts";
 import { Writer } from "./writers.ts";
 
-/** The largest number of appends in a burst. No burst begins while this many are unanswered. */
+/**
+ * The largest number of appends that the writer sends at once, as a *burst*. No burst begins while
+ * this many appends are unanswered.
+ */
 const BURST = 16;
 /** The fraction of bursts during which the program's connections are reset. */
 const RESET_SHARE = 0.15;
@@ -51,7 +54,10 @@ export class ConditionalWriter extends Writer {
     }
   }
 
-  /** A log refuses conditions on keys while its index is switched off. */
+  /**
+   * INVALID_ARGUMENT is expected in runs that switch the key index on and off, because a log
+   * refuses conditions on keys while that index is off.
+   */
   protected override isSurprise(code: ErrorCode): boolean {
     const isSwitched = this.operations.simulation.options.keyIndex === "switched";
     return super.isSurprise(code) && !(code === "INVALID_ARGUMENT" && isSwitched);

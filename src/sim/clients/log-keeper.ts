@@ -42,7 +42,8 @@ export class LogKeeper extends Program {
     const { simulation } = this.operations;
     const id = (await logs.list()).find((log) => log.name === name)?.id ?? undefined;
     if (id !== undefined) {
-      // The clients that start after the faults rely on the logs that exist by then.
+      // No log is deleted after the clients were told to stop, because the clients that start after
+      // the faults rely on the logs that exist by then.
       if (this.operations.stopped) return;
       await noteChange(simulation, { name, id }, () => logs.delete(name, { id }));
       if (this.random.next() >= RECREATE_SHARE) return;

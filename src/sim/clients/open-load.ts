@@ -10,15 +10,15 @@ import { append, type SteadyProgram, type SteadyRun } from "./steady-programs.ts
 /** The fraction of the calls that read the end of a log. The others append. */
 const READ_SHARE = 0.2;
 /**
- * A burst has this many times the steady rate of calls. A burst then needs about three times the
- * cluster's capacity.
+ * A burst of extra calls has this many times the rate of the normal load. It then needs about three
+ * times the cluster's capacity.
  */
 const EXCESS_FACTOR = 6;
 /** The timeouts of an impatient caller, which retries as soon as an attempt has timed out. */
 const IMPATIENT_LIMITS_MS = [300, 300, 300, 300] as const;
 
 export interface LoadPlan {
-  /** The histories of the logs that get the calls. */
+  /** For each log to be called, the history in which its requests are recorded. */
   readonly logs: readonly Operations[];
   readonly callsPerSecond: number;
   /** The time limit of each call. If omitted, the client's default applies. */
@@ -36,7 +36,7 @@ interface Target {
  * for each answer would slow down with the cluster, and so hide an overload.
  */
 export class OpenLoad {
-  /** The calls of the steady load. */
+  /** The calls of the constant load, without the extra calls that `excess` makes. */
   readonly calls: LoadCall[] = [];
   readonly #plan: LoadPlan;
   #batches = 0;

@@ -14,8 +14,8 @@ import type { Simulation } from "../cluster/simulation.ts";
 import type { DrawnBatch } from "./batch.ts";
 
 /**
- * The time allowed per record of a backlog. With the smallest limits, each record costs a consumer
- * a round trip or a read from remote storage.
+ * The time that a consumer is allowed per unread record. In runs with the smallest size limits,
+ * each record costs a round trip or a read from remote storage.
  */
 const BACKLOG_MS_PER_RECORD = 50;
 

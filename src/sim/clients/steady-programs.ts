@@ -28,7 +28,7 @@ export interface SteadyRun extends Run {
 export type SteadyProgram = (run: SteadyRun) => Promise<void>;
 
 export const STEADY_PAUSE_MS_MAX = 2000;
-/** The name of one writer. `consume` appends a result for each record of this writer. */
+/** The name of the simulated client whose records `consume` answers by appending a result. */
 export const STEADY_WRITER = "steady-writer";
 
 /** Repeats `work` with random pauses until the run's signal aborts. */
@@ -125,7 +125,8 @@ export const consume: SteadyProgram = async ({ log, name, operations, signal, st
       if (offset >= 0) operations.acknowledge(operation, offset);
       step();
     } catch (thrown) {
-      // The member has lost its lease, and gets the records again when it has joined again.
+      // PRODUCER_FENCED is expected. It means that this member's lease on the group has expired.
+      // The member gets the same records again after it has rejoined.
       if (LogError.from(thrown).code !== "PRODUCER_FENCED") throw thrown;
     }
   }

@@ -34,7 +34,7 @@ export class SteadyWork {
     setMaxListeners(0, this.#stop.signal);
   }
 
-  /** The progress of all clients, except those of a log whose deletion was under way. */
+  /** The progress of all clients, except the clients of logs that may have been deleted. */
   get clients(): readonly ClientProgress[] {
     return [...this.#clients].flatMap(([{ operations }, all]) =>
       operations.mayBeDeleted ? [] : all,

@@ -48,7 +48,7 @@ const DEPLOYMENTS = 2;
 const DEPLOYMENT_STEP_MS = 800;
 
 const DELAY_MS_MAX = 5000;
-/** The operator acts within `INTERVENE_WITHIN_MS`, and limits the queue for `HELD_BACK_MS`. */
+/** The operator acts within this time. If it restricts the queue, it does so for `HELD_BACK_MS`. */
 const INTERVENE_WITHIN_MS = 15_000;
 const HELD_BACK_MS = 6000;
 
@@ -61,7 +61,10 @@ export class TroubledQueue {
   readonly #workers = new Map<ClientProcess, WorkerLife>();
   #jobs = 0;
 
-  /** Creates the log, queue and backlog. Returns undefined if that fails, which `work` records. */
+  /**
+   * Creates the log, the queue and a backlog of jobs. If that fails, the error is recorded in
+   * `work` and the result is undefined.
+   */
   static async prepare(work: SteadyWork, parent: Workload): Promise<TroubledQueue | undefined> {
     const { simulation } = parent.operations;
     const name = TROUBLED_LOG;

@@ -24,7 +24,10 @@ const CRASH_WITHIN_MS = 30_000;
  */
 const TICK_MS = 250;
 
-/** This delay outlasts every run, so its job runs only if an operator retries it. */
+/**
+ * This delay is longer than any simulation run, so a job with it starts only if an operator retries
+ * the job.
+ */
 const LONG_DELAY_MS = 40 * 86_400_000;
 
 /** The ways in which a job can go wrong, each with its fraction of all jobs. */

@@ -88,7 +88,7 @@ export class PlainWriter extends Writer {
   }
 }
 
-/** The fraction of a quiet writer's appends after which it takes a long pause. */
+/** The fraction of the appends of a `QuietWriter` after which it takes a long pause. */
 const REST_SHARE = 0.3;
 /**
  * A long pause may be shorter or longer than the time after which a producer closes an idle stream.

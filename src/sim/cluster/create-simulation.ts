@@ -36,10 +36,10 @@ const KAFKA_TOPIC = { messageTimestampType: "CreateTime", compactionKeepLastReco
  */
 const SPARE_BYTES_FOR_UPLOADS = 1 << 20;
 /**
- * The smallest `maxUncommittedBytes` in runs with a permanent fault. Producers that flood a log are
- * served fairly only if backpressure stops them before the leader refuses their appends (see
- * `limitsBelow`). So this value exceeds the bytes that the run's random limits let in, plus one
- * message per producer.
+ * The smallest `maxUncommittedBytes` in runs with a permanent fault. It exceeds the bytes of
+ * appends that a node reads before it applies backpressure, plus one message per producer.
+ * Producers that flood a log are served fairly only if backpressure stops them before the leader
+ * refuses their appends (see `limitsBelow`).
  */
 const FLOODED_UNCOMMITTED_BYTES = 32 << 10;
 

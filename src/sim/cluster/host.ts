@@ -136,7 +136,10 @@ export class SimProcess {
     this.#pauses++;
   }
 
-  /** Ends one pause. After the last one, the waiting calls run, each as a separate event. */
+  /**
+   * Undoes one call of `pause`. Once no pause is left, the callbacks that have waited run, each as
+   * a separate event.
+   */
   resume(): void {
     if (this.#pauses > 0) this.#pauses--;
     this.#planNext();

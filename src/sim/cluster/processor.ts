@@ -32,11 +32,12 @@ export type Work = keyof typeof COSTS_MS;
 export class WaitingCalls {
   readonly #waiting: Record<Phase, (() => void)[]> = { timer: [], io: [], deferred: [] };
   /**
-   * The remaining calls of the current phase, in reverse order. New calls wait for the next turn.
+   * The remaining callbacks of the current phase, in reverse order. Callbacks that are added
+   * meanwhile wait for the next turn of the event loop.
    */
   #current: (() => void)[] = [];
   #size = 0;
-  /** The phase of the latest call. */
+  /** The event loop phase of the callback that ran last. */
   phase: Phase = "deferred";
 
   get isEmpty(): boolean {

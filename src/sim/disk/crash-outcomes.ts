@@ -21,8 +21,8 @@ export interface OutcomeLimits {
    */
   readonly maxSubsetOf?: number;
   /**
-   * Selects by label which power losses are tried. The disk is not copied for the others, which
-   * saves time.
+   * Selects, by their labels, which of the possible outcomes of a power loss are tried. The disk is
+   * not copied for the other outcomes, which saves time.
    */
   readonly isTried?: (label: string) => boolean;
 }

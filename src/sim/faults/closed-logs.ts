@@ -8,7 +8,10 @@ import type { Watcher } from "../cluster/simulation.ts";
 import { FaultInjection, type Nemesis } from "./nemesis.ts";
 import { hasBackupIn } from "./operator-backup.ts";
 
-/** The operator reacts within this time after a node has closed a faulty log. */
+/**
+ * The simulated operator reacts within this time after a node has closed one of its logs because of
+ * an error.
+ */
 const UNNOTICED_MS = 3000;
 
 /** After these faults the node's copy of the log counts as lost, so the operator may delete it. */

@@ -54,13 +54,16 @@ function crashExpendableHost(injection: FaultInjection): SimHost | undefined {
   return host;
 }
 
-/** The overwritten range begins at most this many slots before the journal's newest record. */
+/**
+ * The overwritten range begins at most this many slots (fixed-size blocks of the journal file)
+ * before the journal's newest write.
+ */
 const MAX_OLDER_SLOTS = 4;
 
 /**
- * Cuts the power, and overwrites the journal's newest slots with zeros or garbage. The last intact
- * slot announces how long the next write can be, and the overwritten range is longer. So the damage
- * cannot be a torn write, and the node must halt.
+ * Cuts the power, and overwrites the newest slots (fixed-size blocks) of the journal with zeros or
+ * garbage. The last intact slot states the maximum length of the next write, and the overwritten
+ * range is longer. So the damage cannot be a torn write, and the node must halt.
  */
 function corruptExtent(injection: FaultInjection): void {
   const { simulation, random } = injection;

@@ -15,7 +15,8 @@ export interface FaultKind {
   /** If true, the fault lasts until all faults end, and is the only fault of its simulation. */
   readonly lasting?: true;
   /**
-   * If true, the fault begins after the random faults, and lasts while clients must make progress.
+   * If true, the fault begins after the random faults have ended, and stays in effect while the
+   * simulation checks that the clients make progress.
    */
   readonly permanent?: true;
   /**
@@ -42,7 +43,8 @@ export interface FaultKind {
   /** If true, the fault needs a simulation with `key.index`. */
   readonly keyIndex?: true;
   /**
-   * If true, the fault needs a queue with a backlog, and only that queue's clients run during it.
+   * If true, the fault needs a queue with many waiting jobs, and only that queue's clients run
+   * during the fault.
    */
   readonly backlog?: true;
   readonly inject: (injection: FaultInjection) => void;
@@ -59,7 +61,10 @@ interface NemesisOptions {
 
 /** The fraction of simulations that have a single lasting fault. */
 const LASTING_SHARE = 0.04;
-/** In simulations with queues, this fraction of the permanent faults concerns a queue's backlog. */
+/**
+ * In simulations with queues, this fraction of the permanent faults is chosen from those that need
+ * a queue with many waiting jobs.
+ */
 const BACKLOG_SHARE = 0.5;
 /** After the faults, members that are not running yet are started at this interval. */
 const MEMBERS_START_MS = 500;

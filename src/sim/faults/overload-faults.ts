@@ -34,7 +34,7 @@ export function throttle(injection: FaultInjection, host: SimHost, share: number
   const before = host.processorShare;
   simulation.throttle(host, share);
   return injection.begin({ hinders: true }, () => {
-    // A test may have set a share of its own meanwhile.
+    // The old CPU share is restored only if no test has set another share meanwhile.
     if (host.processorShare === share) simulation.throttle(host, before);
   });
 }

@@ -40,7 +40,10 @@ function queueFault(trouble: QueueTrouble, begin?: FaultKind["inject"]): FaultKi
   return { name: trouble, weight: 1, permanent: true, logs: true, backlog: true, inject };
 }
 
-/** Returns an injection that breaks one node, provided that the other voters are a majority. */
+/**
+ * Returns an `inject` function that applies `begin` to one node. The fault is skipped unless the
+ * other running voters are a majority.
+ */
 function onNode(begin: (injection: FaultInjection, host: SimHost) => void): FaultKind["inject"] {
   return (injection) => {
     const { membership, running } = injection.simulation;
@@ -192,7 +195,10 @@ function stallReaders(injection: FaultInjection): void {
 /** The links are slowed during a flood of appends, because fewer commits make the run cheaper. */
 const FLOODED_LINKS = { delayMsMin: 100, delayMsMax: 150 } as const;
 
-/** Chooses the log to which the flooding producers of `SteadyWork` append. */
+/**
+ * Slows the network, and chooses the log to which producers of `SteadyWork` will append as fast as
+ * they can.
+ */
 function flood(injection: FaultInjection): void {
   const { network } = injection.simulation;
   const before = network.conditions;

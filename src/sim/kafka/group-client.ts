@@ -68,8 +68,8 @@ export class GroupClient {
    */
   #settledMs = -Infinity;
   /**
-   * The last accepted heartbeat. It counts for `#settledMs` only after an offset commit has proved
-   * that the node which accepted it was still the coordinator.
+   * The last heartbeat that was accepted. `#settledMs` advances to its time only after an offset
+   * commit has proved that the node which accepted it was still the coordinator.
    */
   #heard: { readonly sentMs: number; readonly by: SimHost | undefined } | undefined;
   /** The coordinator that answered the last SyncGroup request. */

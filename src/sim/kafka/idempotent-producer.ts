@@ -107,7 +107,8 @@ export class IdempotentProducer {
     if (connection.inFlight === MAX_IN_FLIGHT) operations.report("kafka.fiveInFlight");
     const answer = partitionOf(await call);
     batch.sentTo = undefined;
-    // A lost connection makes a stock client ask for the leader, even if the batch has expired.
+    // Like Kafka's own client, this one looks up the leader again after a lost connection, even if
+    // the batch has already timed out.
     if (answer === undefined) this.#client.leader = undefined;
     if (answer?.error === "NONE") this.#complete(batch, answer.baseOffset);
     else if (this.#batches.includes(batch)) this.#refused(batch, answer, producer.epoch);

@@ -15,7 +15,10 @@ const RESTART_SHARE = 0.05;
 
 /** A member of a Kafka group, which commits what it has handled. It crashes and hangs. */
 export class KafkaMember extends KafkaProgram {
-  /** Half of the programs are static members, which keep this instance id when they restart. */
+  /**
+   * The instance id, which stays the same across restarts. Half of the simulated consumers have
+   * one, and so are static members of their group.
+   */
   readonly #instanceId = this.random.next() < 0.5 ? this.name : null;
 
   protected async main(client: KafkaClient): Promise<void> {

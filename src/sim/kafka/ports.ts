@@ -7,7 +7,7 @@ import type { SimHost } from "../cluster/host.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 import type { SimKafkaPort } from "./socket.ts";
 
-/** The `num.partitions` of the nodes. */
+/** The number of partitions that a new topic gets by default (`num.partitions`). */
 export const FIRST_PARTITIONS = 2;
 
 /**

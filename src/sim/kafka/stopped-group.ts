@@ -14,15 +14,15 @@ export class StoppedGroup {
   readonly #name: string;
 
   /**
-   * @param owner The topic of the default log. Wrong deletions of unread records are added to its
-   * `record`.
+   * @param owner The topic of the default log. If retention deletes records that this group has not
+   * read, the violation is noted in `owner.record`.
    */
   constructor(name: string, owner: KafkaTopic) {
     this.#name = name;
     owner.operations.simulation.watchers.push({ logCreated: (log) => this.#watch(log, owner) });
   }
 
-  /** Tries the commit once, at any node. */
+  /** Makes one attempt to commit offset 0 of partition 0, at any node. */
   async commit(client: KafkaClient): Promise<void> {
     const claim = { group: "stopped", generation: -1, memberId: "", instanceId: null };
     const topics = [{ name: this.#name, partitions: [{ index: 0, offset: 0, metadata: "" }] }];
@@ -37,7 +37,8 @@ export class StoppedGroup {
     log.watchers.push({
       traced: ({ event, facts, time: timeMs }) => {
         const logStartOffset = Number(facts["logStartOffset"]);
-        // Each node traces the same trim, and does so again after a restart. Only the first counts.
+        // Every node reports the same deletion of old records, and does so again after a restart.
+        // Only the first report counts.
         if (event !== "log.trimmed" || logStartOffset <= start) return;
         if (this.hasCommitted) record.unreadTrims.push({ log: log.name, offset: start, timeMs });
         start = logStartOffset;

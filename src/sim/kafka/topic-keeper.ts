@@ -16,7 +16,10 @@ const TOPIC = "_events";
  * simulating a small cluster.
  */
 const LAST_PARTITIONS = 3;
-/** Each change begins within this time, so that it happens while faults are injected. */
+/**
+ * The longest pause before the topic is created or extended. It is short enough that both happen
+ * while faults are injected.
+ */
 const PAUSE_MS_MAX = 6000;
 
 /**

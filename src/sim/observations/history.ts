@@ -109,7 +109,10 @@ export interface TrimSeen {
    * time.
    */
   readonly blackout?: boolean | undefined;
-  /** With `retention.keep.unprocessed`, the oldest record that is not processed, if it is known. */
+  /**
+   * The offset of the oldest record that consumers have not processed. It is set only with
+   * `retention.keep.unprocessed`, and only if it is known.
+   */
   readonly unprocessed?: number | undefined;
   readonly retentionBytes: number | undefined;
   readonly retentionMs: number | undefined;
@@ -209,7 +212,7 @@ export interface Fault {
    * node votes in no log.
    */
   readonly wipedLog?: { readonly nodeId: NodeId; readonly logId?: LogId } | undefined;
-  /** A node that cannot open one named log. */
+  /** The node and the named log, if the fault keeps that node from opening that log. */
   readonly unusableLog?: { readonly nodeId: NodeId; readonly logId: LogId } | undefined;
   /** The log to which producers append as fast as they can. */
   readonly flooded?: LogId | undefined;

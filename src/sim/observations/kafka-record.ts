@@ -9,7 +9,8 @@ export interface KafkaRecord {
   /** The members that the coordinator rejected as unknown long before their session timeout. */
   readonly earlyDismissals: { readonly client: string; readonly timeMs: number }[];
   /**
-   * The deletions of records that a stopped group has not read, each with the first lost offset.
+   * The cases in which retention deleted records that a `StoppedGroup` had not read, each with the
+   * first lost offset.
    */
   readonly unreadTrims: {
     readonly log: string;

@@ -4,7 +4,7 @@ export type Excess = "burst" | "retries";
 /** What happened to a steady load before and after one brief disturbance, the *trigger*. */
 export interface OverloadRecord {
   readonly logs: number;
-  /** The time from which the processors were limited. */
+  /** The time from which the nodes' CPU was limited. */
   readonly limitedMs: number;
   readonly triggerMs: number;
   /** The time at which the disturbance ended. Undefined if it did not end. */

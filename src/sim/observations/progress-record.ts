@@ -15,7 +15,9 @@ export interface ProgressRecord {
 
 export type QueueTrouble = "broken-worker" | "failing-key" | "deployments" | "full-disks";
 
-/** The workers of the only queue of a log. */
+/**
+ * The workers that faced a {@link QueueTrouble}. Their queue is the only one in the log `logId`.
+ */
 export interface TroubledWork {
   readonly logId: LogId;
   readonly maxAttempts: number;

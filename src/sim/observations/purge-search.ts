@@ -5,13 +5,14 @@ import type { Simulation } from "../cluster/simulation.ts";
 import type { RunRecord } from "./history.ts";
 
 /**
- * Matches the whole name that begins a value, so that `p1-31-0|` is not found in `kafka-p1-31-0|`.
+ * Matches the whole record name with which a simulated value begins, so that `p1-31-0|` is not
+ * found in `kafka-p1-31-0|`.
  */
 const VALUE_START = /(?<![\w.-])[\w.-]+\|/g;
 
 /**
- * Lets `max.compaction.lag.ms` pass, and then searches the members' disks for the replaced values
- * of the default log. Returns undefined if the run has no such limit.
+ * Waits for `max.compaction.lag.ms`, and then searches the members' disks for values of the default
+ * log that compaction should have removed. Returns undefined if the run does not use that setting.
  */
 export async function searchAfterLag(
   simulation: Simulation,
@@ -47,7 +48,10 @@ function standstillMs({ running, time, trace }: Simulation): number {
   return Math.min(MAX_SKEW_MS, Math.max(0, Number(last?.facts["timestamp"] ?? 0) - leaderMs));
 }
 
-/** Returns the start of each acknowledged value whose key has a newer acknowledged record. */
+/**
+ * Returns the prefix that identifies each acknowledged value whose key has a newer acknowledged
+ * record.
+ */
 function replacedValues(appends: RunRecord["appends"]): readonly string[] {
   const records = appends.flatMap(({ keys = [], offset, outcome, values }) =>
     outcome !== "acknowledged" || offset === undefined

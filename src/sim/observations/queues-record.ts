@@ -8,7 +8,9 @@ export interface QueuesRecord {
   readonly logs: ReadonlyMap<LogId, readonly CommittedEntry[]>;
   readonly runs: readonly JobRun[];
   readonly orders: readonly QueueOrder[];
-  /** The times at which a wall clock was set, or a log's timestamps were allowed to jump. */
+  /**
+   * The times at which a node's wall clock was changed, or a log's timestamps were allowed to jump.
+   */
   readonly jumpsMs: readonly number[];
   /** The work after the faults. Undefined if the cluster did not have to recover. */
   readonly calm: CalmWork | undefined;

@@ -144,9 +144,9 @@ export class RetentionWatch implements Watcher {
 
   /**
    * Finds the default log's oldest unprocessed record from `start` on, using the most up-to-date
-   * replica of each log. Returns undefined unless `host` is the leader. A follower may delete
-   * records after the leader that ordered the deletion has crashed, and all remaining replicas may
-   * then be outdated.
+   * replica of each log. Returns undefined unless `host` is the leader, because a follower may
+   * delete records after the leader that ordered the deletion has crashed, when all remaining
+   * replicas may be outdated.
    */
   #oldestUnprocessed(host: SimHost, start: number): number | undefined {
     const { proposals, state: own } = host.node?.find(DEFAULT_LOG.id)?.recoveredReplica ?? {};

@@ -92,7 +92,8 @@ export class SceneObserver {
   }
 
   /**
-   * Makes the scene show the limit on messages in flight, each sync, and each message with entries.
+   * Makes the sandbox's page show each sync, each message that carries entries, and the limit on
+   * the number of messages in flight.
    */
   showStreams(): void {
     this.#showsStreams = true;

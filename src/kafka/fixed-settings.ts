@@ -1,4 +1,4 @@
-/** The Kafka topic settings that Balsa does not store, because all logs behave alike in them. */
+/** The Kafka topic settings that Balsa does not store, because they cannot differ between logs. */
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
 import { majorityOf } from "../common/membership.ts";
 import {

@@ -153,8 +153,9 @@ class CallerSocket implements KafkaSocket {
   }
 
   /**
-   * Marks the connection as active, but only if the caller has rights. Otherwise unauthorized
-   * connections could get those of real clients closed when the port is at its connection limit.
+   * Marks the connection as recently used, but only if the caller has rights. At its connection
+   * limit the port closes idle connections, so callers without rights could otherwise push out real
+   * clients.
    */
   used(): void {
     if (this.#granted !== undefined) this.#port.connections.use(this.#connection, false);

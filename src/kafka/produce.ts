@@ -86,7 +86,10 @@ class PartitionAppend {
   readonly #call: KafkaCall;
   readonly #topic: string;
   readonly #index: number;
-  /** The base of the producer's timestamps. Undefined if the records get the log's append time. */
+  /**
+   * The time to which the records' timestamp deltas are added. Undefined if the records get the
+   * time of their append instead.
+   */
   #baseTime: number | undefined;
   /**
    * Stops counting this batch against the node's limit on unanswered appends. Undefined until the

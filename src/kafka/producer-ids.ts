@@ -30,8 +30,8 @@ export function newProducerId({ clock, node, random }: KafkaContext): number {
 }
 
 /**
- * Whether a producer that is unknown to the log may have written to this topic before: the log may
- * have evicted the producer, or the topic may have been created again.
+ * Whether a producer that the log does not know may still have written to this topic before. That
+ * is possible if the log has evicted producers, or the topic was deleted and created again.
  */
 export async function mayBeForgotten(
   context: KafkaContext,
@@ -64,8 +64,8 @@ function seemsForgotten(
 }
 
 /**
- * Returns the number of the current quarter of an hour, for a producer id. No log evicts a producer
- * within the quarter in which its id was issued.
+ * Returns the number of the current 15-minute period, as a producer id encodes it. No log evicts a
+ * producer during the period in which the producer's id was issued.
  */
 function quarterOf(wallMs: number): number {
   return Math.floor(wallMs / KAFKA_PRODUCER_IDLE_MS) % QUARTERS;

@@ -1,4 +1,5 @@
-// Builds the log lines for refused requests, because many Kafka clients do not show the reason.
+// Builds the warnings that a node prints for refused requests, because many Kafka clients do not
+// show why a request was refused.
 import type { KafkaCode } from "./errors.ts";
 
 /** These codes are part of normal operation, such as finding the leader, and are not logged. */
@@ -41,8 +42,8 @@ export function refusalIn(part: unknown, outerName?: unknown): string | undefine
 }
 
 /**
- * Formats the log line for a refusal. It omits the client's port number, so that a client that
- * reconnects produces the same line, which is then suppressed as a repeat.
+ * Formats the warning about a refused request. It omits the client's port number, so that a client
+ * that reconnects produces the same line, which is then suppressed as a repeat.
  */
 export function refusalLine(host: string, clientId: string, what: string): string {
   const client = `${JSON.stringify(clientId.slice(0, MAX_ID_LENGTH))} at ${host}`;

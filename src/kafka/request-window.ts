@@ -5,7 +5,7 @@ import type { Clock } from "../common/ports.ts";
  * idempotent producer has in flight.
  */
 const MIN_WINDOW = 8;
-/** The window grows when a request is answered within this time, and shrinks otherwise. */
+/** The limit grows when a request is answered within this time, and shrinks otherwise. */
 const TARGET_LATENCY_MS = 300;
 
 /**

@@ -5,8 +5,8 @@ export const MAX_TIME_RANGES = 512;
 const FIRST_RANGE_BYTES = 1 << 20;
 
 /**
- * The result of one read. `peaks` has each record whose timestamp is higher than those of all
- * earlier records in the read.
+ * The result of one read. `peaks` lists the records that set a new highest timestamp within this
+ * read. `next` is the offset at which the next read begins.
  */
 export interface TimesRead {
   readonly peaks: readonly TimedOffset[];

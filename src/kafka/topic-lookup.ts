@@ -1,8 +1,9 @@
 /**
- * Finds the partitions of the topics that Metadata asks for, and creates topics on first use. A
- * producer that sees too few partitions sends keys to the wrong ones. So this node reports
- * partitions only after a linearizable read of the list of logs. If that read fails, the node
- * closes the connection, because clients stay with a broker for as long as it answers.
+ * Finds the partitions of the topics that Metadata asks for, and creates topics on first use. This
+ * node reports partitions only after a linearizable read of the list of logs, because a producer
+ * that sees too few partitions sends records to the wrong ones. If that read fails and another node
+ * may do better, this node closes the connection, because clients stay with a broker for as long as
+ * it answers.
  */
 import { DoublingDelay } from "../common/doubling-delay.ts";
 import { DEFAULT_LOG, type LogRef } from "../common/log-id.ts";
@@ -72,7 +73,9 @@ class TopicLookup {
   readonly #call: KafkaCall;
   readonly #scope: RequestScope;
   readonly #delay = new DoublingDelay(FIRST_PAUSE_MS, LAST_PAUSE_MS);
-  /** Whether a majority has confirmed the list of logs. Undefined until the first attempt. */
+  /**
+   * Whether a linearizable read of the list of logs has succeeded. Undefined until one is tried.
+   */
   #isConfirmed: boolean | undefined;
 
   constructor(context: KafkaContext, call: KafkaCall, scope: RequestScope) {
@@ -82,8 +85,8 @@ class TopicLookup {
   }
 
   /**
-   * Returns all topics. If no majority confirms the list of logs, it returns the topics that this
-   * node knows, without their partitions.
+   * Returns all topics to which the caller has a right. If the linearizable read of the list of
+   * logs fails, the result has the topics that this node knows, without their partitions.
    */
   async all(): Promise<Map<string, FoundTopic>> {
     const confirmed = await this.#confirmed();
@@ -113,8 +116,8 @@ class TopicLookup {
   }
 
   /**
-   * Closes the connection if this node could not confirm the list of logs, and another node may be
-   * able to. Returns whether it closed the connection.
+   * Closes the connection if this node's linearizable read of the list of logs has failed, and may
+   * succeed on another node. Returns whether it closed the connection.
    */
   async closeIfCutOff(): Promise<boolean> {
     const { session } = this.#call;
@@ -161,7 +164,8 @@ class TopicLookup {
   }
 
   /**
-   * Returns all topics except the default log, or undefined if no majority confirms them in time.
+   * Returns all topics except the default log, from a linearizable read. Returns undefined if no
+   * such read succeeds in time.
    */
   async #confirmed(): Promise<Topics | undefined> {
     const { budgets, node } = this.#context;

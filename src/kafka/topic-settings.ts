@@ -74,7 +74,10 @@ const unlimitedAbove =
   (value) =>
     value > max ? undefined : Math.max(value, 1);
 
-/** For each numeric setting, a function that maps Kafka's wider range into the range of a log. */
+/**
+ * For each numeric setting, a function that maps a value that Kafka allows to one that Balsa
+ * allows. A result of undefined means "no limit".
+ */
 const FITS: Partial<Record<SettingName, Fit>> = {
   segmentBytes: atMost(MAX_SEGMENT_BYTES),
   segmentMs: unlimitedAbove(MAX_SETTING_MS),
@@ -95,8 +98,8 @@ export function logSettingsOf(given: readonly TopicSetting[], node: NodeApi): Pa
   const defaults = topicDefaults(node);
   const version = knownClusterVersion(node);
   const changes: Changes = { ...kafkaTopicChanges(version), ...changesOf(given, defaults, node) };
-  // A cluster of an older version cannot store `max.message.bytes`, so the default value is dropped
-  // and not refused. Topics show that value, and a client that copies their settings sends it back.
+  // A cluster of an older version cannot store `max.message.bytes`. The default value is ignored
+  // instead of refused, because a client that copies another topic's settings sends that value.
   const isOld = version < SINCE_VERSION.topicSettings;
   if (isOld && changes.maxMessageBytes === MAX_KAFKA_MESSAGE_BYTES)
     changes.maxMessageBytes = undefined;
@@ -110,7 +113,10 @@ function topicDefaults(node: NodeApi): LogSettings {
   return { ...node.catalogue.defaultSettings(), ...kafkaTopicChanges(knownClusterVersion(node)) };
 }
 
-/** Adds a reset for each setting that is not given, except the settings that only Balsa has. */
+/**
+ * Returns `given`, plus an operation that restores the default for each setting that is not in
+ * `given`. Settings that only Balsa has are left unchanged.
+ */
 export function withOthersReset(given: readonly TopicSetting[]): readonly TopicSetting[] {
   const others = [...SETTING_NAMES].filter(
     ([key, name]) => BROKER_KEYS.has(name) && !given.some((one) => one.name === key),
@@ -186,8 +192,8 @@ function valueOf(name: SettingName, text: string): LogSettings[SettingName] {
 }
 
 /**
- * Returns the extra changes that a log needs to accept a combination of settings that only Kafka
- * allows. These changes never make a limit stricter.
+ * Returns the extra changes that turn a combination of settings that only Kafka allows into one
+ * that Balsa allows. These changes never make a limit stricter.
  */
 function impliedBy(settings: LogSettings, clusterVersion: number): Changes {
   const { maxCompactionLagMs, minCompactionLagMs, retentionBytes = Infinity } = settings;

@@ -267,8 +267,9 @@ async function extend(
     else
       await extendLog(context.service.context, id, { partitions, onlyChecks }, scope.signal, call);
   } catch (thrown) {
-    // Another request may have added the partitions, and a follower may not have applied that
-    // change yet. So if the leader has refused, the list of logs is read linearizably.
+    // The error code depends on whether the topic has the requested partitions by now, because
+    // another request may have added them. This node may not have applied that change yet, so it
+    // reads the list of logs linearizably if the leader has refused.
     const isRefused = isForwarded && LogError.from(thrown).code === "INVALID_ARGUMENT";
     const { catalogue } = context.node;
     const listed = await (isRefused

@@ -112,7 +112,9 @@ export class LineBuffer {
     if (lostAs !== undefined) this.losses[lostAs] += lineCount;
   }
 
-  /** Returns a condition that becomes true when all lines added so far have left the buffer. */
+  /**
+   * Returns a function that tells whether all lines added before this call have left the buffer.
+   */
   allRemoved(): () => boolean {
     const end = this.#added;
     return () => this.#removed >= end;

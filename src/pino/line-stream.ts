@@ -33,7 +33,7 @@ export interface StreamPorts extends NoticePorts {
   readonly onFlushCall: (listener: () => void) => Cancel;
 }
 
-/** The lines of one write. */
+/** The lines that pino has passed to the stream in one write. */
 interface Chunk {
   readonly texts: Iterable<Buffer>;
   /**
@@ -59,12 +59,15 @@ export class LineStream extends Writable {
   readonly #waits = new Set<() => void>();
   /** The chunks whose lines are not all in the buffer yet, oldest first. */
   readonly #backlog: Chunk[] = [];
-  /** Promises for the flushes that have begun early, before pino has passed them to the stream. */
+  /**
+   * Promises for the flushes that the program has requested, and that the stream has started before
+   * pino has called `flush` for them.
+   */
   readonly #heldFlushes: Promise<void>[] = [];
   /** Resolves when the backlog is empty. */
   #adding: Promise<void> | undefined;
   #hasReportedKey = false;
-  /** The time at which the current burst stops waiting for room. */
+  /** The time at which the current burst of lines stops waiting for room in the buffer. */
   #burstEndMs: number | undefined;
   /** The deadline for sending the remaining lines. It is set when pino ends the stream. */
   #exitMs = Number.POSITIVE_INFINITY;
@@ -136,7 +139,7 @@ export class LineStream extends Writable {
     await this.#ports.allSaid();
   }
 
-  /** Resolves when the earlier lines have left the buffer, or after `flushTimeoutMs`. */
+  /** Resolves when all lines written so far have left the buffer, or after `flushTimeoutMs`. */
   #beginFlush(): Promise<void> {
     const endMs = this.#ports.clock.nowMs() + this.#settings.flushTimeoutMs;
     const last = this.#backlog.at(-1) ?? { isRemoved: this.#buffer.allRemoved() };
@@ -153,8 +156,8 @@ export class LineStream extends Writable {
   }
 
   /**
-   * Yields the last line if it lacks a newline. As a generator, it runs only after all earlier
-   * chunks.
+   * Yields the last line if it lacks a newline. This is a generator so that it looks for that line
+   * only after all earlier writes have been split into lines.
    */
   *#lastLine(): Generator<Buffer> {
     const last = this.#splitter.rest();
@@ -233,10 +236,7 @@ export class LineStream extends Writable {
     return undefined;
   }
 
-  /**
-   * Resolves when `condition` holds, at `endMs`, or at the deadline of the exit, whichever is
-   * first.
-   */
+  /** Resolves when `condition` is true, at `endMs`, or at `#exitMs`, whichever comes first. */
   #waitFor(condition: () => boolean, endMs: number): Promise<void> {
     const { clock, scheduler } = this.#ports;
     return new Promise((resolve) => {

@@ -14,7 +14,7 @@ export interface NoticePorts {
   readonly say: (text: string) => void;
 }
 
-/** Tells the user when lines wait for the cluster, and how many were lost. */
+/** Prints messages when the cluster is slow to acknowledge lines, and when lines are lost. */
 export class Notices {
   readonly #ports: NoticePorts;
   readonly #buffer: LineBuffer;
@@ -52,8 +52,8 @@ export class Notices {
     if (this.#buffer.isEmpty) return this.#endWait();
     if (this.#waitsSinceMs !== undefined) return;
     this.#waitsSinceMs = this.#ports.clock.nowMs();
-    // Outage reports stay `NEXT_NOTICE_MS` apart even if they concern different batches. Otherwise
-    // every batch would cause a report on a slow link.
+    // Outage reports stay `NEXT_NOTICE_MS` apart even if they concern different batches. Otherwise,
+    // on a slow network, every batch would cause a report.
     const pauseMs = this.#outageReportedMs + NEXT_NOTICE_MS - this.#waitsSinceMs;
     this.#reportOutageAfter(Math.max(FIRST_NOTICE_MS, pauseMs));
   }

@@ -41,7 +41,7 @@ const TRANSPORT_OPTIONS: Names<TransportOptions> = {
   flushTimeoutMs: true,
 };
 
-/** pino and its library thread-stream add these fields to the options of the program. */
+/** Matches the fields that pino and its library thread-stream add to the user's options. */
 const ADDED_BY_PINO = /^(\$.*|pino[A-Z].*|levels|dedupe)$/;
 
 /**

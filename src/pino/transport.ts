@@ -11,7 +11,7 @@ import { settingsOf, type TransportOptions } from "./options.ts";
 
 export type { TransportOptions };
 
-/** How long the exit waits for a slow reader of stderr. */
+/** How long the transport waits for its messages to be written to stderr before it ends. */
 const STDERR_PATIENCE_MS = 500;
 
 /**

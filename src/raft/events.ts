@@ -8,8 +8,9 @@ export interface Proposal {
   /** True if the entry will free disk space. It is accepted on full disks, and uses the reserve. */
   readonly makesRoom?: boolean;
   /**
-   * True if the entry is accepted even when disks are low on space, as long as they have some of
-   * the space left that is set aside for the progress of queues and groups (the *allowance*).
+   * True if the entry may use the *allowance*, which is disk space set aside for recording the
+   * progress of queues and consumer groups. Such an entry is accepted on disks that are low on
+   * space, until the allowance is used up.
    */
   readonly usesAllowance?: boolean;
   /** Set if the entry changes the members (see `changeTo`). Such an entry is proposed alone. */
@@ -138,7 +139,7 @@ type TimingEvent =
  * heartbeats (`rest.ts`).
  */
 type RestEvent =
-  /** All members run a version that supports resting, so this core may rest whenever it leads. */
+  /** All members support stopping an idle log's heartbeats, so this node may do so as leader. */
   | { readonly type: "restAllowed" }
   /** `peer` sends no more heartbeats, because its core has begun to rest. */
   | { readonly type: "leaderRests"; readonly peer: NodeId }
@@ -189,7 +190,7 @@ type DistrustEvent =
       readonly entry: EntryId;
     };
 
-/** Balsa's events for a node that runs, but would be a poor leader. */
+/** Balsa's events for a node that is up, but would be a poor leader. */
 type FitnessEvent =
   /** Whether the free space on this node's disk is below the limit. */
   | {
@@ -208,8 +209,7 @@ type FitnessEvent =
   | {
       readonly type: "linkSaturated";
       /**
-       * The voters that still reach each other, although their answers do not get through to this
-       * node.
+       * The voters that can reach each other, but whose answers do not get through to this node.
        */
       readonly unheard: readonly NodeId[];
     }

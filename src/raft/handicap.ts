@@ -34,14 +34,14 @@ export function withLowDisk(handicap: number, isLow: boolean): number {
 }
 
 /**
- * Whether a leader with the handicap `ofLeader` may transfer leadership to a follower with
- * `handicap`.
+ * Whether a leader may transfer its leadership to a follower. The follower's problems (`handicap`)
+ * must be no worse than the leader's (`ofLeader`), and less severe than a nearly full disk.
  */
 export function mayTakeOver(handicap: number, ofLeader: number): boolean {
   return handicap <= ofLeader && handicap < HANDICAPS.lowDisk.bit;
 }
 
-/** Describes the worst problem of a handicap. The text is worded to follow a node's name. */
+/** Describes a node's worst problem, in words that follow its name, such as "has a slow disk". */
 export function handicapText(handicap: number): string {
   const worst = Object.values(HANDICAPS).findLast(({ bit }) => (handicap & bit) !== 0);
   return worst?.text ?? "is not fit to lead";

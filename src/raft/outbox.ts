@@ -98,7 +98,8 @@ export class DiskWatch {
   /** True while the free space is below the limit. */
   low = false;
   /**
-   * True if the disk is low, and has also used up the space that is reserved for queues and groups.
+   * True if the disk is low on space, and even the space that is set aside for recording the
+   * progress of queues and consumer groups is used up.
    */
   full = false;
   #synced = ZERO_INDEX;
@@ -124,7 +125,7 @@ export class DiskWatch {
   }
 
   /**
-   * Keeps the last `ms` from counting as time in which the disk hung, because the process itself
+   * Excludes the last `ms` from the time for which writes count as stalled, because this process
    * was paused or short of CPU time.
    */
   excuse(ms: number): void {

@@ -122,7 +122,7 @@ export class Progress {
     return this.#diskFull;
   }
 
-  /** The bytes of frames sent to the follower since its disk became full. */
+  /** The bytes of log entries sent to the follower since its disk became full. */
   get bytesSentWhileFull(): number {
     return this.#bytesSentWhileFull;
   }

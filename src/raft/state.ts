@@ -40,7 +40,10 @@ export interface FollowerState {
   readonly role: "follower";
   readonly leader: FollowedLeader | undefined;
   electionDeadlineMs: number;
-  /** True once this node has skipped one election timeout, so that a healthier node can win. */
+  /**
+   * True once this node has delayed its campaign by one election timeout, to let a healthier node
+   * win.
+   */
   hasHeldBack?: true;
 }
 

@@ -40,8 +40,8 @@ export function fitterFollower(state: RaftState, leader: LeaderState): NodeId | 
 }
 
 /**
- * A follower counts as alive for this many election timeouts after its last answer. The time is
- * long, because answers are rare on a saturated link.
+ * When this leader's network link is saturated, a follower counts as alive for this many election
+ * timeouts after it was last heard. The time is long, because few answers get through such a link.
  */
 const SATURATED_TIMEOUTS = 5;
 

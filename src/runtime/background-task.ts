@@ -5,7 +5,7 @@ import type { LogContext } from "./context.ts";
 type Context = Pick<LogContext, "clock" | "fail" | "scheduler" | "unexpected">;
 
 interface Work {
-  /** Does some or all of the work. If more is left, it calls `wake` or `pause`. */
+  /** Does some or all of the work. If work is left, it must call the task's `wake` or `pause`. */
   readonly step: () => Promise<void>;
   /** How long the task pauses after a step has thrown a LogError. */
   readonly retryMs: number;
@@ -94,7 +94,7 @@ export class BackgroundTask {
       this.#isStopped = true;
       return fail(thrown);
     }
-    // The error is passed to `unexpected`, because a LogError may wrap an exception from a bug.
+    // A LogError may wrap an exception from a bug. `unexpected` reports it in that case.
     unexpected(thrown);
     this.#failure = { error: thrown, sinceMs: this.#failure?.sinceMs ?? clock.nowMs() };
     this.pause(this.#work.retryMs);

@@ -136,9 +136,9 @@ export interface LogContext extends Surroundings {
   readonly metrics: RuntimeMetrics;
   /** Aborts when the log is stopped, which may be during its recovery. */
   readonly stopped: AbortSignal;
-  /** Returns why this node cannot read another log that exists, or undefined if it can. */
+  /** Returns why this node cannot read the existing log `id`, or undefined if it can. */
   readonly whyUnreadable: (id: LogId) => string | undefined;
-  /** Returns a log of this node, which may be this one, or undefined if it is not open. */
+  /** Returns this node's copy of the log `id`, or undefined if that log is not open. */
   readonly neighbour: (id: LogId) => Neighbour | undefined;
   /** Halts the node because of a fatal error. */
   readonly fail: (thrown: unknown) => void;
@@ -181,7 +181,7 @@ interface DefaultLog {
    * process.
    */
   readonly bootId: string | undefined;
-  /** Whether the node is another member, and answers at its address. */
+  /** Whether `peer` is another member of the cluster, and answers at its address. */
   isReachable(peer: NodeId): boolean;
   /**
    * Returns the ids of the keys that the default log has encrypted with, oldest first. Every member

@@ -248,7 +248,7 @@ export class LocalLog implements LogApi {
     this.#replica?.stop(error);
   }
 
-  /** Stops a log that was deleted or is corrupt. Later calls also fail with `error`. */
+  /** Stops a log that was deleted or is corrupt. Pending and later requests fail with `error`. */
   delete(error: LogError): void {
     this.stop(error);
     this.#deletion.abort(error);

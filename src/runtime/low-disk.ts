@@ -4,14 +4,17 @@ import type { SpaceMarks } from "../storage/disk/reserve.ts";
 /** One byte of a log entry takes at most about this many bytes on disk, with its index. */
 const SPACE_PER_BYTE = 2;
 /**
- * Each log may use a small share of the reserve (see {@link LowDisk}). If more logs than this use
- * the reserve, each share shrinks.
+ * Each log may use a small share of the space that is reserved for a nearly full disk (see
+ * {@link LowDisk}). If more than this number of logs use that space, each share shrinks.
  */
 const FULL_SHARES = 100;
-/** The free space is measured early once the logs have written this share of `lowBytes`. */
+/**
+ * The free space is measured ahead of schedule once the logs have written this fraction of
+ * `lowBytes`, the threshold for low disk space.
+ */
 const UNCHECKED_SHARE = 1 / 16;
 /**
- * Once this share of `lowBytes` was written since the last measurement of the free space, a
+ * Once this fraction of `lowBytes` was written since the last measurement of the free space, a
  * follower refuses entries until the next measurement.
  */
 const MAX_UNCHECKED_SHARE = 1 / 8;
@@ -33,12 +36,12 @@ export class LowDisk {
   #uncheckedBytes = 0;
   /** The free space at the latest measurement, or infinity if the disk was not low. */
   #measuredBytes = Number.POSITIVE_INFINITY;
-  /** The size of the reserve, which only small entries may use. */
+  /** The size of the last part of the free space, which only small entries may use. */
   #reserveBytes = 0;
   #takenSinceCheck = 0;
   /**
-   * The bytes that `take` counted before the latest measurement. They may have reached the disk
-   * only after that measurement.
+   * The bytes that `take` counted between the last two measurements of the free space. The latest
+   * measurement may have missed them, because they may have reached the disk only afterwards.
    */
   #takenBeforeCheck = 0;
   /** The bytes of the reserve that each log has used. */

@@ -42,7 +42,10 @@ export interface LogApi extends LogRef {
   readonly nodeId: NodeId;
   /** The metrics of this log. */
   readonly registry: NodeMetrics;
-  /** Aborts with `LOG_NOT_FOUND` when the log is deleted, or `UNAVAILABLE` when it is closed. */
+  /**
+   * Aborts with `LOG_NOT_FOUND` when the log is deleted, or with `UNAVAILABLE` when this node
+   * closes its copy as corrupt.
+   */
   readonly deleted: AbortSignal;
   /** @throws LogError UNAVAILABLE before the log is recovered, LOG_NOT_FOUND once it is deleted */
   replica(): ReplicaApi;
@@ -62,7 +65,7 @@ export interface LogApi extends LogRef {
   readonly healthy: boolean;
   /** The reason why this replica does not keep up with the others, if any. */
   readonly behind?: string | undefined;
-  /** How long this replica has been missing an entry that it knows to be committed. */
+  /** How long this replica has known of a committed entry that it has not applied yet. */
   readonly lagMs?: number | undefined;
   /**
    * Calls `listener` at every change of role, leader or readiness. Returns a function that removes
@@ -90,7 +93,7 @@ export interface NodeApi {
   readonly catalogue: CatalogueApi;
   readonly limits: NodeLimits;
   readonly processor: ProcessorLoad;
-  /** Returns the problems that another member has reported to this node in its handshakes. */
+  /** Returns the problems that the member `nodeId` has reported to this node. */
   problemsOfPeer(nodeId: NodeId): readonly Problem[];
   /** Returns why the cluster cannot rely on this node in every log, or undefined if it can. */
   whyNotReady(): string | undefined;
@@ -113,7 +116,7 @@ export type CatalogueConsistency = "linearizable" | "local";
 export interface Creation {
   /** The number of partitions that the log has afterwards. The default is 1. */
   readonly partitions?: number | undefined;
-  /** 16 random hex digits that identify a retry of the same call. */
+  /** 16 random hex digits. A retry sends the same token, so that it is recognized as a retry. */
   readonly token?: string | undefined;
 }
 
@@ -123,7 +126,7 @@ export interface Extension extends Creation {
   readonly onlyChecks?: boolean;
 }
 
-/** The deletions of topics that a node has applied, from cluster version 10 on. */
+/** The topic deletions that this node has applied. Cluster versions before 10 record none. */
 export interface KnownDeletions {
   readonly count: number;
   /**

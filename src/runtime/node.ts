@@ -487,8 +487,8 @@ export class LogNode implements NodeApi {
   }
 
   /**
-   * Whether this is a one-node cluster. The stored marks of other nodes' disks are checked too,
-   * because until the log is recovered, they are the only trace of voters that were added later.
+   * Whether this is a one-node cluster. It is not if the data directory remembers the disk of any
+   * other node. Until the log is recovered, that is the only sign of voters that were added later.
    */
   get #isAlone(): boolean {
     const { marks } = this.#directory.disks.current;

@@ -34,8 +34,8 @@ export interface NewLog {
 export function readerControls(state: LogState, logs: readonly NewLog[]): readonly Control[] {
   const endOf = endsOf(logs);
   return [
-    // Each Kafka group's generation is ended, because its members may have read records that the
-    // new cluster lacks.
+    // Each Kafka group's generation is ended, so that its members must join again. They may have
+    // read records that the restored or rescued cluster lacks.
     ...generationsOf(state.cursors).map(endOfGeneration),
     ...stopsOfGroups(state.cursors, endOf),
     ...renewalsOfQueues(state.queues, endOf),

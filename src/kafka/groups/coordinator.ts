@@ -76,7 +76,9 @@ export class Coordinator {
     this.#change(this.#startedMs, stored.name, (group) => group.restore(this.#startedMs, stored));
   }
 
-  /** Returns the groups that have changed since the last call, and have to be stored. */
+  /**
+   * Returns the groups that must be stored, because they have changed since this method last ran.
+   */
   takeChanged(): readonly string[] {
     const changed = [...this.#changed];
     this.#changed.clear();

@@ -23,7 +23,7 @@ export interface Profile {
   readonly protocolType: string;
   /** The protocols, with the preferred one first. */
   readonly protocols: readonly Protocol[];
-  /** The topics to which the member subscribes, each with the log of its partition 0, if any. */
+  /** Maps each subscribed topic to the log id of its partition 0, if the topic exists. */
   readonly topics: ReadonlyMap<string, LogId | undefined>;
   /** The total number of partitions that the subscribed topics had when the member joined. */
   readonly partitions: number;

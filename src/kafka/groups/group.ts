@@ -34,7 +34,7 @@ interface Member extends MemberView {
  */
 export class Group implements GroupView {
   revision: string | undefined;
-  /** Set by a change that has to be stored. The coordinator then assigns a new revision. */
+  /** True after a change that has to be stored. The coordinator then assigns a new `revision`. */
   hasChanged = false;
   phase: Phase = "Stable";
   generation = 0;
@@ -178,8 +178,8 @@ export class Group implements GroupView {
   }
 
   /**
-   * Removes all members, because the group is being deleted or moved to other offsets (a seek). The
-   * deletion or the seek stores this change itself.
+   * Removes all members, because the group is being deleted or moved to other offsets (a seek).
+   * This method does not set `hasChanged`, because the deletion or the seek stores the change.
    */
   reset(nowMs: number): void {
     for (const member of this.members.values())

@@ -1,7 +1,7 @@
-// A consumer outside a group's membership must not commit an offset of a deleted topic to a new
-// topic of the same name. So each connection remembers the log id that a topic had when the
-// connection last fetched or committed an offset for it. For group members, `checkedMember` makes
-// the same check.
+// A consumer that commits offsets without joining its group must not commit an offset of a deleted
+// topic to a new topic of the same name. So each connection remembers the log id that a topic had
+// at the connection's last OffsetFetch or OffsetCommit for it. For group members, `checkedMember`
+// makes the same check.
 import type { LogId } from "../../common/log-id.ts";
 import type { Handler, KafkaCall, KafkaSession } from "../context.ts";
 import type { Api } from "../protocol/api.ts";

@@ -84,8 +84,8 @@ async function commit(
   call: KafkaCall,
 ): Promise<ResponseOf<typeof OFFSET_COMMIT>> {
   const topics = await knownTopics(context);
-  // Nothing may be awaited between the last membership check and the commit. This orders the commit
-  // before every OffsetFetch of a later generation.
+  // Nothing may be awaited between the last membership check and the offset commit, so that every
+  // OffsetFetch of a later generation sees the committed offsets.
   const coordinator = coordinatorOf(context, request.group, call);
   const isMember = checkedMember(coordinator, request, topics, call) !== undefined;
   const confirm = (): void => requireAccepted(coordinator.decide({ type: "commit", ...request }));
@@ -159,7 +159,7 @@ export const offsetDelete: Handler<typeof OFFSET_DELETE> = async (context, reque
   }
 };
 
-/** Handles OffsetFetch. The answer includes every commit that was accepted before. */
+/** Handles OffsetFetch. The answer reflects every OffsetCommit that was accepted earlier. */
 export const offsetFetch: Handler<typeof OFFSET_FETCH> = async (context, request, call) => {
   const answer = (asked: AskedGroup): Promise<FetchedGroup> =>
     fetchOffsets(context, asked, call).catch((thrown: unknown) => {
@@ -171,7 +171,7 @@ export const offsetFetch: Handler<typeof OFFSET_FETCH> = async (context, request
       return { group: asked.group, ...failure, topics };
     });
   if (call.version < MANY_GROUPS_VERSION) return { ...(await answer(request)), groups: [] };
-  // Repeated requests for all positions of the same group are answered only once.
+  // If the request asks several times for all offsets of one group, that group is answered once.
   const distinct = new Map(request.groups.map((one) => [one.topics ?? one.group, one]));
   const waiting = [...distinct.values()];
   const groups: FetchedGroup[] = [];
@@ -200,8 +200,9 @@ async function fetchOffsets(
     if (id === undefined) return error === "UNKNOWN_TOPIC_OR_PARTITION" ? none : { ...none, error };
     if (asked !== null) rememberTopic(call, topics, topic);
     const position = positions.get(id);
-    // If there is no room to store the group's first offset in this log, the consumer is refused
-    // already here. It would not notice later, because clients hide failed automatic commits.
+    // If there is no room to store the group's first offset in this partition, this OffsetFetch
+    // fails. Failing only the later commits would go unnoticed, because clients hide failed
+    // automatic commits.
     if (position === undefined) return fits(id) ? none : { ...none, ...REFUSALS.full };
     const { metadata = "", next, stopped } = position;
     return stopped ? { ...none, ...REFUSALS.stopped } : { ...none, offset: next, metadata };

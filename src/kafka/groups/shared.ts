@@ -9,7 +9,7 @@ import { CONSUMER } from "../protocol/groups.ts";
 import { notCoordinator, type RunningCoordinator } from "./coordination.ts";
 import type { GroupView, MemberView, Verdict } from "./events.ts";
 
-/** An error code for the client, and a message that explains it in the node's log output. */
+/** An error code for the client, and a message that explains it in the node's diagnostic output. */
 export interface Outcome {
   readonly error: KafkaCode;
   readonly message?: string;

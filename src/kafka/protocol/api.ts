@@ -42,8 +42,8 @@ export const requestHeader = struct({
 });
 
 /**
- * The key of ApiVersions. Its response header never has tagged fields, so that a client of any
- * version can read it.
+ * The number that identifies the request type ApiVersions. Its response header never has tagged
+ * fields, so that a client of any version can read it.
  */
 export const API_VERSIONS_KEY = 18;
 

@@ -57,7 +57,7 @@ export const SASL_AUTHENTICATE = {
 /** The value of a set of allowed operations that the client did not ask for. */
 export const OPERATIONS_NOT_ASKED = -(2 ** 31);
 
-// The id is ignored, because clients may ask for a topic by its id only from version 12 on.
+// The topic id is ignored, because the Metadata versions before 12 look up topics only by name.
 const namedTopic = struct({ id: fixed(topicId, NO_TOPIC_ID, 10), name: string });
 const topicName: Field<string> = {
   read: (reader, version) => namedTopic.read(reader, version).name,

@@ -150,8 +150,8 @@ const varint: Field<number> = {
 };
 
 /**
- * Returns the field for a length, where -1 means null. Flexible versions encode it as a varint, and
- * older versions as `plain`.
+ * Returns the field for a length, where -1 means null. Kafka's "flexible" versions encode the
+ * length plus 1 as a varint. Older versions encode the length with the field `plain`.
  */
 function lengthIn(plain: Field<number>): Field<number> {
   return {

@@ -126,7 +126,10 @@ export function emptyBatch(from: number, nextOffset: number, codec: "none" | "gz
   return bytes;
 }
 
-/** Returns the first batches that fit into `maxBytes`, but at least `least` batches. */
+/**
+ * Returns the first batches that fit into `maxBytes`. The first `least` batches are returned even
+ * if they do not fit.
+ */
 export function firstBatches(
   batches: Buffer,
   maxBytes: number,

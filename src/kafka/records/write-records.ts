@@ -14,7 +14,8 @@ const NULL = -1;
 /** How the records of a batch get their timestamps. */
 export interface BatchTime {
   /**
-   * The timestamp of the log entry. A record gets it if the producer's time is absent or not used.
+   * The time at which the batch was appended. A record gets this timestamp if it has none from its
+   * producer, or if `usesCreateTime` is false.
    */
   readonly timestamp: number;
   readonly usesCreateTime: boolean;
@@ -103,7 +104,7 @@ class Pair {
 export class RecordsWriter {
   /** The position after the last record that was written. */
   at: number;
-  /** The first and the highest timestamp that were written. */
+  /** The first and the highest of the timestamps that were written so far. */
   baseTime = Number.NaN;
   maxTime = Number.NaN;
   hasCreateTime = false;

@@ -31,7 +31,7 @@ import { logAsLastWord } from "../../common/log-hints.ts";
 import { leaderInTurn } from "./log-founding.ts";
 import { askForTopic } from "./wanted-topics.ts";
 
-/** A call of `create` that waits for earlier changes of the catalogue. */
+/** A call of `create` that waits for earlier changes to the cluster's list of logs. */
 interface WaitingCreation extends Creation {
   readonly name: string;
   readonly changes: Partial<LogSettings>;
@@ -127,8 +127,8 @@ export class CatalogueChanges implements CatalogueApi {
   }
 
   /**
-   * Raises the cluster version once all earlier calls of `create` have finished. So each log is
-   * either in the catalogue before the upgrade, or is created with the new version.
+   * Raises the cluster version once all earlier calls of `create` have finished. So each log either
+   * exists before the upgrade, or is created with the new version.
    */
   upgrade(): Promise<number> {
     return this.#change(({ duties }) => duties.upgrade());
@@ -157,7 +157,8 @@ export class CatalogueChanges implements CatalogueApi {
   }
 
   /**
-   * Creates the logs of the waiting calls with one Raft entry, so that nodes open them together.
+   * Serves as many waiting calls of `create` as can share one Raft entry, so that the nodes open
+   * the new logs together.
    */
   async #createWaiting(): Promise<void> {
     let calls = this.#creations.splice(0);
@@ -199,15 +200,15 @@ export class CatalogueChanges implements CatalogueApi {
     return [];
   }
 
-  /** Creates logs with one entry. Their preferred leaders are assigned round robin. */
+  /** Creates logs with one Raft entry. Their preferred leaders are assigned round robin. */
   async #add(added: readonly NewLog[], { members, proposals, state }: Replica): Promise<void> {
     const { catalogue, clusterVersion } = state;
     const voters = members.votersWithDisks();
     const logs = added.map(({ name, settings, token }, at) => {
       const id = newLogId(catalogue.created + at + 1, this.#defaultLog.context.random, token);
       const preferred = leaderInTurn(catalogue.created + at, voters);
-      // Each log starts its checksum chain from a different value, so that its entries are not
-      // valid in any other log.
+      // Each entry's checksum depends on the entry before it. Every log starts this chain from a
+      // different value, so that its entries are not valid in any other log.
       const firstChain = crc32(`balsa log\n${this.#defaultLog.validation.ours().clusterId}\n${id}`);
       return { id, name, voters, preferred, settings, clusterVersion, firstChain };
     });
@@ -264,9 +265,9 @@ export class CatalogueChanges implements CatalogueApi {
 }
 
 /**
- * Whether a call of `create` can share the entry that creates the `planned` logs. It cannot if its
- * answer depends on whether that entry commits, for example if it asks for the same name, or if
- * there would be too many logs.
+ * Whether a call of `create` can share the Raft entry that creates the `planned` logs. It cannot if
+ * the call's result depends on whether that entry commits, for example if the call asks for the
+ * name of a planned log, or if there would be too many logs.
  */
 function canShareEntry(
   planned: readonly NewLog[],
@@ -274,7 +275,7 @@ function canShareEntry(
   { state }: Replica,
 ): boolean {
   if (planned.length === 0) return true;
-  // Earlier versions have no entry that creates several logs.
+  // Earlier cluster versions have no type of entry that creates several logs.
   if (state.clusterVersion < SINCE_VERSION.partitions) return false;
   const hasRoom = state.catalogue.logs.length + planned.length + partitions < MAX_LOGS;
   return hasRoom && planned.every((log) => log.name !== name);

@@ -60,7 +60,8 @@ export class ClosedLog implements LogApi {
   }
 
   /**
-   * A handler that only notes the sender of each AppendEntries as the leader, and never answers.
+   * Handles messages from peers. It remembers the sender of each AppendEntries as the leader, and
+   * never answers.
    */
   get peerHandler(): LogPeerHandler {
     const refuse = (): Promise<never> => Promise.reject(this.unavailable());
@@ -128,7 +129,7 @@ export class ClosedLog implements LogApi {
     return this.tracer.recorded(afterSeq);
   }
 
-  /** A closed log never becomes ready, so it calls no listener. */
+  /** Never calls a listener, because a log that was closed as corrupt never becomes ready. */
   onChange(): () => void {
     return () => undefined;
   }
@@ -182,8 +183,8 @@ export class ClosedLog implements LogApi {
 }
 
 /**
- * Whether the cluster can do without this node's vote. That is so if this node has no vote anyway,
- * or if the other voters form a majority, which can make it a voter again.
+ * Whether the cluster can afford to lose this node's vote. It can if this node has no vote anyway,
+ * or if the other voters form a majority, because they can then make this node a voter again.
  */
 export function maySpareVote({ context, nodeId, validation }: LocalLog): boolean {
   const { voters } = context.members;

@@ -36,8 +36,9 @@ import { foundingOf } from "./log-founding.ts";
 const OPENED_AT_ONCE = { min: 4, max: 16, filesForEach: 16 };
 
 /**
- * Handshakes are delayed so that many logs start together and share messages. They start
- * `afterLast` ms after the last log was opened, but at most `afterFirst` ms after the first.
+ * How long newly opened logs wait before they first contact their peers, so that many logs start
+ * together and share messages. They start `afterLast` ms after the last log was opened, but at most
+ * `afterFirst` ms after the first.
  */
 const ANNOUNCE_MS = { afterLast: 250, afterFirst: 5000 };
 
@@ -76,12 +77,13 @@ export class NamedLogs {
   /** The cached result of `all`. It is cleared when a log is opened, closed or deleted. */
   #sorted: readonly LocalLog[] | undefined;
   /**
-   * A cache of the log ids by name. It is rebuilt when a log is added, or the catalogue changes.
+   * A cache of the log ids by name. It is rebuilt when a log is added on this node, or the
+   * cluster's list of logs (the catalogue) changes.
    */
   #byName: { readonly catalogue: Catalogue; readonly ids: ReadonlyMap<string, LogId> } | undefined;
   /**
    * The logs that were closed as corrupt and have stopped writing, but may still have entries in
-   * the node's shared journal.
+   * the journal, which is the write-ahead file that all logs of this node share.
    */
   readonly #inJournal = new Set<LogId>();
   /** The catalogue with which the loop began its latest pass. */
@@ -89,13 +91,13 @@ export class NamedLogs {
   /** The catalogue with the most deletions among those that other members have reported. */
   #heard: CatalogueIds = EMPTY_CATALOGUE;
   /**
-   * The logs that failed to open. Each of them is then closed as corrupt, is deleted, or halts the
-   * node.
+   * The logs that failed to open. Such a log is then closed as corrupt or deleted, or else the node
+   * halts.
    */
   readonly #unopened = new Set<LogId>();
   /** The running pass of the loop, or undefined while the loop is idle. */
   #working: Promise<void> | undefined;
-  /** The logs that are open, and whose handshakes have not begun. */
+  /** The logs that are open, but have not yet contacted their peers. */
   readonly #unannounced: LocalLog[] = [];
   #firstOpenedMs = 0;
   #cancelAnnouncement: Cancel | undefined;
@@ -286,8 +288,8 @@ export class NamedLogs {
     );
     const byId = new Map(missing.map((log) => [log.id, log]));
     await this.#inTurns([...byId.keys()], async (id) => {
-      // A slow disk may run low on space while these logs are being created. The remaining logs are
-      // then created when it has room again.
+      // Creating these logs takes long on a slow disk, and space may run low meanwhile. The
+      // remaining logs are then created when the disk has room again.
       if (!this.#isDiskLow)
         await this.#openLog(id, this.#foundingOf(byId.get(id) as LogDescriptor));
     });
@@ -309,8 +311,8 @@ export class NamedLogs {
   }
 
   /**
-   * Starts the journal that the logs share. Every run of the background loop tries this, because
-   * deleting a log may have freed the space for the journal.
+   * Starts the journal, which is the write-ahead file that all logs of this node share. Every run
+   * of the background loop tries this, because deleting a log may have freed the space for it.
    */
   async #startJournal(): Promise<void> {
     const { random, scheduler } = this.#host.ports;

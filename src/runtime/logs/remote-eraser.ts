@@ -57,8 +57,8 @@ export class RemoteEraser {
 
   async #look(): Promise<void> {
     const { scheduler, tracer } = this.#defaultLog.context;
-    // This method is triggered while the replica applies entries, so it yields to avoid delaying
-    // them.
+    // This method is called while the replica applies entries. It yields to the event loop first,
+    // so that the remaining entries are not delayed.
     await new Promise<void>((resolve) => scheduler.defer(resolve));
     const erasing = new Set(this.#erasing);
     for (const id of this.#emptiedMs.keys()) if (!erasing.has(id)) this.#emptiedMs.delete(id);

@@ -39,7 +39,7 @@ export async function answerWantedTopic(
   return { ...validation.handshake(identity.nodeId), topicRefusal };
 }
 
-/** Creates the topic. If the creation is refused and a retry would be too, returns the reason. */
+/** Creates the topic. Returns the reason if the creation is refused permanently. */
 async function tryToCreate(
   defaultLog: LocalLog,
   catalogue: CatalogueApi,

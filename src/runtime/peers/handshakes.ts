@@ -21,7 +21,7 @@ const HANDSHAKE_EVERY_MS = 10_000;
 const RETRY_MS = { defaultLog: { min: 50, max: 1000 }, namedLog: { min: 1000, max: 4000 } };
 /** The minimum interval between handshakes that hints cause, because anybody can send a hint. */
 const HINT_MS = 10;
-/** The handshake timeout doubles after each expiry, so that a busy peer gets enough time. */
+/** The timeout of a handshake doubles whenever it expires, so that a busy peer gets enough time. */
 const ASK_TIMEOUT_MS = { min: 1000, max: 8000 };
 /** A peer is unreachable only after two misses, because a busy node may answer late once. */
 const MISSES_OF_UNREACHABLE = 2;

@@ -16,11 +16,14 @@ import type { Tracer } from "../tracer.ts";
 const PADDING_BYTES = 256 << 10;
 const FAST_MS = 250;
 /**
- * A round trip to a majority is slow if it takes this long. For a survey, in which the peer tests
- * its own links before it answers, this time includes the `FAST_MS` of that test.
+ * A round trip to a majority is slow if it takes this long. If a peer is asked to test its own
+ * links before it answers (a *survey*), this time includes the `FAST_MS` of that test.
  */
 const SLOW_MS = 500;
-/** Round trips must be slow for this long, so that a burst or a pause does not move a leader. */
+/**
+ * Round trips must stay slow for this long before the link is blamed, so that a burst or a pause
+ * does not cause a leadership transfer.
+ */
 const LASTING_MS = 3000;
 /**
  * How long this node waits for a peer to report on its links. A later report would be out of date.
@@ -44,7 +47,7 @@ const PING: LinkProbe = { survey: false, paddingBytes: 0 };
 const SURVEY: LinkProbe = { survey: true, paddingBytes: 0 };
 const PADDED: LinkProbe = { survey: false, paddingBytes: PADDING_BYTES };
 
-/** The part of the default log's context that the watch uses. */
+/** The part of the default log's context that {@link LinkWatch} uses. */
 interface Context {
   readonly nodeId: NodeId;
   readonly clock: Clock;
@@ -71,9 +74,15 @@ export class LinkWatch {
   #nextSurveyMs = Number.NEGATIVE_INFINITY;
   #foundMs = Number.NEGATIVE_INFINITY;
   #slowUntilMs = Number.NEGATIVE_INFINITY;
-  /** Until this time, stalls are blamed on the load, because another leader stalled as well. */
+  /**
+   * Until this time, slow replication is blamed on the load and not on this node's link, because
+   * another node's link was found slow as well.
+   */
   #blameLoadUntilMs = Number.NEGATIVE_INFINITY;
-  /** The latest survey for each asking member, cached so that requests cannot flood the links. */
+  /**
+   * For each member, the result of the last test of links that it asked for. The result is cached
+   * so that repeated requests cannot flood the links.
+   */
   readonly #surveys = new Map<NodeId, { atMs: number; report: Promise<LinkReport> }>();
   /**
    * The voters that were fast in the last survey that found this node's link slow, and the time at
@@ -100,17 +109,20 @@ export class LinkWatch {
   }
 
   /**
-   * The voters that were fast in the survey, but have not answered this node since. They are
-   * presumed to be alive, with their answers delayed by the slow link. A voter that answers probes
-   * but is silent in one log is not included, because it may have closed that log and be unable to
-   * vote there.
+   * The voters that had fast links when the other voters last tested them, but have not answered
+   * this node since. They are presumed to be alive, with their answers delayed by this node's slow
+   * link. A voter that answers probes but is silent in one log is not included, because it may have
+   * closed that log as corrupt and be unable to vote there.
    */
   get unheard(): readonly NodeId[] {
     const { peers, sinceMs } = this.#fast;
     return peers.filter((peer) => (this.#answeredMs.get(peer) ?? -Infinity) < sinceMs);
   }
 
-  /** Called while a log that this node leads waits too long for followers. May start a survey. */
+  /**
+   * Called while a log that this node leads waits too long for followers. It may ask the other
+   * voters to test their links, to find out whether this node's link is the cause.
+   */
   stalled(): void {
     const { clock, unexpected } = this.#context;
     const nowMs = clock.nowMs();

@@ -14,8 +14,8 @@ const LONG_TIMEOUT_MS = 60_000;
 const SHORT_TIMEOUT_MS = 800;
 
 /**
- * On a log that tests idleness, the clients work only at the start of each period of this length,
- * and pause for the rest of it.
+ * On the log that tests how an idle log wakes up, the clients work only for `AWAKE_MS` at the start
+ * of each period of this length, and pause for the rest of it.
  */
 const IDLE_PERIOD_MS = 4000;
 const AWAKE_MS = 300;
@@ -34,7 +34,7 @@ export interface LoadContext {
   readonly closing: AbortSignal;
 }
 
-/** One client of the load. It works until `pace.stopped` is true. */
+/** One client that generates load on a log. It works until `pace.stopped` is true. */
 type LoadClient = (pace: Pace) => Promise<void>;
 
 /** The kinds of clients that work on a log. */

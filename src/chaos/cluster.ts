@@ -12,7 +12,7 @@ export interface UnexpectedExit {
   readonly how: string;
 }
 
-/** The controls of the proxies between the nodes. */
+/** The methods that inject network faults into the proxies between the nodes. */
 export type Links = Pick<PeerNetwork, "setCut" | "setDelay" | "reset">;
 
 export interface ChaosNode {

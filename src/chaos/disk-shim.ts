@@ -9,8 +9,8 @@ import { type DiskFault, type DiskSwitch, SWITCH_VARIABLE } from "./disk-switch.
  */
 
 /**
- * Every disk operation reads the file that names the current fault. While operations hang, the file
- * is also polled at this interval.
+ * The chaos run writes the disk fault to inject into a file, which every disk operation reads.
+ * While operations hang, that file is also polled at this interval.
  */
 const READ_EVERY_MS = 10;
 

@@ -33,8 +33,8 @@ interface KeyOfRecord {
 export interface ChaosAppend extends AppendOperation {
   error?: LogError["code"];
   /**
-   * If this append writes the result of a job, this field has the job as the consumer group or the
-   * queue delivered it.
+   * Set if this append writes the result of a job. It describes the job as the consumer group or
+   * the queue delivered it.
    */
   job?: {
     readonly offset: number;
@@ -99,8 +99,8 @@ export class RunHistory {
   }
 
   /**
-   * Records the start of a conditional append of one record. The value includes the key, because
-   * the checks see only values.
+   * Adds the start of a conditional append of one record to the history. The record's value
+   * includes its key, because the checks at the end of the run see only values.
    */
   beginConditional(client: string, key: string, expect: AppendExpectation): ChaosAppend {
     const values = [`${this.#valueOf(client, this.appends.length)}@${key}`];

@@ -51,8 +51,8 @@ export function loadReportOf(record: RunRecord): LoadReport | null {
 }
 
 function wakeUpsIn({ appends, reads }: RunRecord): number {
-  // Only appends and linearizable reads count, because a log stops its heartbeats even while a tail
-  // waits on it.
+  // Of the reads, only linearizable ones count as activity, because a log stops its heartbeats even
+  // while a tail is waiting for its records.
   const calls = [...appends, ...reads.filter(({ consistency }) => consistency === "linearizable")];
   calls.sort((a, b) => a.invokedMs - b.invokedMs);
   let wakeUps = 0;

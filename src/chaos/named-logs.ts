@@ -95,8 +95,8 @@ export class NamedLogs implements Disposable {
   }
 
   /**
-   * Begins to create `count` more logs. The first exists until the run ends. Each other log is
-   * repeatedly read, deleted under load, and created again with the same name.
+   * Begins to create `count` more logs. The first of them exists until the run ends. Each of the
+   * others is repeatedly read, deleted while clients use it, and created again with the same name.
    */
   start(count: number): void {
     const lives = Array.from({ length: count }, (_, at) =>
@@ -116,7 +116,10 @@ export class NamedLogs implements Disposable {
     this.#stopping.abort();
   }
 
-  /** Waits for the named logs to recover. */
+  /**
+   * Waits for pending creations and deletions of logs, and then for the remaining logs to recover
+   * from the faults.
+   */
   async recover(): Promise<void> {
     let isIdle = false;
     const idle = this.#working.finally(() => (isIdle = true));
@@ -125,7 +128,8 @@ export class NamedLogs implements Disposable {
     this.#isGivingUp = true;
     await idle;
     const live = this.#logs.filter(({ deletedMs }) => deletedMs === undefined);
-    // The log of results recovers last, because it is complete only when no more jobs arrive.
+    // The log that stores the jobs' results is awaited last, because it is complete only when no
+    // more jobs arrive.
     const results = live.find(({ name }) => name === RESULTS_LOG);
     await Promise.all(live.filter((log) => log !== results).map(({ load }) => load.recover()));
     await results?.load.recover();

@@ -102,7 +102,7 @@ export class NodeProcess {
     this.#schedule();
   }
 
-  /** Lets the process run for only this share of the time. A pause overrides the share. */
+  /** Lets the process run for only this share of the time. A paused process stays paused. */
   setShare(share: number): void {
     if (share === this.#share) return;
     this.#share = share;
@@ -156,8 +156,8 @@ export class NodeProcess {
   #describeExit(nodeId: NodeId, code: number | null, reason: string): NodeExit {
     const lines = this.#lines();
     const logged = lines.map((line) => parseObject(line));
-    // The time of the halt is taken from the node's output, because the exit may come seconds
-    // later.
+    // If the node has logged that it halted, the time of that event is used, because the process
+    // may exit seconds later.
     const halted = logged.find((fields) => fields?.["event"] === "node.halted")?.["time"];
     const atMs = typeof halted === "number" ? halted - performance.timeOrigin : driverMs();
     const plain = lines.filter((_, at) => logged[at] === undefined);

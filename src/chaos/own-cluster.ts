@@ -27,7 +27,9 @@ import {
 } from "./own-config.ts";
 import { Reaper } from "./reaper.ts";
 
-/** Processes run from `dist/`, also when this file runs from `src/`. */
+/**
+ * The folder of the built files. Child processes run from it even if this file runs from `src/`.
+ */
 const BUILT = new URL("../../dist/", import.meta.url);
 export const BALSA: string = fileURLToPath(new URL("bin/balsa.js", BUILT));
 const SHIM = new URL("chaos/disk-shim.js", BUILT).href;
@@ -37,7 +39,7 @@ const PROXIES_FILE = "proxies.json";
 const START_TIMEOUT_MS = 240_000;
 const STOP_TIMEOUT_MS = 10_000;
 const POLL_MS = 25;
-/** A node ends with this code if another program has taken one of its ports. */
+/** The exit code for an I/O error, which includes a port that another program has taken. */
 const EXIT_IO = 6;
 const START_ATTEMPTS = 3;
 
@@ -53,7 +55,7 @@ export interface OwnClusterOptions extends ConfigOptions {
   readonly faults?: boolean | undefined;
   /** The environment of the nodes and the proxies. The default is that of this process. */
   readonly environment?: NodeJS.ProcessEnv | undefined;
-  /** Returns flags for Node itself, such as `--cpu-prof`. */
+  /** Returns flags for the Node.js executable that runs a node, such as `--cpu-prof`. */
   readonly nodeFlags?: ((nodeId: NodeId) => readonly string[]) | undefined;
 }
 
@@ -126,7 +128,7 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
     return this.nodes.map(({ nodeId }) => nodeId);
   }
 
-  /** The addresses for clients. */
+  /** The addresses at which clients reach the nodes. */
   get endpoints(): readonly string[] {
     return this.nodes.map(({ client }) => client);
   }
@@ -187,7 +189,10 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
     await this.waitForLeader();
   }
 
-  /** Starts a new node, which joins after `balsa members add`. Returns the node's peer address. */
+  /**
+   * Starts a new node, which joins the cluster only after `balsa members add`. Returns the node's
+   * peer address.
+   */
   async startNew(nodeId: NodeId, program = BALSA): Promise<string> {
     const members = this.nodes;
     const node = await this.#addNode(nodeId);

@@ -54,7 +54,10 @@ export function ownNode(directory: string, nodeId: NodeId, ports: readonly numbe
   };
 }
 
-/** Returns the files of a node or a client in a directory of `balsa certs`. */
+/**
+ * Returns the paths of the TLS files of a node or a client, in a directory that `balsa certs` has
+ * made.
+ */
 export function filesOf(directory: string, name: string): IdentityFiles {
   const [cert, key] = [join(directory, `${name}.crt`), join(directory, `${name}.key`)];
   return { ca: join(directory, "ca.crt"), cert, key };

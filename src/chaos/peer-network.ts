@@ -89,7 +89,8 @@ export class PeerNetwork {
     await new Promise<void>((resolve, reject) => {
       server.once("error", reject).listen(0, "127.0.0.1", resolve);
     });
-    // Raised when a connection cannot be accepted, for example with too many open files.
+    // The server emits an error if it cannot accept a connection, for example because too many
+    // files are open. That error is ignored.
     server.on("error", () => {});
     this.#servers.push(server);
     this.#addresses.set(key(from, to), `127.0.0.1:${(server.address() as AddressInfo).port}`);

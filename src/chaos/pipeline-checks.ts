@@ -13,14 +13,17 @@ import { keyOf } from "../sim/observations/read-log.ts";
 import { type ChaosAppend, logNamed } from "./history.ts";
 import { GROUP, JOBS_LOG, QUEUE, RESULTS_LOG } from "./pipeline.ts";
 
-/** One record of the log of jobs, and what the group or the queue did with it. */
+/** One job, and what the consumer group or the queue did with it. */
 interface JobHistory {
   readonly offset: number;
   /**
    * The value of the job's record. Undefined if a consumer received a job that is not in the log.
    */
   readonly value: string | undefined;
-  /** True if the job was in the log when the run began to wait for the last results. */
+  /**
+   * Whether the job must have a result by the end of the run. That is so for all jobs up to the
+   * last one whose append was acknowledged.
+   */
   readonly isDue: boolean;
   readonly runs: ChaosAppend[];
   /** The attempts whose results are in the log of results, each with the offset of its result. */
@@ -122,7 +125,10 @@ const CHECKS: readonly (readonly [Check, client: string, rules: readonly Rule[]]
   [keyOrder, QUEUE, [overtaking]],
 ];
 
-/** Adds the checks of the group and the queue to a verdict, if the run had them. */
+/**
+ * Adds the results of checking the consumer group and the queue to the run's verdict, if the run
+ * used a group and a queue.
+ */
 export function judgePipeline(record: RunRecord, verdict: Verdict): Verdict {
   const log = logNamed(record, RESULTS_LOG);
   const violations: Violation[] = [...verdict.violations];

@@ -21,7 +21,10 @@ export const QUEUE = "queue";
  * members and workers fail and restart.
  */
 const PATIENCE_MS = 3000;
-/** The lease is shorter than most faults, so that group members and workers get replaced. */
+/**
+ * The lease of a group member or queue worker. It is shorter than most faults last, so that the
+ * faults make leases expire.
+ */
 const LEASE_MS = 1000;
 /** Each writer, group member and worker is stopped after at most this time, and started again. */
 const LIFE_MS_MAX = 8000;
@@ -145,7 +148,8 @@ async function consume(results: Map<number, ChaosAppend>, run: Run): Promise<voi
     const inputs = operations.map((operation) => ({ value: valueOf(operation) }));
     const acks = await group.append(inputs, { commit: batch });
     for (const [at, operation] of operations.entries()) {
-      // A repeated append gets a negative offset if the node no longer knows the original one.
+      // If a retried append was already in the log, and the node has forgotten at which offset, the
+      // acknowledgement has a negative offset.
       const offset = acks[at]?.offset ?? -1;
       if (offset >= 0) history.acknowledge(operation, offset);
     }

@@ -1,9 +1,10 @@
 import { type ChildProcess, spawn } from "node:child_process";
 
 /**
- * The shell script of the {@link Reaper}. Each line of its input lists the running nodes, and the
- * input ends when the parent process dies. A dying node may still create a file, so a failed
- * deletion of the directory is repeated.
+ * The shell script of the {@link Reaper}. Each line of its input lists the process ids of the
+ * running nodes, and the input ends when the parent process dies. The script then kills the nodes
+ * and deletes their directory. It retries the deletion, because a dying node may still create a
+ * file.
  */
 const SCRIPT = `
 trap '' HUP INT TERM

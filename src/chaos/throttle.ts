@@ -17,7 +17,10 @@ const PERIOD_MS = 100;
  */
 const MIN_TURN_MS = 1;
 
-/** The states of a throttle, in shared memory. The thread sends a signal only in `SIGNALLING`. */
+/**
+ * The states of a throttle, which its worker thread and the main thread share. The worker thread
+ * sends SIGSTOP or SIGCONT only in the state `SIGNALLING`.
+ */
 const WAITING = 0;
 const SIGNALLING = 1;
 const ENDED = 2;

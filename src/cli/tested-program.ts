@@ -30,7 +30,8 @@ export interface ProgramOptions {
 type Addresses = Readonly<Record<"client" | "http" | "kafka", string>>;
 
 /**
- * Returns the `PATH` for the tested program. It includes `balsa`, even if that is not installed.
+ * Returns the `PATH` for the tested program. The program finds the `balsa` command on it even if
+ * Balsa is not installed.
  */
 export function programPath(): string {
   return [process.env["PATH"] ?? DEFAULT_PATH, packagePath("bin")].join(delimiter);

@@ -325,7 +325,10 @@ const WITHOUT_PARTITION_WARNING: ReadonlySet<string> = new Set<keyof Admin>([
   "forgetName",
 ]);
 
-/** Wraps the admin calls that act only on partition 0, so that they warn if the topic has more. */
+/**
+ * Wraps the admin calls that act only on partition 0, so that they warn if the topic has more
+ * partitions.
+ */
 function withPartitionWarnings(context: ClientContext, admin: Admin): Admin {
   if (!context.binding.meansTopic) return admin;
   const warning = Object.entries(admin)
@@ -531,7 +534,10 @@ const NO_CHANGE = { peerAddress: "", by: "", autoPromote: false };
 export interface LogSettings {
   readonly segmentBytes: number;
   readonly segmentMs: number | null;
-  /** Retention deletes whole segments, so a record stays for up to `segmentMs` longer than this. */
+  /**
+   * The age after which retention may delete a record. Retention deletes whole segments, so a
+   * record can stay for up to `segmentMs` longer.
+   */
   readonly retentionMs: number | null;
   readonly retentionBytes: number | null;
   /** Whether retention deletes only records that all queues and groups have processed. */
@@ -698,9 +704,9 @@ async function changeSettings(
 }
 
 /**
- * Turns `retention.keep.unprocessed` on in a request of its own. A leader of an older release
- * ignores that setting, so it would delete unprocessed records if the same request lowered a
- * retention limit.
+ * Turns `retention.keep.unprocessed` on in a separate request, before any other change. A leader of
+ * an older release ignores that setting, so it would delete unprocessed records if a single request
+ * also lowered a retention limit.
  */
 async function keepUnprocessed(context: ClientContext, options?: CallOptions): Promise<void> {
   const request = toWireChanges({ retentionKeepUnprocessed: true });

@@ -112,8 +112,8 @@ export interface PendingAppend {
   /** The tracing span, or undefined if the append is not traced. */
   readonly span: AppendSpan | undefined;
   /**
-   * True while this append must not be sent, because the client is checking that the log allows its
-   * delay. Later appends wait behind it.
+   * True while this append must not be sent, because the client is checking that the log's
+   * retention would not delete the job before its delay ends. Later appends wait behind it.
    */
   isHeld?: boolean;
   /** The position of this append among all appends of its producer. */
@@ -409,9 +409,9 @@ export class AppendBuffer {
   }
 
   /**
-   * Removes sent batches whose callers have all stopped waiting. Batches that follow an unanswered
-   * conditional batch are kept, because their outcome shows whether the leader has handled them
-   * ahead of that batch.
+   * Removes sent batches whose callers have all stopped waiting. It stops at a conditional batch
+   * that a caller still awaits, because the answers to later batches show whether they have
+   * overtaken that batch.
    */
   dropAbandoned(): void {
     for (const batch of this.#sent.values()) {

@@ -12,9 +12,9 @@ const SLOW_SHARE = 0.25;
 const GROWTH = 1.25;
 
 /**
- * After this long without any answer, the client stops refusing calls, so that callers see the
- * error of the outage. Until then it keeps refusing, so that a new leader does not inherit a
- * backlog that is already too long.
+ * After this long without any answer, the client assumes an outage and stops refusing calls, so
+ * that callers see the real error. During a shorter silence it keeps refusing, so that a new leader
+ * does not inherit a backlog that is already too long.
  */
 const OUTAGE_MS = 5000;
 
@@ -45,8 +45,8 @@ export class Backlog {
    */
   #slow: { readonly sinceMs: number; readonly queued: number; work: number } | undefined;
   /**
-   * The call timeout against which the backlog was found to be too long. Undefined while there is
-   * no overload.
+   * The timeout that calls had when overload was detected, that is, when the backlog would have
+   * taken longer than this to clear. Undefined while there is no overload.
    */
   #patienceMs: number | undefined;
   /**
@@ -67,7 +67,10 @@ export class Backlog {
     return this.#slow !== undefined;
   }
 
-  /** Records an answer to a call that began at `sinceMs`, while `queued` work was unanswered. */
+  /**
+   * Records that a call that began at `sinceMs` was answered. `work` is the size of that call, and
+   * `queued` is the amount of unanswered work.
+   */
   answered(work: number, queued: number, sinceMs: number, timeoutMs: number): void {
     const nowMs = this.#clock.nowMs();
     this.#answered = this.#rate(nowMs) * RATE_MS + work;

@@ -75,9 +75,9 @@ export function openScope(context: ClientContext, options?: CallOptions): Scope 
 }
 
 /**
- * Creates the retry state for a call that runs in a scope from {@link openScope}. The retries get
- * their own fixed time limit, because the scope's default timeout grows on a slow link. That extra
- * time is meant for an attempt that is still transferring data, and not for more retries.
+ * Creates the retry state for a call that runs in a scope from {@link openScope}. The scope's
+ * default timeout is extended on a slow link, so that an attempt can finish transferring its data.
+ * The retries get a fixed time limit of their own, so that they do not use that extra time.
  */
 export function callRetries(
   context: ClientContext,
@@ -150,8 +150,8 @@ export async function callCluster<Name extends UnaryName>(
         slot?.failed(error);
         const isOver = scope.signal.aborted;
         maybeDone ||= isChange && isSent && (error.outcome === "unknown" || isOver);
-        // These errors are the leader's own answer, so no other node is tried. ABORTED means that a
-        // leadership transfer has failed.
+        // The leader itself has answered with an error that a retry would not fix, so no other node
+        // is tried. ABORTED means that a leadership transfer has failed.
         if (isChange && !isOver && (isFinal(error) || error.code === "ABORTED"))
           throw binding.failed(address, error);
         await retries.after(address, error, scope.signal);

@@ -14,8 +14,8 @@ interface Origin {
 }
 
 /**
- * Appends a worker's dead jobs, which will not be retried, to the dead-letter log. This class keeps
- * no offset of that log, so it keeps working if the log is deleted and created again.
+ * Appends the jobs that have failed for good in one worker to the dead-letter log. This class
+ * remembers no offset in that log, so it keeps working if the log is deleted and created again.
  */
 export class DeadLetters {
   readonly #origin: Origin;

@@ -71,7 +71,7 @@ function checkedTime(runAt: unknown, clock: Clock): number {
   return timeMs;
 }
 
-/** How long the client caches the log's retention and clock time after it has asked for them. */
+/** How long the client caches the log's retention and the cluster's time after fetching them. */
 const CACHE_MS = 10_000;
 /** Delays are not corrected if the client's clock is behind the cluster's by less than this. */
 const TOLERATED_SKEW_MS = 1000;
@@ -88,8 +88,8 @@ export class DelayLimit {
   readonly #closing: AbortSignal | undefined;
   #known: { readonly keptMs: number; readonly untilMs: number } | undefined;
   /**
-   * The cluster's wall-clock time minus the client's monotonic time. A cluster time that is
-   * computed from it is too early by the time that the leader's answer took to arrive.
+   * The cluster's wall-clock time minus the client's monotonic time. Adding the monotonic time to
+   * it gives the cluster's current time, less the network delay of the leader's answer.
    */
   #originMs: number | undefined;
   #asking: Promise<number> | undefined;
@@ -101,8 +101,8 @@ export class DelayLimit {
   }
 
   /**
-   * Whether a job that starts at `runAtMs` is already known to be allowed, so that the caller can
-   * skip {@link check}.
+   * Whether the cached retention already shows that the log keeps a job until `runAtMs`, so that
+   * the caller can skip {@link check}. Also true for a job without a delay.
    */
   allows(runAtMs: number): boolean {
     const { clock } = this.#context;
@@ -115,9 +115,9 @@ export class DelayLimit {
   }
 
   /**
-   * Asks the log whether it allows a job that is due at `runAtMs`. A refusal is never based on the
-   * cache, because the user may just have changed the retention.
-   * @param isWaiting returns whether the caller still waits, so that a failed request is retried
+   * Checks that retention would not delete a job before it starts at `runAtMs`. The retention is
+   * always fetched anew, because the user may just have changed it.
+   * @param isWaiting returns whether the caller still waits; a failed request is retried only then
    * @throws LogError INVALID_ARGUMENT if the job would run at once, or be deleted before its time
    */
   async check(runAtMs: number, isWaiting: () => boolean): Promise<void> {

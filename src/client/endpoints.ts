@@ -77,7 +77,7 @@ export class Endpoints {
     return inTurn.find((address) => !except.has(address)) ?? present;
   }
 
-  /** Adds the address of a leader that a node has named. */
+  /** Adds a leader's address, which a node has reported, to the known members. */
   add(address: string): void {
     if (!this.#members.addresses.includes(address)) this.#members.addresses.push(address);
   }

@@ -62,7 +62,10 @@ async function* searchInTail(
   throw new LogError("UNAVAILABLE", "the node ended the stream before the barrier");
 }
 
-/** The error for a compacted range, in which a missing record may have been written and removed. */
+/**
+ * Returns the error for a compacted range. Such a range cannot show that an append was never
+ * written, because compaction may have removed its records.
+ */
 function compacted(from: number, logStartOffset: number): LogError {
   const message = `the log from offset ${from} on is compacted`;
   return new LogError("OFFSET_TRIMMED", message, { logStartOffset });

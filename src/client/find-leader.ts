@@ -8,8 +8,8 @@ const ASK_TIMEOUT_MS = 500;
 
 /**
  * Asks one node whether it has taken over from a leader that has stopped answering. The request
- * counts against the client's retry budget, because an overloaded node stops answering in all the
- * logs that it leads, and the client would then send this request for each of them.
+ * counts against the client's limit on retries, because an overloaded node stops answering for all
+ * logs that it leads, and the client would otherwise send a burst of requests, one for each log.
  */
 export async function askIfLeader(
   context: ClientContext,

@@ -92,8 +92,8 @@ export class GroupMember {
       if (reason.code === "LOG_NOT_FOUND") this.#settings.lostTurn(reason);
       if (closing.aborted) return this.leave(LogError.from(closing.reason));
       const end = retries.failed(address, reason);
-      // A member that another member has replaced rejoins as a standby, even if its retries are
-      // used up.
+      // If another member has taken over as the group's active member, this one rejoins as a
+      // standby, even if its retries are used up.
       if (end !== undefined && !isReplaced) return this.leave(end);
       this.lastFailure = retries.last;
       await retries.pause(reason, left);

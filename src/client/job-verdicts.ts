@@ -23,7 +23,7 @@ export class RetryLater extends Error {
    */
   constructor(delayMs: number, options?: { readonly cause?: unknown }) {
     const retryAfterMs = checkedDelay(delayMs);
-    // The message omits the delay, because a queue stores only a limited number of distinct
+    // The message omits the delay, because a queue stores only a limited number of distinct error
     // messages.
     super("put off by its handler", options);
     this.delayMs = retryAfterMs;

@@ -18,8 +18,9 @@ const AMBIGUOUS: readonly (readonly [form: RegExp, advice: string])[] = [
 ];
 
 /**
- * Parses a time: an ISO date, `@` and a Unix time, `now`, `DURATION ago` or `in DURATION`. The `@`
- * is optional before a full date. A Unix time needs the `@`, because a bare number is an offset.
+ * Parses a time: an ISO date, `@` followed by a Unix time, `now`, `DURATION ago` or `in DURATION`.
+ * A full date may also begin with `@`. A Unix time needs the `@`, because a bare number is an
+ * offset.
  * @returns undefined if the text is not a time
  * @throws InvalidValue if the text is ambiguous
  */

@@ -114,7 +114,7 @@ function parseDelay(text: string): number {
   return delayMs;
 }
 
-/** Reads a time as `tail -o` does. A number is a Unix time here, because it cannot be an offset. */
+/** Parses a time as `tail -o` does, except that a bare number is a Unix time and not an offset. */
 function parseRunAt(text: string): number {
   const timeMs = readTime("--run-at", /^(\d+$|\d{4}-)/.test(text) ? `@${text}` : text);
   if (timeMs === undefined || timeMs <= MAX_JOB_DELAY_MS)

@@ -49,7 +49,7 @@ const COLUMNS: readonly Column<ConsumerGroup>[] = [
   { header: "LAST USED", value: ({ usedTimestamp }) => new Date(usedTimestamp).toISOString() },
 ];
 
-/** These columns come last, so that scripts still find the older columns at the same positions. */
+/** These columns come last, so that they do not shift the columns that scripts read by position. */
 const ACTIVITY: readonly Column<ConsumerGroup>[] = [
   { header: "MEMBERS", align: "right", value: membersText },
   { header: "LAG AGE", align: "right", value: lagAgeText },

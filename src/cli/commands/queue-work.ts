@@ -292,8 +292,8 @@ async function workOn(
 }
 
 /**
- * Returns the name of a job's lane. The commands of one lane run one after the other. In a queue
- * with order by key, each key is a lane; otherwise each job is.
+ * Returns the same string for jobs whose commands must run one after the other. If the queue is
+ * ordered by key, those are the jobs with the same key. Otherwise they are the attempts at one job.
  */
 function laneOf({ key, offset }: Job, { order }: Arguments): string {
   if (order === undefined || key === null) return `offset ${offset}`;

@@ -174,7 +174,7 @@ function whyNot(
     : noteOn(found) || "no progress is known";
 }
 
-/** Returns why the condition does not hold on the nodes of one log, or undefined if it holds. */
+/** Returns why the awaited condition is false for one log, or undefined if it is true. */
 function whyUnmet(condition: Condition, nodes: readonly WireNodeStatus[]): string | undefined {
   const leader = leaderOf(nodes);
   if (leader === undefined) return whyStopped(nodes) ?? NO_LEADER;

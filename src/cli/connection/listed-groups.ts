@@ -1,5 +1,6 @@
-// This file finds the consumer groups for `balsa group`. Kafka groups have a separate namespace,
-// and their positions, one for each partition, are stored in the default log.
+// This file finds the consumer groups for `balsa group`. The names of Kafka groups are separate
+// from those of Balsa's own groups. A Kafka group's positions (its committed offsets, one for each
+// partition) are stored in the default log.
 import type { Client, ConsumerGroup, Log } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { namingLog } from "../../common/log-hints.ts";

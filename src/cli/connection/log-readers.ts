@@ -42,8 +42,8 @@ export async function askReaders(
 }
 
 /**
- * Tells the user which other logs have groups or queues. It is called after an empty list, because
- * the user may have forgotten `--log`.
+ * Tells the user which other logs have groups or queues. It is called when a command has found none
+ * to list, because the user may have forgotten `--log`.
  */
 export async function mentionOtherLogs(
   kind: "group" | "queue",

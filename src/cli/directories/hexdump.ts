@@ -60,8 +60,8 @@ function* linesOf({ kind, position, index, fields, payload, fault }: Structure):
   const end = fields.at(-1);
   if (payload.length > 0 && end !== undefined)
     yield* byteLines(payload.subarray(0, MAX_PAYLOAD_BYTES), end.position + end.bytes.length);
-  // The dump of a very large payload might exceed JavaScript's maximum string length. Only a
-  // checkpoint can be that large.
+  // The payload is cut short, because its dump might exceed JavaScript's maximum string length.
+  // Only a checkpoint (a saved copy of the log's state) can be that large.
   if (payload.length > MAX_PAYLOAD_BYTES)
     yield `  … ${payload.length - MAX_PAYLOAD_BYTES} further bytes of the state are not shown`;
 }

@@ -31,8 +31,8 @@ const FINDINGS: Readonly<Record<string, (sample: GroupSample) => Finding>> = {
     const stopped = `log ${group.log}: ${groupText(group)} is stopped, because`;
     const seek = `${listAdvice(group)}; ${stoppedAdvice(group)}`;
     if (group.isOfKafka) return warning(`${stopped} the log has lost records`, seek);
-    // A node reports a group's lag only while it has loaded the log that the group reads, so a lag
-    // shows that this log exists.
+    // A node reports a group's lag only while it has loaded the log that the group reads. So if a
+    // lag is reported, that log has not been deleted.
     if (groupMetric(sample, "balsa_group_lag") !== undefined)
       return warning(`${stopped} its source has lost records`, seek);
     return warning(
@@ -105,7 +105,10 @@ export const checkGroups: Check = (cluster) => [
   ...worstByLog(cluster, "balsa_kafka_positions_used_ratio").flatMap(positionSpaceFindings),
 ];
 
-/** Reports that the space for the positions of Kafka groups is at least 90% used. */
+/**
+ * Reports a finding if the committed offsets of Kafka groups use at least 90% of the space that is
+ * allowed for them.
+ */
 function positionSpaceFindings({ value }: MetricSample): readonly Finding[] {
   if (value < 0.9) return [];
   const advice =

@@ -13,7 +13,8 @@ const NEED_DETAILS = [
   "balsa_queue_failing_workers",
 ];
 /**
- * `check` fetches this many of a queue's oldest unfinished jobs to explain why the queue is full.
+ * If a queue has reached its limit of unfinished jobs, `balsa check` fetches this many of the
+ * oldest ones to explain why.
  */
 const SAMPLED_JOBS = 1024;
 

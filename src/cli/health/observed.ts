@@ -39,8 +39,7 @@ type Asking = Pick<ClusterArguments, "connection" | "endpoints" | "timeout">;
 const LOGS_AT_ONCE = 10;
 
 /**
- * Only this many of the oldest segments are searched for the segment that a consumer keeps
- * retention from deleting.
+ * To find the consumer that blocks retention, only this many of the oldest segments are searched.
  */
 const OLDEST_SEGMENTS = 100;
 

@@ -115,7 +115,7 @@ function windowAdvice(name: string | undefined, details: QueueDetails): readonly
   const { delayed, jobs, parked, window } = details;
   const queue = nameInCommand(name);
   // A leader of an earlier release omits `delayed`. Such a leader can neither raise the queue's
-  // limit nor run delayed jobs early.
+  // limit of unfinished jobs (`window`) nor run delayed jobs early.
   const isOld = delayed === undefined;
   const wider = isOld
     ? "the window can grow once the cluster is upgraded"

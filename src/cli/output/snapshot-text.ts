@@ -52,7 +52,9 @@ export function replacedUpTo(
   return first === undefined ? snapshotIndex : Math.min(snapshotIndex, first.firstIndex - 1);
 }
 
-/** Explains why a follower gets an older snapshot than the newest one, or none. */
+/**
+ * Explains why a follower that is far behind gets an older snapshot than the newest one, or none.
+ */
 export function stillKeptText(nodeId: string, covered: number, replaced: number): string {
   const sent =
     replaced === 0

@@ -62,8 +62,8 @@ export class LiveQueues implements QueueSource {
       return await use(client.log(exactName(log)).admin);
     } catch (thrown) {
       if (client === undefined) this.#client = undefined;
-      // The page shows only an error's message. The hint is appended to the message, because it may
-      // say that the outcome is unknown.
+      // The web page shows only an error's message, so the hint is appended to it. The hint
+      // matters, because it may say that the request's outcome is unknown.
       const error = LogError.from(thrown);
       const message = error.hint === undefined ? error.message : `${error.message}; ${error.hint}`;
       throw requestErrorOf(copyError(error, { message }));

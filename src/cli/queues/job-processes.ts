@@ -15,9 +15,9 @@ const STDERR_BYTES = 64 << 10;
 /** A process that the command has left behind may keep its output open, so the wait is short. */
 const LAST_OUTPUT_MS = 200;
 /**
- * If a worker of a queue with order by key is killed, its commands get this long between SIGTERM
- * and SIGKILL. They must have exited before the leader reassigns their jobs, which it does after
- * 250 ms.
+ * If a worker is killed and its queue is ordered by key, the worker's commands get this long
+ * between SIGTERM and SIGKILL. They must have exited before the leader reassigns their jobs, which
+ * it does after 250 ms.
  */
 const ORDERED_CLEAN_UP_MS = 100;
 
@@ -86,8 +86,9 @@ export class JobProcesses implements AsyncDisposable {
    * @throws Error with the text that becomes the job's last error
    */
   async run(input: JobInput, lane: string, taken: AbortSignal): Promise<Buffer> {
-    // Jobs with the same `lane` (the same key, or the same job) must not overlap. The leader can
-    // assign the next one while the command of a job that it has revoked is still exiting.
+    // Commands with the same `lane` (the job's key in an ordered queue, or else its offset) must
+    // not overlap. This one waits for earlier ones, because the leader may revoke a job and assign
+    // the next one while the revoked job's command is still exiting.
     const earlier = [...this.#runs.values()].filter((run) => run.lane === lane);
     await Promise.allSettled(earlier.map(({ ended }) => ended));
     taken.throwIfAborted();

@@ -1,9 +1,9 @@
-// This file fetches a queue's open jobs, which are those that it has read from the log and not yet
-// finished, for display. They come in pages, because there can be many.
+// This file fetches a queue's open jobs for display. Open jobs are those that the queue has read
+// from the log and not yet finished. They are fetched in pages, because there can be many.
 import type { Admin, JobFilter, OpenJob, QueueDetails } from "../../client/index.ts";
 import { MAX_DETAILED_JOBS } from "../../common/limits.ts";
 
-/** `describe` shows a running job once it has run for this long. */
+/** `balsa queue describe` lists a running job as needing attention once it has run this long. */
 const LONG_RUNNING_MS = 10_000;
 
 /**

@@ -15,7 +15,10 @@ const POLL_MS = 200;
  */
 const PAUSE_FACTOR = 5;
 const MAX_PAUSE_MS = 10_000;
-/** The worker waits for a delayed job only if the job is scheduled to start within this time. */
+/**
+ * With `--until-empty`, the worker waits for a delayed job only if the job is scheduled to start
+ * within this time.
+ */
 const SOON_MS = 60_000;
 
 interface Watch {
@@ -97,8 +100,8 @@ export function hasNothingToRun(queue: QueueDetails, nowMs: number, retryMs: num
   if (paused) return true;
   const open = queue.waiting + queue.parked;
   if (lag > open && open < window && !overBudget) return false;
-  // An older node does not send `waitsFor`. A job then counts as blocked if it has the same key as
-  // a parked job, which waits for an operator.
+  // A node of an older release does not send `waitsFor`. A job then counts as blocked if an earlier
+  // job with the same key is parked, which means that it waits for an operator.
   const isOldNode = queue.delayed === undefined;
   const parkedKeys = new Set<string>();
   return jobs.every(({ attempt, dueTimestamp = 0, key, state, waitsFor }) => {

@@ -16,7 +16,7 @@ import { counted } from "../output/numbers.ts";
 /** Batches are large enough for speed and far below the limits. */
 const BATCH_RECORDS = 2_000;
 const BATCH_BYTES = 512 << 10;
-/** A line with a JSON array of this size was probably meant to be many records, and not one. */
+/** A line that holds a JSON array of at least this size was probably meant to be many records. */
 const LARGE_ARRAY_BYTES = 64 << 10;
 const WITH_OBJECTS = "with --objects, each of its objects becomes a record";
 
@@ -56,8 +56,8 @@ export class InputNotes {
   }
 
   /**
-   * Records a warning if the first line of the input looks like the start of a JSON array, because
-   * the input is stored line by line and not element by element.
+   * Prepares a warning if the first line of the input looks like the start of a JSON array, because
+   * each line becomes a record, and the user probably expects one for each element.
    */
   firstLine(line: Buffer): void {
     const isLarge = line.length >= LARGE_ARRAY_BYTES && beginsArrayOfObjects(line);

@@ -85,8 +85,9 @@ export function withImpliedLimits(
 }
 
 /**
- * Lowers `segment.bytes` to the wanted `retention.bytes`, as clusters before version 10 require.
- * Returns undefined if that would not make the change acceptable.
+ * Lowers `segment.bytes` to the wanted `retention.bytes`, because a cluster before version 10
+ * refuses segments larger than that limit. Returns undefined if that would not help, or if the user
+ * has given `segment.bytes`.
  */
 export function withSmallerSegments(
   current: LogSettings,

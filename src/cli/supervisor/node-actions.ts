@@ -400,8 +400,8 @@ export class NodeActions {
   }
 
   /**
-   * Finds the leader of the default log from what the nodes have printed. The nodes are asked
-   * directly only if the supervisor may not have seen the leader's output.
+   * Finds the leader of the default log from what the nodes have printed. It sends status requests
+   * to the nodes only if the supervisor may not have seen the leader's output.
    */
   async #defaultLeader(): Promise<Leader | undefined> {
     const leading = this.#nodes.filter((node) => canLead(node) && roleOf(node) === "leader");

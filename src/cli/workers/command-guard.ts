@@ -1,9 +1,9 @@
-// This process ends the commands that a `balsa queue work` or `balsa chaos run` (the owner) has
-// spawned, if the owner is killed. The commands have their own process groups, so nothing else
-// would end them. The arguments are the owner's name, and the milliseconds that the commands get to
-// clean up.
-// Each line of stdin is `starting RUN`, `started RUN GROUP` or `ended RUN`. Stdin closes when the
-// owner exits.
+// This process ends the commands that its owner has spawned, if the owner is killed. The owner is
+// `balsa queue work` or `balsa chaos run`. The commands have their own process groups, so nothing
+// else would end them. The arguments are the owner's name, and the milliseconds that the commands
+// get to clean up.
+// Each line of stdin is `starting RUN`, `started RUN GROUP` or `ended RUN`, where RUN identifies
+// one run of a command, and GROUP is its process group. Stdin closes when the owner exits.
 import { readdirSync, readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { endGroup, RUN_VARIABLE } from "../queues/end-group.ts";

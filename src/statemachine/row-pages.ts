@@ -88,7 +88,8 @@ export class RowPages {
   }
 
   /**
-   * Yields the rows whose id is at least `id`, page by page. The table must not change meanwhile.
+   * Yields the rows whose id is at least `id`, as one byte range (`at` to `end`) for each page. The
+   * table must not change during the iteration.
    */
   *from(id: number): Generator<Row & { readonly end: number }, void, undefined> {
     for (let pageAt = this.#pageOf(id); pageAt < this.#pages.length; pageAt++) {

@@ -87,8 +87,8 @@ export interface LogSettings {
 }
 
 /**
- * The values that two of Kafka's topic settings have in a log that was created before Balsa
- * supported them.
+ * The values of `message.timestamp.type` and `max.message.bytes` in a log that was created before
+ * Balsa supported these Kafka settings.
  */
 export const WITHOUT_TOPIC_SETTINGS = {
   messageTimestampType: "LogAppendTime",
@@ -131,9 +131,9 @@ export function deletes({ cleanupPolicy }: Pick<LogSettings, "cleanupPolicy">): 
 }
 
 /**
- * `segment.bytes` is lowered automatically to match a smaller `retention.bytes`, but not below this
- * size. A smaller `retention.bytes` probably lacks its unit, and Kafka allows no smaller segments
- * either.
+ * The segment size is lowered automatically to match a smaller `retention.bytes`, but not below
+ * this size. A `retention.bytes` below this size was probably given without its unit, and Kafka
+ * allows no smaller segments either.
  */
 export const MIN_FITTED_SEGMENT_BYTES = 1 << 20;
 
@@ -149,7 +149,10 @@ export function segmentLimit({ retentionBytes, segmentBytes }: LogSettings): num
 export const MAX_SETTING_MS = 3650 * 86_400_000;
 export const MIN_SNAPSHOT_RECORD_BYTES = 1024;
 export const MIN_SNAPSHOT_INTERVAL_MS = 100;
-/** The smallest `max.compaction.lag.ms` that the nodes can meet. */
+/**
+ * The time that the nodes need to remove a value from disk. `max.compaction.lag.ms` must exceed
+ * `min.compaction.lag.ms` by at least this much.
+ */
 export const MIN_PURGE_MS = 10_000;
 
 type Key = keyof LogSettings;
@@ -190,7 +193,10 @@ const OPTIONAL: ReadonlySet<Key> = new Set([
   "maxMessageBytes",
 ]);
 
-/** Settings with these values are omitted, so that checkpoints match those of older releases. */
+/**
+ * A setting with one of these values is left out of the JSON, so that checkpoints stay identical to
+ * those of older releases, which lack the newer settings.
+ */
 const UNWRITTEN: ReadonlySet<unknown> = new Set([undefined, false, "LogAppendTime"]);
 
 /** Returns the settings as JSON fields with sorted keys. */

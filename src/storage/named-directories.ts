@@ -71,7 +71,7 @@ export class NamedDirectories {
   readonly #root: DataDirectory;
   readonly #options: NamedDirectoriesOptions;
   /**
-   * The logs that no longer need the journal that the previous process left, because they have
+   * The logs that do not need the journal file from before the restart any more, because they have
    * recovered their entries from it or saved them in their own directories.
    */
   readonly #recovered = new Set<LogId>();
@@ -266,8 +266,8 @@ export class NamedDirectories {
     const before = await readSavedGroups(fileSystem, path);
     if (before !== undefined && before.saved === undefined) return true;
     const source = journal.writer ? new StoredJournal(fileSystem, this.#path) : storedJournal;
-    // Entries that were already saved are written again, because a crash may have left only one
-    // copy.
+    // Even if the entries were saved before, both files are written again, because a crash may have
+    // left only one of them.
     const saved = before?.saved ?? (await source.extract(id));
     if (saved === undefined) return false;
     await this.#list?.update((list) => (list.savesGroups ? list : { ...list, savesGroups: true }));

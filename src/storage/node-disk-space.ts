@@ -42,9 +42,9 @@ function inodesOf({ ffree, files, type }: StatsFs): Inodes | undefined {
 }
 
 /**
- * Returns the unit of the block counts of `statfs`. That is `frsize`, which only new releases of
- * Node report. `bsize` is usually the same, but is 256 times as large in a folder that Docker
- * Desktop shares.
+ * Returns the size in bytes of the blocks that `statfs` counts. That is `frsize`, which only new
+ * releases of Node report. `bsize` is usually the same, but is 256 times as large in a folder that
+ * Docker Desktop shares.
  */
 async function blockBytesOf(directory: string, stats: StatsFs): Promise<number> {
   const { frsize = 0 } = stats as { readonly frsize?: number };

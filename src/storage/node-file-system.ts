@@ -29,7 +29,10 @@ const descriptors = {
   close: promisify(callbacks.close),
 };
 
-/** Unlike `readdir` of `fs/promises`, this builds no second stack trace for an absent directory. */
+/**
+ * This is faster than `readdir` of `fs/promises`, which builds a second stack trace for its error
+ * if the directory is missing.
+ */
 const readDirectory = promisify(callbacks.readdir);
 
 /**

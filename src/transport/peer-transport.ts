@@ -181,8 +181,8 @@ export interface LogPeerHandler {
   readonly logName?: string | undefined;
   /**
    * True if this node has closed the named log because of corruption. Peers are told that the log
-   * is not open here. Their Raft messages are still passed to `received`, but the other callbacks
-   * for streams are not called.
+   * is not open here. Their Raft messages are still passed to `received`, but the callbacks about
+   * streams, such as `streamOpened`, are not called.
    */
   readonly isClosed?: boolean;
   /**
@@ -259,14 +259,17 @@ export interface RestPlan {
   /** The followers that do not answer. */
   readonly silent: readonly NodeId[];
   /**
-   * Whether `peer`, a follower in `silent`, may have this log open. If it does not, the heartbeat
-   * that its node sends for all idle logs does not wake this log.
+   * Whether `peer`, a follower in `silent`, may have this log open. If not, hearing from that
+   * peer's node is no reason to call `wake`.
    */
   mayAnswer(peer: NodeId): boolean;
   readonly pulseEveryMs: number;
   /** Returns the time left until a peer that was last heard at `heardMs` counts as unreachable. */
   leftMs(heardMs: number): number;
-  /** Called when one of `peers` has been silent for too long, or one of `silent` answers. */
+  /**
+   * Makes the idle log active again. It is called when one of `peers` has not been heard for too
+   * long, or when one of `silent` answers.
+   */
   wake(): void;
 }
 

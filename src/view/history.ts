@@ -25,7 +25,7 @@ export interface RolePeriod {
   readonly term: number;
 }
 
-/** At these events, a snapshot replaces the node's entries up to the event's `lastIndex`. */
+/** These events imply that a snapshot has replaced the node's entries up to their `lastIndex`. */
 const REPLACING: ReadonlySet<string> = new Set([
   "segment.deleted",
   "snapshot.sending",

@@ -17,7 +17,7 @@ const STRANDED_ENTRIES_MIN = 2;
 interface InflightWindow {
   readonly size: number;
   readonly used: number;
-  /** The first entry that the leader has not sent, and the number of such entries. */
+  /** The index of the first entry that the leader has not sent. `waiting` counts unsent entries. */
   readonly nextIndex: number;
   readonly waiting: number;
 }

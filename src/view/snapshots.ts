@@ -23,7 +23,10 @@ export function replacedIndexOf({ firstIndex = 1 }: NodeView): number {
   return Math.max(0, firstIndex - 1);
 }
 
-/** Whether the node's snapshot has replaced a segment. Compacted and remote segments are kept. */
+/**
+ * Whether the node's snapshot has replaced a segment. That is never true of a compacted or remote
+ * segment.
+ */
 export function isReplaced({ state, firstIndex }: SegmentPicture, view: NodeView): boolean {
   return state !== "compacted" && state !== "remote" && firstIndex <= replacedIndexOf(view);
 }

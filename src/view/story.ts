@@ -160,8 +160,8 @@ const TROUBLE: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The styles of the events from a student's lab run. These events carry their own text, and are
- * never merged, because the student needs to see each one.
+ * The styles of the events from a test run of a student's own Raft implementation. These events
+ * carry their own text, and are never merged, because the student needs to see each one.
  */
 const LAB_TONES: Readonly<Record<string, StoryItem["tone"]>> = {
   "lab.step": "plain",
@@ -228,8 +228,8 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
 }
 
 /**
- * Whether a `snapshot.taken` event is older than a snapshot that the node has already installed.
- * Such events occur because the node still applies the entries that triggered older snapshots.
+ * Whether a `snapshot.taken` event is about an older snapshot than one that the node has already
+ * installed. That happens because the node still applies the entries that trigger older snapshots.
  */
 function isOutdatedSnapshot(history: SceneHistory, record: EventRecord): boolean {
   const { event, node = "", timeMs, facts } = record;
@@ -376,8 +376,8 @@ function withLeader(moment: Moment, leader: string): string {
   // A new leader learns what is committed only when it commits an entry of its own.
   if (ready === false) return `${leads}, and accepts no appends yet.`;
   if (commitIndex === undefined) return `${leads}.`;
-  // Use the highest commit index of any node. A student's leader may append no entry at the start
-  // of its term, so its own commit index can be behind another node's.
+  // Use the highest commit index of any node. In a student's own Raft, a leader may append no entry
+  // at the start of its term, so its own commit index can be behind another node's.
   const count = Math.max(...moment.running.map((node) => moment.of(node).commitIndex ?? 0));
   return `${leads}. ${count} ${count === 1 ? "entry is" : "entries are"} committed.`;
 }

@@ -48,8 +48,8 @@ export async function startOfLast(count: number, end: number, step: SearchStep):
 }
 
 /**
- * The longest time for which a read waits before it compares its end time with the clock again.
- * Timers cannot wait for months, and do not notice that the clock was set.
+ * The longest time that a read with an end time waits before it checks the clock again. The limit
+ * is needed because timers cannot wait for months, and do not notice when the clock is changed.
  */
 const MAX_END_WAIT_MS = 600_000;
 

@@ -47,8 +47,8 @@ const VERSION_WITH_LOGS = 2;
 const VERSION_INCOMPLETE = 3;
 /**
  * The format version of a backup that has partitions, Kafka's topic names or more than 100 logs.
- * Without its own version, an older release would call such a backup corrupt, or restore only some
- * of its logs.
+ * Such a backup needs a separate version, because an older release would otherwise call it corrupt,
+ * or restore only some of its logs.
  */
 const VERSION_WITH_TOPICS = 4;
 

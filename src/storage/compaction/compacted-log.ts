@@ -154,7 +154,9 @@ export class CompactedLog {
     return this.#manifest.logStartOffset;
   }
 
-  /** Whether files of an older manifest are still on the disk, because somebody reads them. */
+  /**
+   * Whether files that a compaction has replaced are still on disk, because they are being read.
+   */
   get hasReplacedFiles(): boolean {
     return this.#files.hasRemovedFilesInUse;
   }
@@ -403,8 +405,8 @@ export class CompactedLog {
   ): Promise<{ readonly at: number; readonly frames: CompactedFrames } | undefined> {
     this.#checkManifestIsKnown();
     const first = firstEndingAfter(files, from);
-    // The read also protects the following files from deletion by a compaction, because the first
-    // file may have no record at or after `from`.
+    // The files after the first are also protected from deletion by a compaction. The read may need
+    // them, because the first file may have no record at or after `from`.
     let last = first + 1;
     while (files[last]?.frameBytes === 0) last++;
     const later = files.slice(first + 1, last + 1).map(({ name }) => name);

@@ -18,7 +18,9 @@ import type { Cover } from "./manifest.ts";
 export interface CompactionRules {
   readonly strategy: CompactionStrategy;
   readonly deleteRetentionMs: number;
-  /** If true, a tombstone at the last offset of the compaction stays, however old it is. */
+  /**
+   * If true, the last record of the compacted range is kept, even if it is an expired tombstone.
+   */
   readonly keepsLastRecord?: boolean;
   readonly minCompactionLagMs: number;
   readonly minCleanableDirtyRatio: number;

@@ -21,9 +21,10 @@ export const FAULT_WORDS: Readonly<Record<FrameFault, string>> = {
 const RESCUE =
   "see what `balsa rescue DIR --dry-run` would keep, or restore a backup and lose later records";
 /**
- * The advice for corruption that cannot be repaired in place. It recommends an empty directory only
- * if other nodes have a leader. With an empty directory, the only node of a cluster would start a
- * new cluster, and one of two voters would never get its vote back.
+ * The advice for corruption that cannot be repaired in place. It recommends restarting with an
+ * empty data directory only if the other nodes have a leader. Otherwise that is harmful: a
+ * cluster's only node would start a new cluster, and one of two voters could never become a voter
+ * again.
  */
 export const START_EMPTY: string =
   "keep this data directory; if other nodes have a leader, start the node with an empty one, " +

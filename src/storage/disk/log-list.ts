@@ -25,7 +25,10 @@ export interface LogList {
    */
   readonly created: number;
   readonly logs: ReadonlyMap<LogId, ListedState>;
-  /** True once the journal entries of any closed log have been saved in that log's directory. */
+  /**
+   * True once any closed log has had its entries copied from the node's shared journal into the
+   * log's own directory.
+   */
   readonly savesGroups?: true;
 }
 

@@ -76,7 +76,7 @@ export function winnerOf<T>({ files }: RecordPair<T>): Valid<T> | undefined {
   return second.kind === "valid" && second.generation > first.generation ? second : first;
 }
 
-/** Whether both files are valid and hold the same update. */
+/** Whether both copies of the file are valid and were written by the same update. */
 export function isWhole<T>({ files: [first, second] }: RecordPair<T>): boolean {
   return (
     first.kind === "valid" && second.kind === "valid" && first.generation === second.generation

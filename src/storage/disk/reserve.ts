@@ -28,7 +28,7 @@ const PIECE_BYTES = 1 << 20;
  */
 const LOW_INODES = 1024;
 
-/** Returns the number of free inodes below which a disk with `total` inodes counts as low. */
+/** Returns the threshold of free inodes below which a disk with `total` inodes is nearly full. */
 export function lowInodes(total: number): number {
   return Math.min(LOW_INODES, total / 4);
 }
@@ -39,15 +39,15 @@ export function lowInodes(total: number): number {
  */
 const INODE_RECOVERY_FACTOR = 17 / 16;
 
-/** Whether there are too few free inodes for a low disk to count as recovered. */
+/** Whether a disk that has run low on inodes still has too few to count as recovered. */
 export function lacksInodes({ inodes }: Pick<FreeSpace, "inodes">): boolean {
   return inodes !== undefined && inodes.free < INODE_RECOVERY_FACTOR * lowInodes(inodes.total);
 }
 
 /**
  * Returns the free bytes, reduced if inodes are scarce, so that the checks for low disk space cover
- * inodes too. For example, a disk with half of `lowInodes` free counts as having at most half of
- * `lowBytes` free.
+ * inodes too. For example, if the free inodes are at half their threshold (`lowInodes`), the result
+ * is at most half the threshold for bytes (`lowBytes`).
  */
 export function usableBytes(space: FreeSpace, lowBytes: number): number {
   const { freeBytes, inodes } = space;

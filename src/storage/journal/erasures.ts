@@ -4,8 +4,9 @@ import { maxRecordSlots, type SlotRange } from "./format.ts";
 import type { JournalRing } from "./ring.ts";
 
 /**
- * The delay before deleted entries are erased from the journal, so that one erasure covers several
- * deletions. In a busy journal, new records overwrite many of those entries meanwhile.
+ * The delay before deleted entries are erased (overwritten) in the journal, so that one erasure
+ * covers several deletions. In a busy journal, new writes overwrite many of those entries
+ * meanwhile.
  */
 const ERASE_AFTER_MS = 1000;
 /**
@@ -56,7 +57,7 @@ export class Erasures {
     this.#dropOverwritten(this.#kept);
   }
 
-  /** Plans to erase every record that has one of these entries. */
+  /** Schedules the erasure of every journal record that holds one of these entries. */
   request({ logId, first, last }: LogEntries): void {
     const isRemoved = (group: LogEntries): boolean =>
       group.logId === logId && group.first <= last && group.last >= first;
@@ -80,10 +81,9 @@ export class Erasures {
   }
 
   /**
-   * Begins an erasure once {@link isDue} is true, and returns the slots to overwrite. The range
-   * also covers the records between those with deleted entries, because one write is cheaper than
-   * several. An erasure may be as large as the largest record, so it always covers at least one
-   * record.
+   * Begins an erasure once {@link isDue} is true, and returns the range of slots to overwrite. The
+   * range may include journal records without deleted entries, because one write is cheaper than
+   * several. Its size limit is that of a journal record, so it always covers at least one.
    */
   begin(oldest: number): SlotRange {
     const from = this.#unwanted[0]?.from ?? oldest;

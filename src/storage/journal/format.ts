@@ -48,11 +48,11 @@ export const PART_BYTES = JOURNAL_COPY_BYTES - SLOT_HEADER_BYTES;
 export const BLANK_COPY: Buffer = Buffer.alloc(JOURNAL_COPY_BYTES, "BALSAJN-");
 
 /**
- * A record has at most this many slots, about 128 KiB. A longer write would delay the appends
- * behind it.
+ * A journal record has at most this many slots, about 128 KiB. A longer write would delay the
+ * appends that wait behind it.
  */
 const MAX_RECORD_SLOTS = 32;
-/** A small journal has smaller records, so that at least this many fit into it. */
+/** In a small journal, the size limit of a journal record is lowered so that this many fit. */
 const MIN_RECORDS = 8;
 
 const PREV_CHAIN_AT = 4;
@@ -78,13 +78,14 @@ export interface SlotHeader {
   /** The number of slots of the same record before this one. */
   readonly part: number;
   /**
-   * The most slots that the next record may have. It tells recovery how many slots a torn write can
-   * have damaged. Earlier releases write 0.
+   * The most slots that the next journal record may have. It tells recovery how many slots a torn
+   * write can have damaged. Earlier releases write 0.
    */
   readonly nextSlots: number;
   /**
-   * The slots that will be erased before the next record is written. It is set only in the empty
-   * record that announces this erasure.
+   * The slots that are about to be overwritten, to remove deleted entries from the disk. It is set
+   * only in an empty journal record that is written just before, so that recovery knows that these
+   * slots may be torn.
    */
   readonly erases?: SlotRange | undefined;
 }
@@ -107,8 +108,8 @@ export function copiesOf(
 }
 
 /**
- * Returns the most slots that one record may have. This limit is part of the file format, because
- * it tells a reader how far a torn write may reach.
+ * Returns the most slots that one journal record may have. This limit is part of the file format,
+ * because it tells recovery how far a torn write may reach.
  */
 export function maxRecordSlots(slots: number): number {
   return Math.min(MAX_RECORD_SLOTS, Math.floor(slots / MIN_RECORDS));
@@ -211,8 +212,8 @@ function erasureIn(view: DataView): SlotRange | undefined {
 }
 
 /**
- * Whether the bytes look like a copy of a slot, because most bytes of the magic number are intact.
- * That is true after a flipped bit, but not after an overwrite.
+ * Whether the bytes look like a copy of a slot, which means that most bytes of the magic number are
+ * intact. That is true after a flipped bit, but not after other data has overwritten the slot.
  */
 export function resemblesCopy(copy: Uint8Array): boolean {
   return MAGIC.filter((byte, at) => copy[at] === byte).length > MAGIC.length / 2;

@@ -142,8 +142,8 @@ export class JournalWriter {
     if (this.#isFull && !wasFull) this.#timesFull++;
     if (this.#isFull) return this.#waitForRoom();
     if (first === undefined && !this.#isEmptyRecordDue()) return;
-    // Each record announces the maximum size of the next one. If the first waiting group of entries
-    // exceeds the announced size, this record stays empty and only announces a larger size.
+    // Each journal record announces the maximum size of the next one. If the first waiting group of
+    // entries exceeds the announced size, this record stays empty and only announces a larger size.
     const taken = this.#take(Math.min(room, ring.announcedBytes));
     for (const { user } of taken) pins.add(user);
     this.#declaresPins = taken.length > 0 || oldest < ring.next;
@@ -155,8 +155,8 @@ export class JournalWriter {
   }
 
   /**
-   * Overwrites the slots of deleted entries. No record is written meanwhile, so a crash can tear a
-   * record or an erasure, but not both.
+   * Overwrites the slots of deleted entries. No journal record is written meanwhile, so a crash can
+   * tear either a new record or the overwritten slots, but not both.
    */
   #erase(): void {
     const { erasures, ring } = this;

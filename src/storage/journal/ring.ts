@@ -15,20 +15,26 @@ import {
 
 const BLANKS_BYTES = 1 << 20;
 /**
- * Each record announces a size limit for the next record, and this is the lowest such limit. A
- * lower value would let recovery tell smaller areas of corruption from a torn write. But more
- * writes would then need an extra record, and so an extra sync, just to raise the limit.
+ * Each journal record announces a size limit for the next one, and this is the lowest such limit.
+ * With a lower value, recovery could distinguish even small corrupt areas from a torn write. But
+ * more writes would then need an extra record, and so an extra sync, just to raise the limit.
  */
 const MIN_ANNOUNCED_SLOTS = 4;
 /**
- * The size limit that a record announces for the next one is twice the size of the largest among
- * this many recent records.
+ * Each journal record announces a size limit for the next one. The limit is based on twice the size
+ * of the largest among this many recent records.
  */
 const RECENT_RECORDS = 16;
-/** An erasure needs two records: one announces it, and the next one shows that it has ended. */
+/**
+ * Erasing deleted entries takes two journal records: one announces the slots to be overwritten, and
+ * the next one shows that the overwriting has ended.
+ */
 const ERASURE_RECORDS = 2;
 
-/** Writes records into the journal's file, which is a ring buffer of slots of a fixed size. */
+/**
+ * Writes journal records (batches of log entries) into the journal's file, which is a ring buffer
+ * of fixed-size slots.
+ */
 export class JournalRing {
   readonly id: number;
   readonly slots: number;
@@ -101,7 +107,10 @@ export class JournalRing {
     return Math.min(this.#freeSlots(oldest) * PART_BYTES, this.maxRecordBytes);
   }
 
-  /** Whether there is room for the two records that begin and end an erasure. */
+  /**
+   * Whether there is room for the two journal records that are written before and after deleted
+   * entries are overwritten.
+   */
   hasRoomToErase(oldest: number): boolean {
     return this.#freeSlots(oldest) >= ERASURE_RECORDS;
   }
@@ -110,13 +119,13 @@ export class JournalRing {
     return this.slots - (this.#next - oldest) - this.#maxRecordSlots;
   }
 
-  /** The most bytes that the next record may have, as the newest record has announced. */
+  /** The most bytes that the next journal record may have. The newest one stores this limit. */
   get announcedBytes(): number {
     return this.#announcedSlots * PART_BYTES;
   }
 
   /**
-   * Writes one record, and resolves when it is durable. Calls must not overlap.
+   * Writes one journal record, and resolves when it is durable. Calls must not overlap.
    * @param waitingBytes the size of the data that is already waiting for the next record
    */
   write(groups: readonly Group[], oldest: number, waitingBytes = 0): Promise<void> {

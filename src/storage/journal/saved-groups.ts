@@ -87,8 +87,8 @@ export async function writeSavedGroups(
 }
 
 /**
- * Removes the saved entries durably. If the files came back after a crash, recovery would use them
- * in place of the log's entries in a newer journal.
+ * Durably removes the files with a log's saved journal entries. If they came back after a crash,
+ * recovery would use them and ignore the entries that the log has written to the journal since.
  */
 export async function removeSavedGroups(
   fileSystem: FileSystem,

@@ -40,15 +40,21 @@ export class SlotPins {
    */
   readonly #all = new Set<Pin>();
   /**
-   * For each log, the pin that also protects the log's next writes. The log has not begun to move
-   * this pin's entries into its segment.
+   * For each log, the pin (a claim on journal slots) that will also cover the log's next writes.
+   * The log has not begun to move this pin's entries into its segment.
    */
   readonly #open = new Map<JournalUser, Pin>();
-  /** The pins whose logs have been asked to move the entries into segments, or are doing so. */
+  /**
+   * The pins whose slots will soon be free, because their logs have been asked to move the entries
+   * into segments, or are doing so.
+   */
   readonly #moving = new Set<Pin>();
   /** The position of the ring at the latest move. */
   #movedAt = 0;
-  /** An erasure is waiting for the slots before this sequence number to be released. */
+  /**
+   * The slots before this sequence number should be released soon, so that the deleted entries in
+   * them can be overwritten.
+   */
   #wantedBefore = 0;
   #cancelTimer: Cancel | undefined;
 

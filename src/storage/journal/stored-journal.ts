@@ -29,7 +29,8 @@ export interface LeftGroups {
    */
   readonly isSaved?: boolean;
   /**
-   * The file of saved journal entries that is corrupt, if the second copy of that file is intact.
+   * Saved journal entries are stored in two identical files. This is the path of the corrupt one,
+   * if the other is intact.
    */
   readonly corruptFile?: string | undefined;
   /** The positions of invalid copies whose other copy is intact. */

@@ -22,18 +22,18 @@ const ZEROS = Buffer.alloc(JOURNAL_COPY_BYTES);
  */
 type Found = SlotHeader | "blank" | "corrupt" | "zeros" | "garbage";
 
-/** The result of checking both copies of every slot in the journal. It has no record contents. */
+/** The result of checking both copies of every slot in the journal. It holds no log entries. */
 export interface Survey {
   /** The newest slot that has an intact copy. */
   readonly newest: SlotHeader;
   /**
-   * The file positions of the invalid slot copies that a torn write explains, and whose second copy
-   * is intact.
+   * The file positions of the slot copies that a torn write may have damaged, where the slot's
+   * other copy is intact.
    */
   readonly brokenCopies: readonly number[];
   /** The file positions of the invalid slot copies that no torn write explains. */
   readonly corruptCopies: readonly number[];
-  /** Set if corruption may have destroyed the newest records. */
+  /** Set if corruption may have destroyed the newest journal records. */
   readonly lostEnd: JournalFault | undefined;
 }
 
@@ -41,12 +41,16 @@ interface SlotState {
   /** The positions of the copies that are neither intact nor blank. */
   readonly bad: readonly number[];
   /**
-   * Whether at least one copy is intact, and was not left over from the previous lap of the ring.
+   * Whether at least one copy is intact and current, rather than left over from before the ring
+   * buffer last wrapped around.
    */
   readonly isWritten: boolean;
   /** Whether zeros or garbage have replaced a copy. */
   readonly isOverwritten: boolean;
-  /** Whether the newest record has announced the erasure of this slot. */
+  /**
+   * Whether the newest journal record says that this slot is about to be overwritten to remove
+   * deleted entries. A crash may then have torn the slot.
+   */
   readonly mayBeErasing: boolean;
 }
 
@@ -85,7 +89,7 @@ function foundIn(copy: Uint8Array, position: number): Found {
 
 /**
  * Returns the state of every slot in ring order, beginning with the first slot of the newest
- * record.
+ * journal record.
  */
 function slotsFromNewestRecord(newest: SlotHeader, copies: readonly Found[]): readonly SlotState[] {
   // A journal of an earlier release has `nextSlots` 0, and its unused slots hold zeros.

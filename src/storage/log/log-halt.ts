@@ -52,8 +52,8 @@ export class LogHalt {
   };
 
   /**
-   * Stops the log because one of its writers has failed. Waiting for that writer to become idle
-   * would hang.
+   * Stops the log because one of its writers has failed. It also ends the waits in
+   * {@link orWritingFailed}, because a failed writer never becomes idle.
    */
   failWriting(thrown: unknown): void {
     this.#writingFailed.resolve();

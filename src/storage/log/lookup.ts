@@ -157,7 +157,7 @@ export class Lookup {
     }
   }
 
-  /** Implements `WriteAheadLog.measureNonData`. */
+  /** Sets `segment.nonDataBytes` to the total size of the segment's entries without records. */
   measureNonData(segment: SealedSegment): Promise<void> {
     const { segments } = this.#contents;
     return this.#reader.lookUp(async () => {

@@ -83,7 +83,7 @@ export function addCounts(sum: VerifyCounts, more: VerifyCounts): void {
 
 /** The advice for a problem that neither this disk nor the other nodes can repair in place. */
 const REPLACE_DISK = `stop the node; ${START_EMPTY}`;
-/** The advice for a problem that closes a named log, and leaves the other logs running. */
+/** The advice for a problem that makes the node close one named log, while its other logs run. */
 const REPLACE_LOG =
   "the node runs without this log; start it, and `balsa check` says how to get the log back";
 const FILE_BACK = `put the file back, or ${REPLACE_DISK}`;

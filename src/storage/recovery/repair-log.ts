@@ -68,7 +68,8 @@ export async function repairLog(
       else await repairClosed(repair, disk, part, at < lastSealed);
   } catch (thrown) {
     if (!(thrown instanceof FatalError) || thrown.kind === "io") throw thrown;
-    // For a named log the error's advice is left out, because it says to start with an empty disk.
+    // For a named log, the error's advice to start with an empty data directory is left out,
+    // because the node's other logs are not affected.
     const isNamed = isLogId(nameOf(directoryOf(directory)));
     const fact = isNamed ? corruptionIn(thrown) : undefined;
     repair.report("stuck", directory, fact ?? thrown.message);

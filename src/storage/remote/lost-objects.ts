@@ -9,7 +9,10 @@ interface Loss {
   readonly retry: () => Promise<unknown>;
 }
 
-/** Remembers the objects that were found missing or corrupt, until they can be read again. */
+/**
+ * Remembers the objects in the remote store that were found missing or corrupt, until they can be
+ * read again.
+ */
 export class LostObjects {
   /** The losses by object. The object whose read was retried longest ago comes first. */
   readonly #losses = new Map<string, Loss>();

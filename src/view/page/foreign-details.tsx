@@ -14,8 +14,8 @@ interface DetailsProps {
 }
 
 /**
- * Shows the state and the messages of nodes that run a student's own Raft. It adds no explanations,
- * because the rules of that implementation are unknown.
+ * Shows the state and the messages of nodes that run a student's own Raft implementation. It adds
+ * no explanations, because the rules of that implementation are unknown.
  */
 export function ForeignDetails({ viewer, selected }: DetailsProps) {
   if (selected.kind === "message") return <Message viewer={viewer} message={selected.message} />;

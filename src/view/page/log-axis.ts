@@ -41,8 +41,8 @@ export class LogAxis {
     const width = layout.logRight - logLeft;
     const first = this.#glideFirst(lanes, moment);
     const last = Math.max(1, ...lanes.map(({ view }) => view.lastIndex ?? 0));
-    // If disk syncs are shown, the entries keep their full width, so that the user can count how
-    // many each sync covers.
+    // If disk syncs are shown, the entries keep their full width, so that the user can count the
+    // entries that each sync covers.
     const cellWidth = lanes.some(({ view }) => showsStreams(view))
       ? layout.cellWidth
       : this.#glideWidth(layout, last, width, moment);
@@ -107,8 +107,9 @@ export function firstPlaceOf({ segments = [], firstIndex = 1 }: NodeView): numbe
 }
 
 /**
- * Returns the position, from 0 to 1, of an index within the area for snapshots. The starts and ends
- * of the nodes' logs are spaced evenly there, so that a node which is far behind stays visible.
+ * Returns the horizontal position, from 0 to 1, of an index within the area at the left where
+ * snapshots are drawn. The starts and ends of the nodes' logs are spaced evenly there, so that a
+ * node which is far behind stays visible.
  */
 function shareOf(index: number, first: number, lanes: readonly Lane[]): number {
   const ends = lanes.flatMap(({ view }) => [view.firstIndex ?? 1, (view.lastIndex ?? 0) + 1]);

@@ -37,8 +37,8 @@ function canvas(id: string): HTMLCanvasElement {
 /** Returns how much time the timeline shows, which is at most one minute. */
 function spanMs(): number {
   const { head, history } = viewer;
-  // The timeline may be shorter for a student's Raft, because a minimized failing run may last only
-  // a few milliseconds.
+  // The timeline can zoom in further for a student's own Raft implementation, because a failing
+  // test run that was reduced to its essential steps may last only a few milliseconds.
   const leastMs = head?.isForeign === true ? Math.min(400, 2 + history.endMs / 4) : 400;
   return leastMs * 150 ** (state.zoom / 100);
 }

@@ -130,8 +130,8 @@ export function messageText({
     TimeoutNow: `${from} to ${to}: you have all my entries. Take over.`,
     RequestVoteResult: `${from} to ${to}: ${fields["voteGranted"] === true ? "yes" : "no"}.`,
   };
-  // Only a Raft implementation that follows the paper sends `success`. Unlike Balsa's response, it
-  // does not imply that the entries are synced to disk.
+  // Only other Raft implementations, which follow the paper, send `success`. Unlike Balsa's
+  // response, that field does not imply that the entries are synced to disk.
   if (typeof fields["success"] === "boolean")
     return `${from} to ${to}: ${fields["success"] ? "success" : "no success"}.${end}`;
   return `${texts[type] ?? `${from} to ${to}: ${type}`}${end}`;

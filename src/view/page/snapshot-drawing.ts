@@ -13,8 +13,8 @@ import type { Pen } from "./pen.ts";
 import type { Spot } from "./selection.ts";
 
 /**
- * If a snapshot's arrival time is unknown, its animation lasts this long, and the snapshot then
- * waits next to the receiver.
+ * If a snapshot's arrival time is unknown, the drawn snapshot moves towards the receiver for this
+ * long, and then waits next to it.
  */
 const APPROACH_MS = 1200;
 /** A deleted segment is crossed out only if it is wider than this many pixels. */
@@ -47,8 +47,8 @@ export function drawDeleted(
   const { bad, panel } = pen.theme;
   const [y, height] = [cellY - 5, layout.cellHeight + 10];
   const spots = segmentsOf(before)
-    // Segments within the area for snapshots are skipped, because they would cover the snapshot's
-    // label.
+    // Segments in the area at the left, where snapshots are drawn, are skipped, because they would
+    // cover the snapshot's label.
     .filter((segment) => isReplaced(segment, view) && segment.lastIndex >= axis.first)
     .map(({ file, firstIndex, lastIndex }): Spot => {
       const x = axis.x(Math.max(firstIndex, axis.first));
@@ -75,7 +75,7 @@ interface Flight {
   readonly shortestMs: number;
 }
 
-/** Draws a snapshot on its way from one log to another, and the place that it will take there. */
+/** Draws a snapshot on its way from one node to another, and the place where it will arrive. */
 export function drawTransfer(pen: Pen, layout: Layout, axis: LogSpan, flight: Flight): Spot {
   const { transfer, from, to, nowMs, shortestMs } = flight;
   const { sentMs, endMs, arrives, lastIndex, bytes } = transfer;

@@ -182,7 +182,7 @@ export class Stage {
   }
 
   /**
-   * Draws a segment. A sealed segment has a closed frame. An active or compacted segment has a thin
+   * Draws a segment. A sealed segment has a full outline. An active or compacted segment has a thin
    * bar that shows its size.
    */
   #drawSegment(pen: Pen, axis: LogSpan, lane: Lane, segment: SegmentPicture): void {
@@ -191,8 +191,8 @@ export class Stage {
     const { theme } = pen;
     const { node, cellY, view } = lane;
     const { firstIndex, lastIndex, bytes, state, file } = segment;
-    // The first compacted segment is drawn from the left edge, as it also stands for the removed
-    // entries.
+    // The first compacted segment is drawn from the left edge, because it also represents the
+    // earlier entries that compaction has removed.
     const isFirstPart = state === "compacted" && segment === view.segments?.[0];
     const left = isFirstPart ? layout.logLeft : Math.max(layout.logLeft, axis.x(firstIndex));
     const right = axis.x(lastIndex + 1);

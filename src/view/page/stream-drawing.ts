@@ -42,7 +42,10 @@ export function drawSyncs(
   return spots;
 }
 
-/** Draws the leader's window for a follower below that follower's log, with a slot per message. */
+/**
+ * Draws how many messages the leader has in flight to a follower, as a row of boxes below that
+ * follower's log. There is one box for each message that may be in flight.
+ */
 export function drawWindow(pen: Pen, layout: Layout, lane: Lane, now: Moment): readonly Spot[] {
   const { node, cellY } = lane;
   const window = now.windowOf(node);
@@ -50,8 +53,8 @@ export function drawWindow(pen: Pen, layout: Layout, lane: Lane, now: Moment): r
   const { size, used, waiting } = window;
   const { theme } = pen;
   const { logLeft, logRight, cellHeight, cursorGaps, isSmall } = layout;
-  // The window is drawn at the right edge, so that the messages for the first entries do not cross
-  // it.
+  // The boxes are drawn at the right edge, so that the animated messages for the log's first
+  // entries do not cover them.
   const x = Math.max(logLeft, logRight - WINDOW_PX);
   const y = cellY + cellHeight + cursorGaps[1];
   const style = { size: isSmall ? 11 : 12 };

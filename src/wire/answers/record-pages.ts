@@ -47,7 +47,8 @@ interface Filter {
 }
 
 /**
- * Reads records from `from` towards `end`. It stops early when a page is full or its time is up.
+ * Reads records from `from` towards `end`. It stops early when it has enough records for a page, or
+ * reaches the time limit for one step of a search.
  */
 type Read = (from: number, end: number) => Promise<Found>;
 
@@ -130,7 +131,9 @@ function isFull(records: readonly LogRecord[]): boolean {
   return records.length >= PAGE_ROWS || bytes >= PAGE_BYTES;
 }
 
-/** A `Read` that looks at every record. */
+/**
+ * Reads the log sequentially from `from` towards `end`, and keeps the records that pass `filter`.
+ */
 async function scan(asked: Asked, from: number, end: number, filter?: Filter): Promise<Found> {
   const { channel, signal } = asked;
   const patience = filter && asked.patience();

@@ -31,7 +31,7 @@ const OPTIONS: ClientOptions = {
 /** A paused or vanished node does not close its connections, so an unanswered ping ends them. */
 const KEEPALIVE: KeepaliveTimes = { everyMs: 1000, timeoutMs: 2500, withoutCalls: false };
 
-/** The streams whose messages renew a lease. */
+/** The streaming calls whose heartbeats renew the lease of a group member or a queue worker. */
 type LeasedCall = "JoinGroup" | "Work";
 
 /** Connections to nodes, each made when it is first used. */

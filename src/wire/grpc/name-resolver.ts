@@ -21,9 +21,9 @@ const STATE_OPTION = "balsa.channel_state";
 /** The time between two DNS lookups while a node is unreachable. The default of grpc-js is 30 s. */
 const LOOKUP_MS = 500;
 /**
- * After connecting, the name is looked up `RECHECKS` more times at this interval, which outlasts
- * the usual DNS caches. The reason is that a cache may have returned an old address that belongs to
- * another node.
+ * After connecting, the name is looked up `RECHECKS` more times at this interval, because a DNS
+ * cache may have returned an old address that belongs to another node. Together, these lookups take
+ * longer than the usual caches keep an address.
  */
 const RECHECK_MS = 5000;
 const RECHECKS = 12;

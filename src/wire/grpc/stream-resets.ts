@@ -9,8 +9,8 @@ import { systemClock } from "../../common/system-ports.ts";
 import { closeClient } from "./grpc-internals.ts";
 
 /**
- * How many stream resets are subtracted from the count each second. Node subtracts 33, but only at
- * each full second, so this rate is lower.
+ * How many stream resets are subtracted from a connection's count each second. Node subtracts 33,
+ * but only at each full second, so this rate is lower to avoid underestimating Node's count.
  */
 const FORGIVEN_PER_SECOND = 30;
 /**
@@ -116,9 +116,9 @@ class CountingClient {
 }
 
 /**
- * Sends a graceful GOAWAY to a client that is near the limit of resets, so that its open calls can
- * finish. This does not weaken the flood protection, because the connection accepts no further
- * call.
+ * Sends a graceful GOAWAY to a client that is near Node's limit of stream resets, so that its open
+ * calls can finish. This does not weaken Node's protection against floods of resets, because the
+ * connection accepts no further call.
  */
 export function drainBeforeResetLimit(session: Http2Session, scheduler: Scheduler): void {
   const resets = new RecentResets();

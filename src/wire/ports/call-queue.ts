@@ -52,8 +52,8 @@ export class CallQueue {
   #perTurn = CALLS_PER_TURN.first;
   #begun = 0;
   /**
-   * When a call first arrived or began in the current turn of the event loop. Undefined if none
-   * has.
+   * The time of the first call that arrived or began in the current turn of the event loop.
+   * Undefined if there was no such call.
    */
   #turnSinceMs: number | undefined;
   /**

@@ -35,7 +35,10 @@ const QUEUE_BYTES = 16 << 10;
  * first bytes.
  */
 const TRICKLE_TICKS = 4;
-/** A ping that takes this long behind `QUEUE_BYTES` of data indicates a congested link. */
+/**
+ * The link counts as congested if a ping takes this long while at least `QUEUE_BYTES` of data are
+ * queued ahead of it.
+ */
 const SLOW_PING_MS = 100;
 /**
  * How long a slow link may seem to stand still. TCP waits before it repeats lost packets, and the

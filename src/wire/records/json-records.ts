@@ -192,8 +192,8 @@ export class JsonRecords {
 }
 
 /**
- * Whether a JSON field maps to a field of the record. `createTime` does so only if it is a valid
- * time in milliseconds.
+ * Whether a field of a JSON object is stored in the record field of the same name. `createTime` is
+ * stored only if it is a valid time in milliseconds.
  */
 function isStored(name: string, source: string): boolean {
   if (name === "createTime") return isCreateTime(Number(source));

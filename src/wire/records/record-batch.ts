@@ -201,7 +201,10 @@ export function countRecords(bytes: Uint8Array, from = 0, to = bytes.length): nu
   return walkBatch(bytes, from, to, false);
 }
 
-/** Counts the records of a client's batch like {@link countRecords}, and checks their times too. */
+/**
+ * Counts the records of a client's batch like {@link countRecords}, and also checks that each
+ * `createTime` is in range.
+ */
 export function countNewRecords(bytes: Uint8Array): number {
   return walkBatch(bytes, 0, bytes.length, true);
 }

@@ -20,8 +20,8 @@ const LOOK_EVERY_MS = 200;
 const overviewFeed = new OverviewFeed();
 
 /**
- * Whether the cluster has queues. Also true if that is unknown, because the metrics are
- * unavailable.
+ * Whether the cluster has queues. It also returns true if the metrics are unavailable, so that the
+ * answer is unknown.
  */
 export function mayHaveQueues(): boolean {
   const { overview, error } = overviewFeed;
@@ -110,7 +110,8 @@ interface TablesProps extends Props {
 
 function Tables({ viewer, overview, filter }: TablesProps) {
   const { problems, nodes, queues, withoutMetrics } = overview;
-  // A filter with `@` asks for single partitions, so their rows are not merged by topic.
+  // A filter with `@`, as in `orders@1`, asks for individual partitions. The rows of a topic's
+  // partitions are then not merged into one.
   const showsPartitions = filter.includes("@");
   const groups = showsPartitions ? overview.groups : joinedGroups(overview.groups);
   const logs = showsPartitions ? overview.logs : joinedLogs(overview.logs, groups);

@@ -13,7 +13,7 @@ export interface Wanted extends Pick<Query, "key" | "text"> {
 
 interface Props {
   readonly submit: (wanted: Wanted) => void;
-  /** Further controls for the last row. */
+  /** Further controls to show in the last row of the form. */
   readonly children: ComponentChildren;
 }
 

@@ -7,7 +7,7 @@ import type { Search } from "./search.ts";
 
 interface Props {
   readonly search: Search;
-  /** The highest offset up to which any node has committed records. */
+  /** The largest high watermark among the nodes. */
   readonly end: number;
   readonly close: () => void;
   readonly load: (offset: number) => Promise<WholeRecord>;

@@ -14,7 +14,7 @@ export class Search {
   records: readonly RecordPicture[] = [];
   /** The server's answer to the latest step of the search. */
   step: RecordsPicture | undefined;
-  /** The range of offsets to search, as resolved by the first step. */
+  /** The range of offsets to search, as the server has returned it for the first request. */
   wanted: OffsetRange | undefined;
   /** The range of offsets that has been searched so far. */
   searched: OffsetRange | undefined;
@@ -44,7 +44,9 @@ export class Search {
     return this.isNewestFirst ? from <= wanted.from : nextOffset >= wanted.to;
   }
 
-  /** Searches until the range ends, a page of records is found, or the user stops the search. */
+  /**
+   * Searches until the range ends, enough records to fill a page are found, or the user stops it.
+   */
   async run(): Promise<void> {
     const run = Symbol("run");
     const enough = this.records.length + PAGE_ROWS;

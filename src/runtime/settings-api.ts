@@ -1,4 +1,4 @@
-/** This file exports the rules for log settings that the network ports need. They have no state. */
+/** This file exports the stateless rules for log settings that the network services need. */
 export {
   areSameSettings,
   compacts,

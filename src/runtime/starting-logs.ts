@@ -15,9 +15,9 @@ const MAX_WAIT_MS = 500;
  */
 export class StartingLogs {
   /**
-   * The time at which a starting log last elected its preferred leader. The logs hold their
-   * elections in turn, so the others keep waiting for their preferred leaders as long as such wins
-   * continue.
+   * The time at which one of the starting logs last elected its preferred leader. The logs hold
+   * their elections one after another. As long as preferred leaders keep winning, the remaining
+   * logs keep waiting for theirs.
    */
   preferredWonMs = Number.NEGATIVE_INFINITY;
   readonly #logs = new Set<LogId>();

@@ -17,8 +17,8 @@ const STACKS_IN_PERIOD = 5;
 const PROBLEM_MS = 10 * 60_000;
 
 /**
- * Logs and counts the exceptions of one log that no code expected and that the node survives. A bug
- * in a read must not end the node, because the client would repeat that read on every other node.
+ * Reports and counts the unexpected exceptions in one replicated log that the node survives. A bug
+ * in a read must not crash the node, because the client would repeat that read on every other node.
  */
 export class UnexpectedErrors {
   readonly #clock: Clock;

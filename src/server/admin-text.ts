@@ -23,7 +23,7 @@ const REQUESTS: ReadonlyMap<string, string> = new Map([
   ["DeleteQueue", "delete a queue"],
 ]);
 
-/** A client gets these results while it looks for the leader, and tries again by itself. */
+/** A client gets these error codes while it looks for the leader, and then retries by itself. */
 const RETRIED: ReadonlySet<string> = new Set(["NOT_LEADER", "NO_QUORUM", "UNAVAILABLE"]);
 
 const REFUSALS: ReadonlyMap<string, string> = new Map([

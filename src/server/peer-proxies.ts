@@ -11,7 +11,10 @@ export const PROXIES_VARIABLE = "BALSA_SUPERVISOR_PROXIES";
 export interface PeerProxy {
   readonly from: NodeId;
   readonly to: NodeId;
-  /** The address on which the node `to` listens. A joining node knows its peers only by address. */
+  /**
+   * The address on which the node `to` listens. It is needed because a joining node knows its peers
+   * only by address.
+   */
   readonly peer: string;
   readonly proxy: string;
 }

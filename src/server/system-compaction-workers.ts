@@ -160,8 +160,8 @@ type Failure =
   | { readonly type: "assertion"; readonly message: string };
 
 export function failureOf(thrown: unknown): Failure {
-  // The fields of an IoError are passed on, because the main thread must tell reads from writes. A
-  // failed read closes only one log, while a failed write stops the node.
+  // The fields of an IoError are passed on, because the main thread must know whether a read or a
+  // write failed. A failed read closes only one log, while a failed write stops the node.
   if (thrown instanceof IoError) {
     const { action, advice, cause, fact } = thrown;
     return { type: "io", action, advice, code: codeOf(cause), fact };

@@ -69,8 +69,8 @@ function fitYoungGeneration(isLarge: boolean): void {
 
 const OPTIMIZER = /\bopt\b|turbofan|jitless/;
 /**
- * The optimizer resumes after this time, even if some logs are still waiting for their first
- * leader.
+ * V8's paused optimizing compiler resumes after this time, even if some logs are still waiting for
+ * their first leader.
  */
 const MAX_UNOPTIMIZED_MS = 10_000;
 let optimizeAgain: NodeJS.Timeout | undefined;

@@ -248,7 +248,7 @@ export class AccessControl implements PortGuard {
   }
 
   /**
-   * Logs a finished call if it needed the right `admin`.
+   * Writes a finished call to the node's output if the call needed the `admin` right.
    * @param log the name of the log, for a call that gives a name instead of an id
    */
   ended(call: GuardedCall, result: string, log?: string): void {

@@ -18,7 +18,7 @@ import { changeTopicSettings, requestedChanges, toWireSettings } from "./setting
 import type * as admin from "../wire/messages/admin-messages.ts";
 
 /**
- * Returns the log's maintenance interface, or undefined until the log is recovered.
+ * Returns this node's replica of the log, or undefined until the log is recovered from disk.
  * @throws LogError if this node has closed the log, so that the log does not appear to be empty
  */
 function replicaOf(log: LogApi): ReplicaApi | undefined {

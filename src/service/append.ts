@@ -43,7 +43,10 @@ export async function append(
   return { offset, term, index, duplicate };
 }
 
-/** Handles `DelayLimit`, on any node. */
+/**
+ * Handles `DelayLimit`, which asks how long a job can be delayed before retention may delete its
+ * record. Followers answer too.
+ */
 export async function delayLimit({ log }: ServiceContext): Promise<DelayLimitResponse> {
   const { proposals } = log.replica();
   const keptMs = await proposals.delayLimitMs();
@@ -95,8 +98,8 @@ export function appendStream(context: ServiceContext, pending: PendingAppends, c
 }
 
 /**
- * In the call queue, which limits the work per turn of the event loop, this many streamed appends
- * or this many bytes count as one call.
+ * The call queue limits how many calls begin in one turn of the event loop. It counts this many
+ * streamed appends, or this many bytes, as one call.
  */
 const WORK_PER_CALL = { appends: 8, bytes: 32 << 10 };
 
@@ -192,9 +195,8 @@ class AppendStream {
   }
 
   /**
-   * Proposes waiting appends until the call queue's allowance for this turn of the event loop is
-   * used up. The limit is needed because the appends of a single message may take seconds to
-   * propose.
+   * Proposes waiting appends until the work allowed in this turn of the event loop is used up. The
+   * limit is needed because proposing all appends of a single message may take seconds.
    */
   #take(): void {
     const { queue } = this.#context;
@@ -344,8 +346,8 @@ class AppendStream {
   readonly #pauseOrResume = (): void => {
     if (this.#ended) return;
     const pending = this.#pending;
-    // Ask for a callback when there is room again, because this stream may have no pending append
-    // whose answer would resume it.
+    // Ask for a callback when the shared limit on pending appends has room again. This stream may
+    // have no pending append of its own whose answer would resume it.
     if (pending.full) pending.whenRoom(this.#pauseOrResume);
     const lacksRoom = pending.full || pending.isUsedUp(this.#share);
     const mustPause = lacksRoom || this.#writesBlocked || this.#untaken.length > 0;

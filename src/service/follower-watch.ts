@@ -20,8 +20,8 @@ export class FollowerWatch {
   /** Whether this node has lost its leader since the previous check. */
   #hasLostLeader = false;
   /**
-   * The term at the previous check, if the node had lost its leader in the interval before that
-   * check.
+   * The term at the previous check. Undefined unless the node had lost its leader in the interval
+   * before that check.
    */
   #termOfLeaderLoss: number | undefined;
 
@@ -54,7 +54,7 @@ export class FollowerWatch {
     this.#cancelLeaderless ??= scheduler.after(LEADERLESS_PATIENCE_MS, () => {
       this.#cancelLeaderless = undefined;
       this.#endCalls("NO_QUORUM", "has no contact with a leader");
-      // The timer restarts, so that tails that begin later are ended too.
+      // Restart the timer, so that calls that begin later are ended too.
       this.#leaderChanged();
     });
   }
@@ -78,8 +78,9 @@ export class FollowerWatch {
     const term = this.#hasLostLeader ? log.status().raft?.currentTerm : undefined;
     if (healthy && lagMs > MAX_TAIL_LAG_MS)
       this.#endCalls("UNAVAILABLE", `is behind the leader: ${behind}`);
-    // The node has lost its leader in two intervals in a row without a new term, so its own link is
-    // probably congested. `lagMs` misses this case, because the commit index arrives late too.
+    // The node has lost its leader before each of the last two checks, in the same term, so its own
+    // link is probably congested. `lagMs` misses this case, because the leader's commit index
+    // arrives late too.
     else if (term !== undefined && term === this.#termOfLeaderLoss)
       this.#endCalls("NO_QUORUM", "has no contact with a leader, or keeps losing it");
     this.#termOfLeaderLoss = term;

@@ -13,8 +13,8 @@ export async function measureLags(node: NodeApi, logs = node.logs()): Promise<vo
 }
 
 /**
- * Refreshes what the queues of a log know about their source logs, for lists and metrics. Never
- * rejects.
+ * Scans the logs from which this log's queues read their jobs, so that lists and metrics can show
+ * how long the jobs have waited. Never rejects.
  */
 export async function surveySources(node: NodeApi, log: LogApi): Promise<void> {
   await log.recoveredReplica?.queues.surveySources((id = log.id) => {

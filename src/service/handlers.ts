@@ -46,8 +46,8 @@ export interface NodeServiceOptions {
   /** The network that reaches the client ports of the other members. */
   readonly network: CallNetwork;
   /**
-   * The queue in which the calls to this network port wait. By default, the service creates its
-   * own.
+   * The queue that spreads incoming calls over the turns of the event loop. By default, the service
+   * creates its own.
    */
   readonly queue?: CallQueue;
   readonly continueSpan?: ServiceContext["continueSpan"];

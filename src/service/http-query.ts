@@ -11,7 +11,10 @@ import { type ReadFrom, readFromIn, type ReadUntil } from "../wire/read-from.ts"
 export interface Query {
   /** `newest` is the newest record of `key`. */
   readonly from: ReadFrom | "newest";
-  /** The time in the parameter `from`, if it has one. It also applies to a resumed event stream. */
+  /**
+   * The time in the parameter `from`, if that is a time. Older records are skipped even when the
+   * client resumes an event stream.
+   */
   readonly startMs: number | undefined;
   readonly to: ReadUntil | undefined;
   /** Whether the client resumes an event stream after the last event that it has received. */

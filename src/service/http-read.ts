@@ -53,7 +53,7 @@ class HttpRead {
   readonly #output: RecordOutput;
   /** The offset before which the read ends, as far as that is known. */
   #end = Number.POSITIVE_INFINITY;
-  /** The time in the parameter `to`, until it has been resolved to a final offset. */
+  /** The time in the parameter `to`. It is cleared once the end offset for that time is known. */
   #endMs: number | undefined;
   /**
    * The time in the parameter `from`. It is cleared when the first record at or after it is found.
@@ -98,7 +98,8 @@ class HttpRead {
     if (this.#follows && isResumed && start.from >= this.#end)
       return void this.#response.writeHead(204, SAFE_HEADERS).end();
     while (this.#follows && this.#endMs !== undefined) {
-      // A timer ends the stream at the time `to`, because no later record may arrive to end it.
+      // A timer ends the stream at the time `to`, because the log may never get a later record that
+      // would end it.
       const waitMs = endWaitMs(this.#endMs, clock.wallMs());
       using untilEnd = new Scope().follow(this.#signal).limit(scheduler, waitMs);
       try {
@@ -111,7 +112,7 @@ class HttpRead {
     await this.#send(start, this.#signal);
   }
 
-  /** Sends the records from the position on, and ends the response. */
+  /** Sends the records in `first` and those from `#position` on, and then ends the response. */
   async #send({ first, from, highWatermark }: ReadStart, signal: AbortSignal): Promise<void> {
     const { from: wanted, key, to } = this.#query;
     const response = this.#response;
@@ -142,7 +143,7 @@ class HttpRead {
     response.end();
   }
 
-  /** Returns the records of a message that are between `from` and `to`. */
+  /** Returns the records of a message that lie between the query parameters `from` and `to`. */
   #select({ records }: TailResponse): readonly LogRecord[] {
     const [startMs = 0, endMs = Number.POSITIVE_INFINITY] = [this.#startMs, this.#endMs];
     const late = records.find(({ timestamp }) => timestamp >= endMs);
@@ -185,7 +186,7 @@ class HttpRead {
     const place = wanted === "newest" ? { last: 1 } : wanted;
     if ("offset" in place) return at(place.offset);
     if ("timestamp" in place) {
-      // The log may have grown since its end was read.
+      // The offset is capped, because the log may have grown since `highWatermark` was read.
       const offset = await reader.offsetAtTime(place.timestamp);
       return at(Math.min(offset, highWatermark));
     }

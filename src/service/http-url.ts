@@ -1,4 +1,4 @@
-// Finds the log that a records URL names.
+// This file finds the log that a URL such as `/logs/<name>/records` refers to.
 import { DEFAULT_LOG_NAME, isDefaultLog } from "../common/log-id.ts";
 import {
   namesOnePartition,

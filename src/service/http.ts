@@ -37,8 +37,8 @@ export interface HttpService {
 }
 
 /**
- * The backlog of the listening socket. Each waiting connection carries a request, and refusing one
- * costs almost as much as serving it. With a longer backlog, all clients would time out.
+ * The backlog of the listening socket. It is short, because refusing a request costs almost as much
+ * as serving it, so under overload all clients in a long backlog would time out.
  */
 const MAX_WAITING_CONNECTIONS = 64;
 

@@ -38,7 +38,7 @@ function filterOf(status: QueueStatus, name: string | undefined): (job: OpenJob)
 }
 
 /**
- * Converts an open job to its wire form.
+ * Converts an unfinished job to its wire form.
  * @param isDetailed whether to include the job's key and error
  */
 function jobOf(

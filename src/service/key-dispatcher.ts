@@ -60,9 +60,12 @@ export class KeyDispatchers {
 
 /** Reads each commit of a log once, and wakes the tails that select one of its keys. */
 class KeyDispatcher {
-  /** The dispatcher has looked at the keys of all records from its start up to this offset. */
+  /**
+   * The dispatcher has examined the keys of the records up to this offset, beginning at the high
+   * watermark at which it was created.
+   */
   position: Offset;
-  /** The reason why this node gets no further commits. */
+  /** Set to the reason once this node gets no further commits. */
   error: LogError | undefined;
   readonly #reader: ReadApi;
   readonly #unexpected: Dispatched["unexpected"];
@@ -130,7 +133,7 @@ class KeyDispatcher {
         await this.#dispatchNext(signal);
       } catch (thrown) {
         this.#unexpected(thrown);
-        // All tails are woken to read these records themselves, so that each gets the error.
+        // Wake all tails to read these records themselves, so that each tail gets the error.
         this.#dispatchToAll(this.#reader.highWatermark);
       }
       this.#advanced();
@@ -185,8 +188,8 @@ class KeyDispatcher {
   }
 
   /**
-   * Wakes the tails whose last sent position is before the new start of the log. They must send a
-   * new position, or their clients would get an error after reconnecting.
+   * Wakes the tails whose last sent position has been trimmed from the log. They must send a new
+   * position, because a client that reconnected from the old one would get an error.
    */
   #trimmed(): void {
     const { logStartOffset } = this.#reader;
@@ -201,9 +204,9 @@ export class KeySubscription implements Disposable {
   sent = 0 as Offset;
   readonly #dispatcher: KeyDispatcher;
   readonly #signal: AbortSignal;
-  /** The tail wants no record from `sent` up to this offset. */
+  /** The tail can skip the records from `sent` up to this offset, because none has its keys. */
   #next = 0 as Offset;
-  /** The tail wants no record from this offset up to the dispatcher's position. */
+  /** The tail can skip the records from this offset up to the dispatcher's position. */
   #quietFrom: Offset;
   #sleep: Deferred<void> | undefined;
 
@@ -254,8 +257,8 @@ export class KeySubscription implements Disposable {
   }
 
   /**
-   * Notes that the range may have records for this tail, and that there were none between the
-   * previous range and this one.
+   * Notes that the range may have records for this tail. The caller guarantees that there are none
+   * between the range of the previous call and this one.
    */
   concerns({ from, to }: Range): void {
     if (!this.mustRead) this.#next = Math.max(this.#next, from) as Offset;

@@ -22,7 +22,7 @@ const READ_BYTES = 64 << 10;
  */
 const FIRST_RANGE = 8;
 
-/** The offsets of a key's records from `from` on, highest first. */
+/** The offsets of a key's records, highest first. The search has gone back to the offset `from`. */
 interface Found {
   readonly offsets: readonly number[];
   readonly from: number;
@@ -30,8 +30,8 @@ interface Found {
 
 /**
  * Searches backwards from `before` for `count` records of a key, and stops after a limited amount
- * of work. It reads only the records that the key index does not cover.
- * @param before an offset up to the high watermark
+ * of work. It scans the log only where the key index does not cover it.
+ * @param before an offset that is at most the high watermark
  */
 export async function lastOfKey(
   context: ServiceContext,

@@ -46,7 +46,8 @@ export interface SettingsApi {
 /** Tells this node which other logs it must be able to read in order to lead this log. */
 export interface FitnessApi {
   /**
-   * Notes that a call needs the log `id`. While this node cannot read that log, it should not lead.
+   * Notes that a client's request to this log needs to read the log `id`. While this node cannot
+   * read that log, it should not lead this one.
    */
   needsSource(id: LogId): void;
 }

@@ -89,8 +89,8 @@ export class Replica implements ReplicaApi {
   readonly fileServer: FileServer;
   readonly #context: ReplicaContext;
   /**
-   * The state that was restored at the start, without the unapplied entries, which only the applier
-   * needs.
+   * The state that was restored from disk at startup. Its unapplied entries are left out, because
+   * only the applier needs them.
    */
   readonly #restored: Omit<RestoredState, "changes">;
   readonly #cleaner: Cleaner;
@@ -328,8 +328,9 @@ export class Replica implements ReplicaApi {
 
   /** The reason why this node cannot store the entries that the others have committed, if any. */
   get standstill(): string | undefined {
-    // Report nothing unless the others have committed more. If all disks are full, nothing is
-    // committed, and the nodes must keep serving so that a client can trim the log.
+    // Report nothing unless the leader has committed entries that this node has not applied. If all
+    // disks are full, nothing is committed, and the nodes must keep serving so that a client can
+    // trim the log.
     if (this.messages.leaderCommit <= this.state.appliedIndex) return undefined;
     return this.#isDiskFull ? "its disk is too full to take entries" : this.core.diskStall;
   }
@@ -519,8 +520,8 @@ export class Replica implements ReplicaApi {
     if (state.settings !== this.#tracedSettings) {
       this.#tracedSettings = state.settings;
       tracer.trace("settings.applied", { ...state.settings });
-      // Request a check of the node's logs, because the topic's other partitions copy these
-      // settings.
+      // Request the periodic check of all logs on this node, so that the topic's other partitions
+      // copy the new settings.
       this.#context.budgets.checks.alert();
     }
     this.#followKeys();
@@ -575,8 +576,8 @@ export class Replica implements ReplicaApi {
     this.#encryptionKeys = keys;
     try {
       needKeys(this.#context, keys);
-      // Compare the keys by value, because installing a snapshot replaces the list even if the keys
-      // are the same, or if there are none.
+      // Compare the encryption keys by value, because installing a snapshot replaces the list even
+      // if the keys are the same, or if there are none.
       const isSame = newest?.keyId === before?.keyId && newest?.from === before?.from;
       if (newest !== undefined && !isSame) tracer.trace("key.changed", { ...newest });
     } catch (thrown) {

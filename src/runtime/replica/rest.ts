@@ -6,9 +6,9 @@ import type { DiskMarks } from "../peers/disk-marks.ts";
 import type { LogTime } from "./log-time.ts";
 
 /**
- * The leader of an idle log *rests*, which means that it sends no heartbeats. If a follower does
- * not have the log open, the leader sends one anyway after this many election timeouts, so that the
- * follower's node still learns who leads the log.
+ * The leader of an idle log *rests*, which means that it sends no heartbeats. If a follower has not
+ * opened the log, the leader sends a heartbeat anyway after this many election timeouts, so that
+ * the follower's node still learns who leads the log.
  */
 const RETRY_TIMEOUTS = 6;
 
@@ -60,9 +60,9 @@ export class Rest {
 
   /**
    * Whether a message may be a late answer to a heartbeat that the leader sent before it began to
-   * rest (to send no heartbeats while idle). Such an answer must not wake the leader, because the
-   * answers to its new heartbeats would then end the next rest too. If a follower sent the message
-   * in order to wake the leader, it succeeds later, at the latest with a pre-vote.
+   * *rest* (to send no heartbeats while the log is idle). Such an answer must not wake the leader.
+   * Otherwise the leader would send new heartbeats, whose late answers would wake it again. A
+   * follower that really wants to wake the leader succeeds later, at the latest with a pre-vote.
    */
   isLateAnswer(from: NodeId, message: Message, term: number): boolean {
     if (!this.isResting || message.type !== "AppendEntriesResult") return false;

@@ -46,7 +46,7 @@ export class Settings implements SettingsApi {
     if (problem !== undefined) throw new LogError("INVALID_ARGUMENT", problem);
   }
 
-  /** The settings in this node's copy of partition 0, if this log is another partition. */
+  /** The topic's settings, from this node's replica of partition 0. Undefined on partition 0. */
   get ofTopic(): LogSettings | undefined {
     return this.#partitionZero()?.state.settings;
   }
@@ -96,15 +96,18 @@ export class Settings implements SettingsApi {
     if (this.obstacle === undefined) await this.#proposals.changeSettings(wanted);
   }
 
-  /** Returns partition 0, if this log is another partition and this node has both open. */
+  /**
+   * Returns partition 0 of this log's topic. Undefined if this log is partition 0 itself, or if
+   * this node is not running partition 0.
+   */
   #partitionZero(): Neighbour | undefined {
     const { logRef, neighbour } = this.#context;
     const { partition, topic } = partitionOf(logRef.name);
     if (partition === 0) return undefined;
     if (this.#partitionZeroId === undefined) {
       const { logs = [] } = neighbour(DEFAULT_LOG.id)?.state.catalogue ?? {};
-      // Look up partition 0 by name only if the catalogue lists this log. Otherwise the name may
-      // belong to an earlier or a later topic.
+      // Look up partition 0 by name only if the catalogue (the cluster's list of logs) has this
+      // log. Otherwise the name may belong to an earlier or a later topic.
       if (logs.some(({ id }) => id === logRef.id))
         this.#partitionZeroId = [DEFAULT_LOG, ...logs].find(({ name }) => name === topic)?.id;
     }

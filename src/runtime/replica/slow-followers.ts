@@ -8,21 +8,21 @@ import type { ReplicaContext } from "./replica-context.ts";
 /** Once a follower has stored nothing for this long, the leader stops keeping segments for it. */
 const STALLED_MS = 30_000;
 /**
- * A catch-up {@link Round} that takes longer than the previous one counts as a problem only if it
- * also exceeds this time, so that a burst of appends is not reported.
+ * A follower is reported if a catch-up {@link Round} takes longer than the previous one, and also
+ * longer than this time. The minimum keeps a burst of appends from being reported.
  */
 const LONG_ROUND_MS = 30_000;
 
 /**
- * A *round* of catching up (thesis 4.2.1): it ends when the follower has stored the entries that
- * the leader had at its start.
+ * A *round* of catching up (section 4.2.1 of the Raft thesis). It ends when the follower has stored
+ * all entries that the leader had when the round began.
  */
 interface Round {
   readonly lastIndex: LogIndex;
   readonly sinceMs: number;
   /** How long the round before this one took. It is infinite for the first round. */
   readonly previousMs: number;
-  /** Whether the previous round was long, and longer than the round before it. */
+  /** Whether the previous round took longer than both `LONG_ROUND_MS` and the round before it. */
   readonly wasGrowing: boolean;
 }
 
@@ -122,8 +122,8 @@ export class SlowFollowers {
   }
 
   /**
-   * Whether this catch-up round is long, and longer than the previous one. That happens only if the
-   * log grows faster than the follower stores it.
+   * Whether this catch-up round has taken longer than both `LONG_ROUND_MS` and the previous round.
+   * That means that the log grows faster than the follower stores it.
    */
   #isGrowing({ previousMs, sinceMs }: Round): boolean {
     return this.#context.clock.nowMs() - sinceMs > Math.max(LONG_ROUND_MS, previousMs);

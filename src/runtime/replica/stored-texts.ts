@@ -1,6 +1,6 @@
 // Control entries are not encrypted, but some contain texts that users chose, such as the name of a
-// group or the error of a job. An encrypted log encrypts each of these texts separately. Cursors
-// and queues store the result in different formats.
+// group or the error of a job. An encrypted log encrypts each of these texts separately. Queues
+// store the result in one format, and cursors (named producers and consumer groups) in another.
 import type { Cursor, OpenedCursor } from "../../statemachine/cursors.ts";
 import type { StoredText as CursorText } from "../../statemachine/kafka-generations.ts";
 import type { StoredText } from "../../statemachine/queue-controls.ts";
@@ -11,7 +11,8 @@ const RECENT_TEXTS = 256;
 type Context = Pick<ReplicaContext, "encryption" | "random" | "state">;
 
 /**
- * Returns a text that belongs to a cursor, in the form in which the log stores it.
+ * Returns a text of a cursor (a named producer or a consumer group) as the log stores it, which is
+ * encrypted if the log is.
  * @param hash the hash of the cursor's name
  */
 export function storedText(
@@ -24,7 +25,10 @@ export function storedText(
   return { encrypted: true, text: encryption.sealName(keyId, random, text, hash) };
 }
 
-/** Returns the plain form of a cursor's text, or undefined if this node lacks the key. */
+/**
+ * Decrypts a stored text of a named producer or a consumer group, if it is encrypted. Returns
+ * undefined if this node lacks the encryption key.
+ */
 export function plainText(
   { encryption }: Context,
   { encrypted, text }: CursorText,
@@ -33,7 +37,10 @@ export function plainText(
   return encrypted ? encryption?.openName(text, hash) : text;
 }
 
-/** Returns a cursor's name in the form in which the log stores it. */
+/**
+ * Returns the name of a producer or a consumer group as the log stores it, which is encrypted if
+ * the log is.
+ */
 export function storedName(
   context: Context,
   name: string,
@@ -43,13 +50,17 @@ export function storedName(
   return { name: text, encrypted };
 }
 
-/** Returns the name of a cursor, or undefined if this node lacks the key to decrypt it. */
+/**
+ * Returns the name of a producer or a consumer group, or undefined if this node lacks the key to
+ * decrypt it.
+ */
 export function plainName(context: Context, { encrypted, hash, name }: Cursor): string | undefined {
   return plainText(context, { encrypted, text: name }, hash);
 }
 
 /**
- * Converts the name and the errors of one queue to the form in which the log stores them, and back.
+ * Encrypts and decrypts the name and the error texts of one queue. In an unencrypted log, the texts
+ * stay as they are.
  */
 export class QueueTexts {
   readonly #context: Context;

@@ -113,8 +113,8 @@ export class TimeoutsInTurns implements Timeouts {
   }
 
   /**
-   * Campaigns when it is this log's turn among the logs of the node. After a lost election, the log
-   * queues up again at the end.
+   * Campaigns when it is this log's turn, because a node limits how many of its logs campaign at
+   * once. After a lost election, the log goes to the end of the line.
    */
   #getInLine(): void {
     const { budgets, core, rest } = this.#context;

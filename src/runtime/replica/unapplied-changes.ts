@@ -1,7 +1,7 @@
 import { LogIndex } from "../../common/brand.ts";
 import type { Frame } from "../../common/frame.ts";
 
-/** About the memory that the decoded header of one entry takes. */
+/** The approximate memory that the decoded header of one entry takes. */
 const HEADER_OBJECT_BYTES = 256;
 
 const NO_BYTES = new Uint8Array(0);
@@ -31,8 +31,8 @@ export class UnappliedChanges {
   }
 
   /**
-   * Adds an entry, unless it is in memory already or was dropped. Only a repaired entry comes out
-   * of order.
+   * Adds an entry, unless it is in memory already or was dropped. Entries arrive in index order,
+   * except for one that replaces a corrupt entry.
    */
   add({ header, bytes }: Frame): void {
     const frames = this.#frames;

@@ -77,8 +77,8 @@ export class LogRescue {
     const others = rest.map((one) => one.place);
     const opened = await openOnOverlay(ports, place);
     try {
-      // Only the default log's compacted files must be intact, because a node can still run if it
-      // fails to open any other log.
+      // Require intact compacted files only for the default log. A node cannot run without that
+      // log, but it can run without any of the others.
       if (place.identity.log === undefined) await requireCompactedLog(opened);
       const repaired = await repairFromCopies(ports, others, opened, best);
       const survivors = trials.map(({ survivor }) => survivor);

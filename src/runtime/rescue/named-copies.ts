@@ -27,7 +27,10 @@ export interface LeftOutLog extends NamedLog {
   readonly why: string;
 }
 
-/** A lost partition whose topic the new cluster keeps. The partition is recreated empty. */
+/**
+ * A partition without a usable copy, whose topic still has other partitions. The rescue recreates
+ * it empty.
+ */
 export interface EmptiedLog extends LeftOutLog {
   /** A surviving partition of the same topic, from which the settings are taken. */
   readonly sibling: KeptLog;

@@ -52,8 +52,8 @@ export interface RescuePlan extends LogChoice {
   readonly majority: readonly NodeId[] | undefined;
   readonly logs: readonly NamedLogPlan[];
   /**
-   * The logs of which no directory has a usable copy. They are deleted from the catalogue, except
-   * that a partition of a surviving topic is emptied.
+   * The logs of which no directory has a usable copy. They are removed from the cluster's list of
+   * logs. The exception is a partition of a surviving topic, which is recreated empty.
    */
   readonly lost: readonly (LeftOutLog & { readonly isEmptied?: true })[];
   /** The logs that a directory still holds although the catalogue has deleted them. */

@@ -1,4 +1,5 @@
-// This file keeps the partitions of a topic together in a rescue.
+// A rescue builds a new cluster from surviving data directories. This file makes sure that each
+// rescued topic keeps all its partitions.
 import { MAX_EARLY_LOG_NAME_LENGTH } from "../../common/limits.ts";
 import { type LogId, type NamedLog, sequenceOf } from "../../common/log-id.ts";
 import { partitionName, partitionOf } from "../../common/partition-name.ts";
@@ -50,17 +51,19 @@ function isKept(log: KeptLog | LeftOutLog): log is KeptLog {
 }
 
 /**
- * Returns a new name for the older of two topics with the same name, by appending its id. This
- * happens if the deletion of the older topic was lost. Clients expect the newer one under the name.
+ * Returns a new name for the older of two topics with the same name, by appending its id. Two such
+ * topics exist if the entry that deleted the older one was lost. The newer topic keeps the name,
+ * because clients expect it there.
  */
 function nameOfOlder({ id, name }: NamedLog): string {
   return `${topicOf(name).slice(0, MAX_EARLY_LOG_NAME_LENGTH - id.length - 1)}.${id}`;
 }
 
 /**
- * Returns an id for a lost partition whose id is unknown. The id gets an unused sequence number
- * below that of the log `next`. The number is above `created`, because the catalogue treats
- * unlisted logs with numbers up to `created` as deleted.
+ * Returns an id for a lost partition whose id is unknown. Ids begin with a sequence number, and
+ * this one gets an unused number, if possible below that of the log `next`. The number must be
+ * above `created`, because a log with a number up to `created` counts as deleted unless the
+ * catalogue (the cluster's list of logs) has it.
  */
 function takeIdBefore(next: LogId, taken: Set<number>, created: number): LogId {
   let sequence = sequenceOf(next);

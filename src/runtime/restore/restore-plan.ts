@@ -23,8 +23,8 @@ export interface RestoreRequest extends BackupPlace {
   /** The restore point. If omitted, it is the end of the newest backup. */
   readonly to?: RestorePoint | undefined;
   /**
-   * The name of the log that is restored only up to `to`. If `to` is a time, it also applies to the
-   * other partitions of the log's topic. If the name is omitted, `to` applies to all logs.
+   * The name of the only log to which `to` applies. If `to` is a time, it also applies to the other
+   * partitions of that log's topic. If the name is omitted, `to` applies to all logs.
    */
   readonly log?: string | undefined;
 }
@@ -232,8 +232,8 @@ class Planner {
   ): readonly PlannedLog[] {
     const found = topic.flatMap(({ id }) => planned.get(id) ?? []);
     if (found.every(({ id, isYounger }) => isYounger && !this.#current.has(id))) return [];
-    // Give all partitions the newest settings. Otherwise they would take those of partition 0,
-    // whose copy may be older, and its outdated retention could delete their records.
+    // Give all partitions the newest settings. Otherwise they would take the settings of partition
+    // 0, whose backup may be older, and an outdated retention setting could delete their records.
     const { settings } = found.reduce((latest, one) =>
       one.contents.end.timestamp > latest.contents.end.timestamp ? one : latest,
     );

@@ -19,7 +19,10 @@ export class JobBudget {
     this.#limit = limit;
   }
 
-  /** Returns how many jobs a queue may have open. Each queue is guaranteed a small minimum. */
+  /**
+   * Returns how many unfinished jobs a queue may have: what the other queues leave of the node's
+   * limit, but at least a small minimum.
+   */
   limitOf({ jobs }: Queue): number {
     let others = -jobs.size;
     for (const { queues } of this.states) others += queues.openJobs;

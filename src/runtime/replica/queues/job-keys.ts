@@ -12,9 +12,9 @@ const SHOWN_BYTES = 100;
 const SECRET_BYTES = 16;
 
 /**
- * Tracks the keys of the open jobs in a queue that is ordered by key. The replicated state has a
- * hash of each job's key, so a new leader need not read the records. The hashes use a secret that
- * is stored with the queue, and so stay valid after a restore. If the leader cannot use that
+ * Tracks the keys of the unfinished jobs in a queue that is ordered by key. The replicated state
+ * has a hash of each job's key, so a new leader need not read the records. The hashes use a secret
+ * that is stored with the queue, so they stay valid after a restore. If the leader cannot use that
  * secret, it creates a new one and reads the keys from the records again.
  */
 export class JobKeys {
@@ -40,15 +40,17 @@ export class JobKeys {
   }
 
   /**
-   * Whether the secret is stored in plain text although the log is now encrypted. Anyone with the
-   * files could then test guesses of keys against the hashes, so the secret must be replaced.
+   * Whether the secret for hashing keys is stored in plain text although the log is encrypted.
+   * Anyone with the files could then check guessed job keys against the hashes, so the secret must
+   * be replaced.
    */
   get isExposed(): boolean {
     return this.#queue.definition.byKey && this.#texts.isExposed(this.#storedSecret);
   }
 
   /**
-   * The secret that the queue's next `deal` entry must store. Undefined if it is stored already.
+   * The secret for hashing keys, if the queue's next `deal` entry (which assigns jobs) must store
+   * it. Undefined if it is stored already.
    */
   get newSecret(): StoredText | undefined {
     const isSet = contentOf(this.#queue.secret ?? "") === contentOf(this.#storedSecret);
@@ -61,7 +63,8 @@ export class JobKeys {
   }
 
   /**
-   * Remembers the key of a job that is in the queue's state or about to be, and returns its hash.
+   * Remembers the key of a job that is in the queue's state or about to be added, and returns the
+   * key's hash.
    */
   note({ key, offset }: LogRecord): number {
     if (!this.#queue.definition.byKey) return NO_KEY;
@@ -76,13 +79,17 @@ export class JobKeys {
     return hash;
   }
 
-  /** Forgets the in-memory hash of a job that is closed, or whose hash is now replicated. */
+  /**
+   * Forgets a job's in-memory key hash if the job has left the queue, or if the replicated state
+   * has the hash.
+   */
   changed(offset: number, job: JobKey | undefined): void {
     if (job === undefined || this.#isInRow(job)) this.#hashes.delete(offset);
   }
 
   /**
-   * Called when a key without unfinished jobs gets one. Schedules a read of the key for display.
+   * Called when a key goes from zero unfinished jobs to one. Schedules a read of that job's record,
+   * so that the key can be shown to operators.
    */
   began(hash: number, offset: number): void {
     if (

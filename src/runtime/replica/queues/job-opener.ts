@@ -7,8 +7,8 @@ import type { KnownRecords } from "./job-records.ts";
 import type { RoundInput } from "./round-input.ts";
 
 /**
- * Chooses the records that the queue's next `deal` entry *opens*. To open a record is to add it to
- * the queue's replicated state as a job.
+ * Chooses the records that the queue's next `deal` entry (which assigns jobs to workers) *opens*.
+ * To open a record is to add it to the queue's replicated state as a job.
  */
 export class JobOpener {
   readonly #input: RoundInput;
@@ -32,7 +32,10 @@ export class JobOpener {
     this.#record = this.#ahead.next().value;
   }
 
-  /** Opens jobs up to the first one that can run now, and returns its offset if there is one. */
+  /**
+   * Adds records to the queue as jobs, up to the first job that can run now. Returns that job's
+   * offset, if there is one.
+   */
   openNext(): number | undefined {
     const { clusterVersion, logMs, schedule } = this.#input;
     while (this.#record !== undefined && this.#hasRoom) {
@@ -57,7 +60,8 @@ export class JobOpener {
     const keys = { secret: schedule.keys.newSecret, keyHashes: this.#keyHashes };
     return {
       open,
-      // Once all read records are opened, also skip any gap that compaction left after them.
+      // If every record that was read has become a job, also skip the offsets after the last one,
+      // whose records compaction has removed.
       next: this.#record === undefined ? this.#records.readTo : (open.at(-1) ?? queue.next - 1) + 1,
       ...(hasKeys && open.length > 0 && keys),
       ...(this.#runAt.some((runAt) => runAt !== 0) && { runAt: this.#runAt }),
@@ -71,8 +75,8 @@ export class JobOpener {
   }
 
   /**
-   * Notes that a job with this key is being opened. Returns true if no earlier open job has the
-   * key.
+   * Notes that a job with this key is being added to the queue. Returns true if no earlier
+   * unfinished job has the key.
    */
   #takeKey(keyHash: number): boolean {
     if (keyHash === NO_KEY) return true;

@@ -7,11 +7,14 @@ import { Pace } from "./pace.ts";
 import type { RoundInput } from "./round-input.ts";
 
 /**
- * After this many jobs that were waiting in the queue's state, the workers get one new job from the
- * log, so that retries cannot starve new jobs.
+ * After assigning this many jobs that were already waiting in the queue, the leader assigns one new
+ * job from the log, so that retries cannot starve new jobs.
  */
 const OPEN_JOBS_PER_NEW_JOB = 3;
-/** The search of a {@link Lane} stops after this many of its jobs have found no suitable worker. */
+/**
+ * The search through a {@link Lane} (a heap of waiting jobs) stops after this many of its jobs have
+ * found no suitable worker.
+ */
 const LOOK_AHEAD = 16;
 
 /**
@@ -77,8 +80,8 @@ export class JobPicker {
   }
 
   /**
-   * Assigns the first job in a {@link Lane} that is ready to run and finds a worker. Returns
-   * whether there was such a job.
+   * Assigns the first job in a {@link Lane} (a heap of waiting jobs) that is ready to run and has a
+   * suitable worker. Returns whether there was such a job.
    */
   #dealFrom(lane: Lane): boolean {
     const { nowMs, schedule } = this.#input;
@@ -108,7 +111,8 @@ export class JobPicker {
   }
 
   /**
-   * Tries to give a job to a worker. If the job must wait, returns the {@link Lane} to put it in.
+   * Tries to give a job to a worker. If the job must wait, returns the {@link Lane} (the heap of
+   * waiting jobs) to put it in.
    */
   #offer(job: OpenJob, { dueMs }: Due): Lane | undefined {
     const isDead = job.step === "bury";

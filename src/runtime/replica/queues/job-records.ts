@@ -14,14 +14,15 @@ import { ReadLoop, type ReadLoopPorts } from "./read-loop.ts";
 import type { SourceReader } from "./queues-api.ts";
 
 /**
- * The size in bytes of a read ahead for new jobs, and of a read for a job that the queue already
- * has.
+ * The sizes in bytes of two kinds of reads: one prefetches new jobs, and the other fetches the
+ * record of a job that the queue already tracks.
  */
 const AHEAD_READ_BYTES = 256 << 10;
 const OPEN_READ_BYTES = 32 << 10;
 /**
  * A batch with more than `SMALL_BATCH_RECORDS` records is decoded whole only if the previous read
- * was nearby: within `NEAR_SHARE` of the batch's record count.
+ * was at a nearby offset. Nearby means within the fraction `NEAR_SHARE` of the batch's record
+ * count.
  */
 const SMALL_BATCH_RECORDS = 64;
 const NEAR_SHARE = 1 / 8;
@@ -31,7 +32,10 @@ const RECORD_OVERHEAD_BYTES = 256;
 const KEYS_AT_ONCE = 256;
 /** After this long without a new record, the node checks that its replica is not lagging. */
 const QUIET_MS = 5000;
-/** After a failed read, the check for lag is repeated this soon, because workers may be waiting. */
+/**
+ * After a failed read, the node checks again this soon whether its replica lags, because workers
+ * may be waiting.
+ */
 const ASK_AGAIN_MS = 100;
 
 /** What the leader knows about the records of a queue's jobs. */
@@ -41,7 +45,7 @@ export interface KnownRecords {
   /** Returns the records that were read ahead: from the queue's `next` offset up to `readTo`. */
   ahead(): Iterator<LogRecord, undefined>;
   readonly readTo: number;
-  /** The offsets of the open jobs whose records turned out to be removed by compaction. */
+  /** The offsets of the unfinished jobs whose records turned out to be removed by compaction. */
   readonly compacted: ReadonlySet<number>;
   /** Whether compaction or retention has removed the record of a job. */
   isGone(offset: number): boolean;
@@ -65,7 +69,7 @@ export class JobRecords implements KnownRecords {
   readonly #openLoop: ReadLoop;
   /** The offset of the last read that failed. */
   #failedAt: Offset | undefined;
-  /** The offset at which the record of an open job was last read. */
+  /** The offset of the latest read for a job that the queue already tracks. */
   #lastReadAt = Number.NEGATIVE_INFINITY;
 
   constructor(queue: Queue, reader: SourceReader, maxBytes: number, ports: ReadLoopPorts) {
@@ -120,7 +124,7 @@ export class JobRecords implements KnownRecords {
     return this.readTo > this.#queue.next;
   }
 
-  /** Removes an open job's record from the cache and returns it. Undefined if it is not cached. */
+  /** Removes a job's record from the cache and returns it. Undefined if it is not cached. */
   take(offset: number): LogRecord | undefined {
     return this.#open.take(offset);
   }
@@ -159,14 +163,16 @@ export class JobRecords implements KnownRecords {
 
   async #readAhead(): Promise<void> {
     const from = this.readTo;
-    // `readTo` moves during the wait if `offer` takes the records, or the queue skips lost jobs.
+    // `readTo` may change during the wait, because `offer` caches newly appended records, or
+    // because the queue skips jobs whose records were deleted.
     if (!(await this.#waitFor(Offset(from))) || this.readTo !== from) return;
     const { end, frames } = await this.#framesFrom(from, AHEAD_READ_BYTES);
     if (this.readTo === from && this.#keepAhead(frames, from)) this.readTo = end;
   }
 
   /**
-   * Adds the records from offset `from` on to the read-ahead buffer. Returns false if it gets full.
+   * Adds the records from offset `from` on to the read-ahead buffer. Returns false if the buffer
+   * fills up.
    */
   #keepAhead(frames: readonly Frame[], from: number): boolean {
     for (const record of recordsOf(frames, from)) {
@@ -342,7 +348,10 @@ function copyOf(record: LogRecord): LogRecord {
   };
 }
 
-/** Reads frames that hold all records from offset `from` up to the returned `end` (> `from`). */
+/**
+ * Reads the frames that contain all records from offset `from` up to the returned `end`, which is
+ * always greater than `from`.
+ */
 export async function readPage(
   reader: ReadApi,
   from: number,
@@ -355,7 +364,7 @@ export async function readPage(
     const { baseOffset = 0, recordCount = 0 } = frames.at(-1)?.header ?? {};
     const end = Math.max(nextOffset, baseOffset + recordCount);
     if (end > from) return { frames, end };
-    // A read may return only entries without records. The next one continues after them.
+    // A read may return only entries without records. The next read continues after those entries.
     if (run.last.index <= passedIndex)
       throw new LogError("UNAVAILABLE", `offset ${from} cannot be read yet`);
     passedIndex = run.last.index;

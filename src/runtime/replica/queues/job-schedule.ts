@@ -17,11 +17,14 @@ export interface Moment {
   readonly logMs: number;
 }
 
-/** The schedule is rebuilt when it has more entries than this plus four for each open job. */
+/**
+ * The schedule is rebuilt when its size exceeds this number plus four times the number of
+ * unfinished jobs.
+ */
 const STALE_ENTRIES = 4096;
 /**
- * For each job that one call of `follow` may schedule, it may index this many jobs by key. Indexing
- * is more urgent, because the queue takes no new job until all its open jobs are indexed.
+ * One call of `follow` may index this many times more jobs by key than it may schedule. Indexing is
+ * more urgent, because the queue takes no new job until all its unfinished jobs are indexed.
  */
 const KEYED_PER_SCHEDULED = 32;
 
@@ -33,7 +36,10 @@ const KEYED_PER_SCHEDULED = 32;
  */
 export class JobSchedule {
   readonly keys: JobKeys;
-  /** The lanes use monotonic times, so that a jump of the log's clock changes no retry delay. */
+  /**
+   * The heaps of waiting jobs. They use monotonic times, so that retry delays are not affected if
+   * the clock that stamps log entries jumps.
+   */
   readonly lanes: Readonly<Record<Lane, DueHeap>> = {
     any: new DueHeap(),
     dead: new DueHeap(),
@@ -49,11 +55,13 @@ export class JobSchedule {
    */
   readonly #futureJobs = new DueHeap();
   readonly #byKey = new JobsByKey();
-  /** The key hashes, by offset, of the jobs that appended but unapplied entries may change. */
+  /**
+   * Maps offset to key hash for the jobs that may change when the pending log entries are applied.
+   */
   readonly #changing = new Map<number, number>();
-  /** The open jobs below this offset are indexed in `#byKey`. */
+  /** The unfinished jobs below this offset are indexed in `#byKey`. */
   #keyedTo = 0;
-  /** The open jobs below this offset have been added to `lanes`, if they are able to run. */
+  /** The unfinished jobs below this offset have been added to `lanes`, if they are able to run. */
   #scheduledTo = 0;
   #lacksKey = false;
   #trimmed: { readonly logStartOffset: number; readonly count: number } | undefined;
@@ -63,19 +71,25 @@ export class JobSchedule {
     this.keys = keys;
   }
 
-  /** Whether all open jobs are indexed by key. Until then, no new job may be opened. */
+  /** Whether all unfinished jobs are indexed by key. Until then, the queue takes no new job. */
   get knowsAllKeys(): boolean {
     return this.#keyedTo >= this.#queue.next;
   }
 
-  /** Whether a new schedule would be much smaller, as after an operator has dropped many jobs. */
+  /**
+   * Whether rebuilding the schedule would make it much smaller, for example after an operator has
+   * dropped many jobs.
+   */
   get isStale(): boolean {
     let entries = this.#futureJobs.size + this.#byKey.size;
     for (const { size } of Object.values(this.lanes)) entries += size;
     return entries > STALE_ENTRIES + 4 * this.#queue.jobs.size;
   }
 
-  /** Notes the jobs that the next entries may change. Call it before they are appended. */
+  /**
+   * Notes the jobs that the queue's next log entries may change. Call this before appending those
+   * entries.
+   */
   expect(offsets: Iterable<number>): void {
     const { definition, jobs } = this.#queue;
     for (const offset of offsets) {
@@ -112,7 +126,8 @@ export class JobSchedule {
   }
 
   /**
-   * Returns the job that a heap entry refers to, if it can run once the `closed` jobs are removed.
+   * Returns the job that a heap entry refers to, if the job can run. The jobs in `closed` are about
+   * to leave the queue, so they do not block it.
    */
   jobOf({ attempt, offset }: Due, closed: ReadonlySet<number>): OpenJob | undefined {
     const job = this.#queue.jobs.get(offset);
@@ -120,7 +135,7 @@ export class JobSchedule {
     return this.#isFirst(job, closed) ? job : undefined;
   }
 
-  /** Returns the oldest job of a key that is open, and not among the `closed` ones. */
+  /** Returns the offset of the oldest unfinished job of a key, ignoring the jobs in `closed`. */
   firstOf(keyHash: number, closed?: ReadonlySet<number>): number | undefined {
     return this.#byKey.first(keyHash, (offset) => this.#isOpen(offset) && !closed?.has(offset));
   }
@@ -148,8 +163,7 @@ export class JobSchedule {
 
   /**
    * Returns how many unfinished jobs have lost their records to retention. A result of zero is
-   * cached, because counting may have to walk over many parked jobs (failed jobs kept for
-   * operators).
+   * cached, because counting may have to walk over many failed jobs that are kept for operators.
    */
   trimmed(logStartOffset: number): number {
     if (this.#trimmed?.logStartOffset !== logStartOffset || this.#trimmed.count > 0)
@@ -171,8 +185,8 @@ export class JobSchedule {
   }
 
   /**
-   * Adds more open jobs to `#byKey`. It stops at a job whose key is unknown, because any later job
-   * may have the same key and would have to wait for that job.
+   * Adds more unfinished jobs to `#byKey`. It stops at a job whose key is unknown, because any
+   * later job may have the same key and would have to wait for that job.
    */
   #indexKeys(maxJobs: number): void {
     let added = 0;

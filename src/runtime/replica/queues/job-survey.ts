@@ -2,8 +2,8 @@ import { NO_KEY } from "../../../statemachine/open-jobs.ts";
 import { isDelayed, type Queue, stateOf } from "../../../statemachine/queues.ts";
 
 /**
- * The survey of a large queue is cached for 1 ms per this many jobs, because computing it walks
- * over all the queue's unfinished jobs.
+ * The {@link JobSurvey} of a large queue is cached, because computing it walks over all unfinished
+ * jobs. The cache time in ms is the number of jobs divided by this value.
  */
 const JOBS_PER_MS = 100;
 const LARGE_QUEUE_JOBS = 16_384;
@@ -35,8 +35,8 @@ function surveyOf({ jobs }: Queue, nowMs: number): JobSurvey {
   let delayed = 0;
   let oldestDueMs: number | undefined;
   const delayedKeys = new Set<number>();
-  // The keys are collected in an array, and moved into the set only when a job that is ready to run
-  // is found. That saves work, because often there is no such job.
+  // The keys of delayed jobs are collected in an array, and moved into the set only when a job that
+  // is ready to run is found. That saves work, because often there is no such job.
   const pendingKeys: number[] = [];
   for (const job of jobs.values()) {
     if (stateOf(job) !== "waiting") continue;

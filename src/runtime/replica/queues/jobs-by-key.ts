@@ -10,7 +10,7 @@ interface JobList {
 
 type IsOpen = (offset: number) => boolean;
 
-/** The open jobs of each key, oldest first. Only the oldest job of a key may run. */
+/** The unfinished jobs of each key, oldest first. Only the oldest job of a key may run. */
 export class JobsByKey {
   readonly #firsts = new HashTable();
   /** The job lists of the keys that have had several jobs. Most keys need only `#firsts`. */
@@ -18,7 +18,7 @@ export class JobsByKey {
   /** The number of stored offsets. A finished job counts until all older jobs of its key finish. */
   size = 0;
 
-  /** Adds the newest job of a key, and returns whether it is the only one. */
+  /** Adds the newest job of a key, and returns whether it is that key's only job. */
   add(keyHash: number, offset: number): boolean {
     const first = this.#firsts.get(keyHash);
     if (first === undefined) this.#firsts.set(keyHash, offset);
@@ -35,7 +35,7 @@ export class JobsByKey {
     return list?.offsets[firstOpen(list, isOpen)];
   }
 
-  /** Removes the closed jobs at the front of a key's list, and returns whether there were any. */
+  /** Removes the finished jobs at the front of a key's list, and returns whether there were any. */
   advance(keyHash: number, isOpen: IsOpen): boolean {
     const first = this.#firsts.get(keyHash);
     if (first === undefined || isOpen(first)) return false;

@@ -21,7 +21,8 @@ export interface Delivery {
   readonly id: JobId;
   readonly sinceMs: number;
   /**
-   * Whether the job was sent on an earlier stream, on which the worker may have sent its outcome.
+   * Whether the job was sent before the worker reconnected. If so, the worker may already have sent
+   * the job's outcome on the old stream.
    */
   readonly isEarlier?: boolean;
 }
@@ -31,8 +32,8 @@ export class JoinedWorker {
   readonly holder: Holder;
   readonly options: WorkerOptions;
   /**
-   * The jobs that were sent to the worker, by offset. Each stays until the worker is told that it
-   * has ended.
+   * The jobs that were sent to the worker, by offset. A job stays here until the leader tells the
+   * worker that the job has ended.
    */
   readonly delivered: Map<number, Delivery>;
   /** The outcomes that the worker has reported and the leader has not answered, oldest first. */
@@ -87,9 +88,8 @@ export class JoinedWorker {
   }
 
   /**
-   * Removes the time limits of the jobs whose outcomes have arrived. A job must not time out only
-   * because its outcome waits for disk space, which may last until after the worker has
-   * reconnected.
+   * Removes the time limits of the jobs whose outcomes have arrived. Such a job must not time out
+   * while its outcome waits for disk space, even if the worker reconnects during that wait.
    */
   endTimeLimits(): void {
     for (const { id } of this.outcomes) {

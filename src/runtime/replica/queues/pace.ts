@@ -1,9 +1,9 @@
 import type { Queue } from "../../../statemachine/queues.ts";
 
 /**
- * If the leader is late in assigning jobs, it may catch up on the starts that the rate limit
- * allowed during the last `CATCH_UP_MS`, or during `CATCH_UP_SHARE` of the limit's period if that
- * is shorter.
+ * If the leader is late in assigning jobs, it may make up for the job starts that it missed, but
+ * only for those of a short time. That time is `CATCH_UP_MS`, or the fraction `CATCH_UP_SHARE` of
+ * the rate limit's period if that is shorter.
  */
 const CATCH_UP_MS = 100;
 const CATCH_UP_SHARE = 1 / 20;
@@ -33,7 +33,10 @@ export class Pace {
     return this.#nextStartMs <= this.#logMs;
   }
 
-  /** The time on the log's clock at which the next job may start. Infinite if one may start now. */
+  /**
+   * The time at which the next job may start, on the clock that stamps log entries. Infinite if a
+   * job may start now, because no timer is needed then.
+   */
   get nextLookMs(): number {
     return this.mayStart ? Number.POSITIVE_INFINITY : Math.ceil(this.#nextStartMs);
   }

@@ -27,7 +27,10 @@ export interface QueuesApi {
   /** Returns all queues, according to the entries that this node has applied. */
   all(): readonly QueueStatus[];
   find(name: string): QueueStatus | undefined;
-  /** Refreshes the `sourceSurvey` of each queue, if this node leads. Never rejects. */
+  /**
+   * On the leader, scans the logs from which the queues read their jobs, and updates each queue's
+   * `sourceSurvey`. Never rejects.
+   */
   surveySources(sourceOf: SourceOf): Promise<void>;
 }
 
@@ -58,7 +61,7 @@ export interface WorkerOptions extends Omit<Holder, "id"> {
   readonly name: string;
   readonly places: number;
   readonly retryDelayMs: number;
-  /** A retry delay is lengthened by a random fraction of itself, which is at most this value. */
+  /** The largest fraction by which a retry delay is randomly lengthened. */
   readonly retryJitter?: number | undefined;
   readonly jobTimeoutMs: number;
   readonly skipTrimmed: boolean;
@@ -184,7 +187,8 @@ export interface QueueStatus {
   /** Undefined unless this node is the leader and has scanned the queue's source log. */
   readonly sourceSurvey: SourceSurvey | undefined;
   /**
-   * Returns since when the longest-waiting job has been ready to run, even if it is still unread.
+   * Returns the time since which the longest-waiting job has been ready to run. Jobs that the queue
+   * has not read from the log yet count too.
    */
   oldestDueMs(): number | undefined;
   /** Whether the queue is held back by the node's limit on unfinished jobs, and not by its own. */
@@ -194,7 +198,7 @@ export interface QueueStatus {
   errorOf(job: OpenJob): string;
   /** Returns the beginning of a job's key, if this node knows it. */
   keyOf(job: OpenJob): Uint8Array | undefined;
-  /** Returns the offset of the earlier job that holds this one back, if this node knows one. */
+  /** Returns the offset of the earlier job that this job must wait for, if this node knows one. */
   waitsFor(job: OpenJob): number | undefined;
 }
 

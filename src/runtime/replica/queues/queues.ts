@@ -31,7 +31,10 @@ import { SourceSurveys } from "./source-survey.ts";
 
 const RETRY_STALLED_MS = 1000;
 
-/** Creates the queues of a log, and runs a {@link Dealer} for each while this node leads. */
+/**
+ * Creates the queues of a log. While this node leads, it runs a {@link Dealer} for each queue,
+ * which assigns the queue's jobs to workers.
+ */
 export class Queues implements QueuesApi {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
@@ -120,8 +123,8 @@ export class Queues implements QueuesApi {
       if (this.#dealers.size > 0) this.#endDealers(this.#context.leader.refusal());
       return;
     }
-    // Start the dealer of every queue without waiting for a worker, so that the leases of workers
-    // that never reconnect can expire.
+    // Start the dealer (which assigns jobs) of every queue before any worker connects. Otherwise
+    // the leases of workers that never reconnect would not expire.
     for (const queue of this.#context.state.queues.all()) this.#dealerOf(queue);
   }
 

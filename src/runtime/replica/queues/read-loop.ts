@@ -55,8 +55,8 @@ export class ReadLoop {
   }
 
   #failed(error: LogError): void {
-    // Trimmed records are no fault of this node. The next time that the leader assigns jobs, it
-    // stops the queue or skips these records.
+    // A read of trimmed records does not count as a failure of this node. The leader stops the
+    // queue or skips these records when it next assigns jobs.
     if (this.#closed.aborted || error.code === "OFFSET_TRIMMED") return;
     this.#ports.unexpected(error);
     if (this.#isOverdue) return this.#report(error);

@@ -14,7 +14,7 @@ import type { SpaceWait } from "./space-wait.ts";
  */
 export interface RoundInput extends Moment {
   readonly queue: Queue;
-  /** The log's cluster version, which decides what fields a `deal` entry may have. */
+  /** The log's cluster version, which decides what fields the queue's log entries may have. */
   readonly clusterVersion: number;
   /** The workers, beginning with the one that has waited longest for a job. */
   readonly workers: readonly JoinedWorker[];
@@ -27,11 +27,13 @@ export interface RoundInput extends Moment {
    * The most unfinished jobs that the queue may track, given its own limit and the node's limit.
    */
   readonly maxOpenJobs: number;
-  /** A round stops taking outcomes from workers when the outcomes add up to this many bytes. */
+  /**
+   * The leader stops adding job outcomes to one batch of entries when they reach this many bytes.
+   */
   readonly roundBytes: number;
   /**
-   * A round examines at most this many of the queue's jobs, and adds at most this many new jobs
-   * that cannot run yet.
+   * While planning one batch of entries, the leader examines at most this many of the queue's jobs,
+   * and adds at most this many new jobs that cannot run yet.
    */
   readonly roundJobs: number;
   readonly random: Random;

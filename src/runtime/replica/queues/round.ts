@@ -1,4 +1,5 @@
-// This file decides the next entries of a queue. It has no clock and no I/O.
+// This file plans the log entries that the leader appends next for a queue. It uses no clock and no
+// I/O.
 import { QUEUE_ID_BASE } from "../../../common/frame.ts";
 import { MAX_DETAILED_JOBS } from "../../../common/limits.ts";
 import type { LogId } from "../../../common/log-id.ts";
@@ -34,7 +35,10 @@ const KEPT_ERRORS: Readonly<Record<NextStep, number>> = {
   bury: Number.POSITIVE_INFINITY,
 };
 const UNKEPT_ERROR = "its error is not kept, because too many jobs wait with different errors";
-/** Once this many results wait for disk space, their jobs count against their workers' capacity. */
+/**
+ * A job whose results wait for disk space counts against its worker's capacity once there are this
+ * many such jobs.
+ */
 const MAX_UNSTORED_RESULTS = 1000;
 
 /** The entries that the leader appends together for a queue: the results, and then the deal. */
@@ -44,7 +48,7 @@ export interface Round {
    * The entry that records the changes to the queue's jobs. Undefined if there are only results.
    */
   readonly deal: Deal | undefined;
-  /** The workers' outcomes that this round commits. */
+  /** The job outcomes, as reported by workers, that these entries record. */
   readonly outcomes: ReadonlySet<Outcome>;
   /** The time at which the leader should plan again, because there may be something to do then. */
   readonly dueMs: number;
@@ -116,7 +120,7 @@ class RoundPlanner {
 
   /**
    * Whether a job counts against its worker's capacity. A job that only waits for disk space
-   * usually does not, so that jobs which store nothing can still run.
+   * usually does not count, so that the worker can still run jobs that store no results.
    */
   #usesCapacity({ offset, step }: OpenJob, worker: JoinedWorker): boolean {
     if (step === "bury") return !this.#input.space.holdsBack("dead letters");

@@ -10,11 +10,15 @@ import { readPage } from "./job-records.ts";
 import type { SourceLog, SourceOf, SourceSurvey } from "./queues-api.ts";
 
 const RANGE_BYTES = 64 << 10;
-/** A survey gives up after this many reads of the log have found no job that is ready to run. */
+/**
+ * The scan of a queue's source log gives up after this many reads have found no job that is ready
+ * to run.
+ */
 const MAX_RANGES = 4096;
 /**
- * The count of jobs that retention may delete before they run is cached for 1 ms per this many
- * jobs, because counting walks over all the queue's unfinished jobs.
+ * The number of jobs that retention may delete before they run is cached, because counting walks
+ * over all unfinished jobs. The cache time in ms is the number of unfinished jobs divided by this
+ * value.
  */
 const JOBS_PER_MS = 20;
 
@@ -27,7 +31,10 @@ interface RangeSummary {
   readonly expiring: number;
 }
 
-/** The cached survey of one queue. It is discarded when the retention of the source changes. */
+/**
+ * The cached results of scanning one queue's source log. They are discarded when that log's
+ * retention changes.
+ */
 interface SurveyCache {
   readonly keptMs: number;
   ranges: readonly RangeSummary[];
@@ -37,9 +44,9 @@ interface SurveyCache {
 }
 
 /**
- * Scans the source logs of queues on demand, for metrics and descriptions. A queue reads a new job
- * only when a worker has room for it. So only the source log shows whether the backlog is ready to
- * run, and how long it has waited.
+ * Scans the logs from which queues read their jobs, when metrics or a queue's description are
+ * requested. A queue reads a new job only when a worker has room for it, so only such a scan shows
+ * whether the backlog is ready to run, and how long it has waited.
  */
 export class SourceSurveys {
   readonly #context: ReplicaContext;
@@ -53,7 +60,7 @@ export class SourceSurveys {
     this.#lookups = new Lookups(context);
   }
 
-  /** Returns what `refresh` has found, unless that is out of date. */
+  /** Returns the result of the queue's latest scan by `refresh`, unless it is out of date. */
   of(queue: Queue): SourceSurvey | undefined {
     const { latest } = this.#caches.get(queue) ?? {};
     if (latest === undefined) return undefined;
@@ -166,7 +173,8 @@ function countExpiring({ jobs }: Queue, source: SourceLog, keptMs: number, nowMs
   for (const job of jobs.values()) {
     if (!isDelayed(job, nowMs)) continue;
     while ((segments[at]?.nextOffset ?? Number.POSITIVE_INFINITY) <= job.offset) at++;
-    // A job does not store its record's timestamp, so use the lower of two upper bounds for it.
+    // A job does not store its record's timestamp. The record is no newer than `job.sinceMs` or
+    // than the end of its segment, so use the earlier of these two times.
     const appendedMs = Math.min(job.sinceMs, segments[at]?.lastTimestamp ?? job.sinceMs);
     if (job.sinceMs + job.delayMs > appendedMs + keptMs) count++;
   }

@@ -3,11 +3,12 @@ import type { JoinedWorker } from "./joined-worker.ts";
 
 /** After failing this many different jobs in a row, a worker is avoided for retries. */
 const REPEATED_FAILURES = 3;
-/** A worker counts as failing once other workers have finished this many jobs that it failed. */
+/** A worker counts as broken once other workers have finished this many jobs that failed on it. */
 const FINISHED_BY_OTHERS = 3;
 /**
- * A worker also counts as failing after more than `MANY_FAILURES` failures in a row, if other
- * workers have finished `MANY_SUCCESSES` jobs meanwhile. This rule covers jobs without retries.
+ * A worker also counts as broken after more than `MANY_FAILURES` failures in a row, if other
+ * workers have finished `MANY_SUCCESSES` jobs meanwhile. This rule is needed for jobs that are
+ * never retried.
  */
 const MANY_FAILURES = 20;
 const MANY_SUCCESSES = 10;
@@ -15,7 +16,7 @@ const MANY_SUCCESSES = 10;
 const PROBE_EVERY_MS = 1000;
 /** Once a worker has run a job for this long, it is clearly not failing every job immediately. */
 const QUICK_FAILURE_MS = 500;
-/** For at most this many jobs, the leader remembers which worker has failed them. */
+/** The leader remembers on which worker a job has failed, for at most this many jobs. */
 const REMEMBERED_JOBS = 16_384;
 
 /** The failures of a worker since its last success. */
@@ -49,10 +50,13 @@ interface Streak {
  */
 export class WorkerHealth {
   readonly #streaks = new Map<number, Streak>();
-  /** For each recently failed job, by offset, the streak of the worker that failed it last. */
+  /**
+   * For each recently failed job, by offset, the failure streak of the worker on which it failed
+   * last.
+   */
   #failedIn = new Map<number, Streak>();
   #failedEarlierIn = new Map<number, Streak>();
-  /** The number of jobs that were finished since any worker last began a streak. */
+  /** The number of jobs that have succeeded since the newest failure streak of any worker began. */
   #successes = 0;
   /** The workers that have finished a job under this leader. */
   readonly #workersWithSuccess = new Set<number>();
@@ -91,16 +95,19 @@ export class WorkerHealth {
     return this.#streakOf(offset)?.workerId === workerId;
   }
 
-  /** Whether the worker has failed several jobs in a row. The jobs may still be the cause. */
+  /**
+   * Whether several jobs in a row have failed on the worker. The fault may lie with the jobs and
+   * not with the worker.
+   */
   hasFailedRepeatedly(workerId: number): boolean {
     return (this.#streaks.get(workerId)?.offsets.size ?? 0) >= REPEATED_FAILURES;
   }
 
   /**
-   * Whether the worker might be broken and might already have failed this job, before an election
-   * or under another id. That is ruled out if the worker has finished a job, or has been running
-   * one for a while and has failed none. It is also ruled out if the job last failed on a worker
-   * that has finished other jobs.
+   * Whether this job may already have failed on this worker because the worker is broken, without
+   * this leader knowing (before an election, or under another worker id). Returns false if the
+   * worker has finished a job, or has been running one for a while without any failure. Also
+   * returns false if the job last failed on a worker that has finished other jobs.
    */
   isUnproven({ delivered, holder }: JoinedWorker, offset: number, nowMs: number): boolean {
     const streak = this.#streakOf(offset);
@@ -121,9 +128,10 @@ export class WorkerHealth {
   }
 
   /**
-   * Whether operators are told that the worker is failing. Beyond `isFailing`, the worker must have
-   * failed at a time when another worker succeeded. Otherwise an outage of all workers would get
-   * healthy ones reported, because the first worker to recover finishes all their failed jobs.
+   * Whether operators are told that the worker is failing. This requires `isFailing`, and also that
+   * the worker failed at a time when another worker succeeded. Without the second condition,
+   * healthy workers would be reported after an outage of all workers, because the first one to
+   * recover finishes the jobs that failed on the others.
    */
   isReportedFailing(workerId: number): boolean {
     const streak = this.#streaks.get(workerId);

@@ -26,8 +26,8 @@ const ABSENT = {
 };
 
 /**
- * Manages the workers of one queue on the leader. Sends them their jobs, and the answers to their
- * outcomes, once the entries that record these are committed.
+ * Manages the workers of one queue on the leader. It sends a worker a job, or acknowledges a job's
+ * outcome, only after the log entry that records the assignment or outcome is committed.
  */
 export class WorkerPool {
   readonly health = new WorkerHealth();
@@ -98,7 +98,10 @@ export class WorkerPool {
     };
   }
 
-  /** Replaces the leader's state of the worker, which will resend its unanswered outcomes. */
+  /**
+   * Creates a fresh `JoinedWorker` for a worker that connects. Its earlier unanswered outcomes are
+   * dropped, because the worker resends them.
+   */
   #connect(id: number, { held, options, stream }: JoiningWorker): JoinedWorker {
     const nowMs = this.#context.clock.nowMs();
     const before = this.#workers.get(id);

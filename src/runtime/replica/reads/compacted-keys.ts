@@ -87,7 +87,7 @@ export class CompactedKeys implements CompactedKeysApi {
     return this.#position;
   }
 
-  /** If the log has too many keys to be read by key, a message that says so. */
+  /** An error message if the log has too many keys for reads by key, and otherwise undefined. */
   get overflow(): string | undefined {
     return this.#full && tooManyKeys(this.#full.limit, this.#budgets.keys.limit).message;
   }

@@ -3,8 +3,8 @@ import { Semaphore } from "../../../common/semaphore.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
 /**
- * Lists and metrics wait at most this long for a lookup, so that they still work while a disk or an
- * object store hangs.
+ * Requests for lists and metrics wait at most this long for a read of the log, so that they still
+ * work while a disk or an object store hangs.
  */
 const PATIENCE_MS = 300;
 /** How long the result of a lookup is reused, even if the group or queue has advanced meanwhile. */
@@ -17,7 +17,10 @@ const READS_AT_ONCE = 2;
 
 type Context = Pick<ReplicaContext, "scheduler" | "unexpected">;
 
-/** Runs the reads that lists and metrics need, at most one for each group or queue. */
+/**
+ * Runs the log reads (*lookups*) that are needed to list consumer groups and queues, and for their
+ * metrics. At most one lookup runs for each group or queue.
+ */
 export class Lookups {
   /** Limits the reads in progress. A lookup needs a permit for each read from the disk. */
   readonly turns = new Semaphore(READS_AT_ONCE);

@@ -15,7 +15,10 @@ interface Round {
  * (thesis 6.4).
  */
 export class ReadGate {
-  /** If set, new reads fail with this error, because they would wait in vain. */
+  /**
+   * Set while this node does not receive the committed entries. New reads then fail with this
+   * error, because they would wait in vain.
+   */
   refusal: LogError | undefined;
   readonly #core: Pick<Core, "post">;
   readonly #scheduler: Pick<Scheduler, "defer">;

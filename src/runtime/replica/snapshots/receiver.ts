@@ -75,8 +75,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Deletes a partly received snapshot if it ends before the newest purge, because it may hold
-   * values that the purge removes.
+   * Deletes a partly received snapshot if it ends before the newest purge entry. A purge erases
+   * deleted and overwritten values from the disks, and the snapshot may still contain them.
    */
   applied(): void {
     const { purge } = this.#context.state;

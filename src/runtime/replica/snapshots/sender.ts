@@ -171,8 +171,8 @@ export class SnapshotSender {
 
   /**
    * Returns the size of the entries after the snapshot if the log is compacted by key, and
-   * otherwise 0. The next snapshot may grow by that much. So the leader may keep all the entries
-   * that the follower lacks now, and gives them up only if the follower falls further behind.
+   * otherwise 0. The leader may keep this many extra bytes of log for the follower, because
+   * compacting these entries could make the next snapshot that much larger.
    */
   #bytesToCompact({ last }: SnapshotContent): number {
     const { log, state } = this.#context;

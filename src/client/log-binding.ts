@@ -69,8 +69,8 @@ export class LogBinding {
   }
 
   /**
-   * Calls `listener` with the topic's number of partitions, as soon as the name is resolved. A
-   * later listener replaces one that is still waiting.
+   * Calls `listener` with the topic's number of partitions, as soon as a node has looked up the
+   * log's name. A later listener replaces one that is still waiting.
    */
   whenResolved(listener: (partitions: number) => void): void {
     if (this.isResolved) listener(this.#partitions);

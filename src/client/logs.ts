@@ -45,8 +45,8 @@ export interface LogInfo {
   /** True if no majority confirms these numbers, so they may be out of date. */
   readonly unconfirmed?: true;
   /**
-   * True if the answering node has closed the log or has not opened it yet. In that case, `bytes`
-   * is unknown. If `term` is 0, the offsets are unknown too.
+   * True if the log is not running on the answering node, because the node has closed it or has not
+   * opened it yet. In that case, `bytes` is unknown. If `term` is 0, the offsets are unknown too.
    */
   readonly notOpen?: true;
 }

@@ -75,7 +75,10 @@ export class Mistakes {
     if (this.#isNew(call, mistake)) this.#emit(call, text());
   }
 
-  /** Emits a warning even if the same text was emitted before, for a condition that can recur. */
+  /**
+   * Emits a warning even if the same text was emitted before. It is meant for problems that can
+   * happen again.
+   */
   notify(text: string): void {
     this.#warn(text);
   }

@@ -46,8 +46,8 @@ export class ProducerSession {
   readonly #name: string | undefined;
   /**
    * Whether later batches may be sent while a batch with a conditional append is unanswered. False
-   * for a named producer and with `stopOnFailure`, because there a failed append affects the later
-   * ones.
+   * if the producer has a `name` or uses `stopOnFailure`, because in both cases a failed append
+   * affects the later appends.
    */
   readonly #mayPipelineConditions: boolean;
   /** A random number with which a named producer identifies itself when it reopens its name. */
@@ -183,8 +183,9 @@ export class ProducerSession {
 
   /** Opens a stream and appends on it. Resolves with the reason when the stream ends. */
   async #serve(address: string, retries: Retries): Promise<LogError> {
-    // A named producer keeps its epoch if its last stream was closed for being idle. That stream
-    // has left no unanswered append to fence off, and a new epoch would cost a log entry.
+    // A producer with a name keeps its epoch if its last stream was closed for being idle. A new
+    // epoch serves to make the leader reject late appends from the old stream, but an idle stream
+    // has none, and a new epoch would cost a log entry.
     const keepsEpoch = this.#wasIdle && this.#name !== undefined;
     this.#wasIdle = false;
     const channel = await this.#context.binding.channel(address, this.#closing.signal);
@@ -218,8 +219,9 @@ export class ProducerSession {
       else this.#resend(stream, this.#unwritten());
       this.#sender.stream = stream;
       this.#sender.schedule();
-      // Idle streams are closed only if retries are on. Closing them serves only to shorten the
-      // search of the log for appends whose acknowledgements were lost, which is part of a retry.
+      // After a failure, a retry searches the log for appends whose acknowledgements were lost.
+      // Closing an idle stream serves only to keep that search short, so it is done only if retries
+      // are on.
       if (this.#context.policy.enabled)
         this.#closeWhenIdle(stream, scope.signal).catch(() => undefined);
       return await stream.ended;
@@ -327,7 +329,7 @@ export class ProducerSession {
     for (const batch of this.#buffer.sent()) markWritten(batch, false);
   }
 
-  /** Returns the batches to send again. No batch may be in flight. */
+  /** Returns the batches to send again. Call it only while no batch is in flight. */
   #unwritten(): SentBatch[] {
     this.#buffer.regroup();
     return [...this.#buffer.sent()];

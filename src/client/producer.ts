@@ -287,8 +287,8 @@ export class LogProducer<V> implements Producer<V> {
   }
 
   /**
-   * Delays the append of a job, and all later appends, until the log has confirmed that retention
-   * will not delete the job before its scheduled time.
+   * Delays the append of a scheduled job, and all later appends, until the client has checked that
+   * the log's retention will not delete the job before its scheduled time.
    */
   async #holdUntilChecked(
     append: PendingAppend,

@@ -77,8 +77,8 @@ const FILTERS: Record<JobFilter, true> = {
 /** Changes to a queue's settings. A setting that is left out stays as it is. */
 export interface QueueChanges {
   /**
-   * The most jobs that can be open at once, meaning read from the log but not finished. Lowering it
-   * does not affect the jobs that are already open.
+   * The most jobs that the queue may have read from the log but not yet finished. Lowering it does
+   * not affect the jobs that were already read.
    */
   readonly window?: number | undefined;
   /** The most jobs that may start in a period. `null` removes the limit. */
@@ -128,7 +128,10 @@ export interface QueueAdmin {
    * @throws LogError PRODUCER_FENCED if a second call for the queue has taken over
    */
   redriveQueue(name: string, options?: RedriveOptions): Promise<RedriveResult>;
-  /** Lets no further job start. The running jobs finish, and the workers stay connected. */
+  /**
+   * Stops the queue from starting further jobs. The running jobs finish, and the workers stay
+   * connected.
+   */
   pauseQueue(name: string, options?: CallOptions): Promise<void>;
   /** Lets the jobs of a paused queue start again. */
   resumeQueue(name: string, options?: CallOptions): Promise<void>;
@@ -249,7 +252,10 @@ function isFromOldNode({ delayed }: QueueInfo): boolean {
   return delayed === undefined;
 }
 
-/** Filters and pages the jobs in the client, because an older node always sends all open jobs. */
+/**
+ * Filters and pages the jobs in the client, because a node of an older release always sends all
+ * unfinished jobs that the queue has read.
+ */
 function pageOf(
   queue: QueueDetails,
   { filter, from = 0, maxJobs = MAX_OPEN_JOBS }: DescribeQueueOptions,
@@ -300,9 +306,9 @@ async function retry(
 }
 
 /**
- * Whether a request to retry or drop the jobs at `offsets` has taken effect. It has if the queue
- * has read past all these offsets, and `needsChange` is false for each of these jobs that is still
- * unfinished.
+ * Whether a request to retry or drop the jobs at `offsets` has taken effect. That is the case if
+ * the queue has read past all these offsets, and each of these jobs is either finished or makes
+ * `needsChange` return false.
  */
 async function areChanged(
   describeQueue: Describe,

@@ -28,8 +28,8 @@ export interface QueueOptions<V = Uint8Array> {
   /** Decodes the values of jobs, and encodes results that are neither strings nor bytes. */
   readonly codec?: Codec<V> | undefined;
   /**
-   * The most jobs that can be open at once, meaning read from the log but not finished. The default
-   * is 250 000, or the current value if the queue exists.
+   * The most jobs that the queue may have read from the log but not yet finished. The default is
+   * 250 000, or the current value if the queue exists.
    */
   readonly window?: number | undefined;
   /** Where a new queue begins. Default `start`. An existing queue continues where it is. */
@@ -47,8 +47,7 @@ export interface WorkOptions {
   /** The delay after a job's first failure. It doubles with each failure. Default 1000. */
   readonly retryDelayMs?: number | undefined;
   /**
-   * Lengthens each retry delay by a random fraction. This is the largest such fraction, from 0 to
-   * 1. Default 0.
+   * The largest fraction, from 0 to 1, by which a retry delay is randomly lengthened. Default 0.
    */
   readonly retryJitter?: number | undefined;
   /** A job that runs for this long has failed, and its signal aborts. Default two hours. */
@@ -56,8 +55,8 @@ export interface WorkOptions {
   /** The worker loses its jobs when it has been silent for this long. Default 10 000. */
   readonly leaseMs?: number | undefined;
   /**
-   * A running worker gives up when it has reached no leader for this long. The default is the
-   * client's `retry.maxElapsedMs` if that was given, and otherwise Infinity.
+   * A running worker gives up when it has been unable to reach a leader for this long. The default
+   * is the client's `retry.maxElapsedMs` if that was given, and otherwise Infinity.
    */
   readonly maxOutageMs?: number | undefined;
   /** What to do if retention has deleted jobs: fail (the default), or skip and count them. */

@@ -1,8 +1,8 @@
 // This file appends a queue's dead letters (the copies of jobs that were given up) to the log that
-// the queue reads, called the source log. It appends them through a named producer, with each
-// letter's offset as the sequence number, so the source log itself remembers which letters were
-// sent. A consumer group could track that too, but between two calls it would look like a lagging
-// consumer.
+// the queue reads, called the source log. It uses a producer with a name, whose last sequence
+// number the source log stores. Each letter's offset serves as its sequence number, so the source
+// log itself remembers which letters were sent. A consumer group could track that too, but between
+// two calls of `redriveQueue` it would look like a lagging consumer.
 import { createHash } from "node:crypto";
 import { LogError } from "../common/errors.ts";
 import { deletedSource } from "../common/log-errors.ts";
@@ -60,7 +60,10 @@ interface LetterLog {
   readonly first: number;
   readonly end: number;
   readonly producerName: string;
-  /** What the source log has stored about the producer `producerName` in an earlier redrive. */
+  /**
+   * What the log that the queue reads has stored about the producer `producerName`, if an earlier
+   * redrive has used that producer.
+   */
   readonly earlier: WireName | undefined;
 }
 
@@ -172,8 +175,8 @@ export class Redrive {
       !(await producer.append(jobOf(letter), { ...this.#call, sequence: letter.offset })).duplicate;
     const askSourceMs = async (): Promise<number> => {
       using scope = openScope(this.#source, this.#call);
-      // Reading `lastSequence` connects the producer. That sets the producer's `usedTimestamp` to
-      // the current time of the source log.
+      // Reading `lastSequence` connects the producer. The source log's leader then stores its
+      // current time as the producer's `usedTimestamp`, so that field tells the leader's time.
       await within(scope.signal, producer.lastSequence);
       const names = await askNames(this.#source, this.#call);
       return producerIn(names, log.producerName)?.usedTimestamp ?? Number.POSITIVE_INFINITY;
@@ -190,9 +193,10 @@ export class Redrive {
   }
 
   /**
-   * Waits until the source log's clock has passed the timestamps of these dead letters, and returns
-   * the time reached. Because of this wait, a later redrive can be sure that a letter has not been
-   * sent if its timestamp is after the producer's `usedTimestamp`.
+   * Waits until the clock of the source log's leader has passed the timestamps of these dead
+   * letters, and returns the time reached. The source log stores when the producer was last used
+   * (`usedTimestamp`). Because of this wait, a later redrive can be sure that a letter with a later
+   * timestamp has not been sent.
    */
   async #waitUntilAfter(letters: readonly LogRecord[], sourceMs: number): Promise<number> {
     const { closing, scheduler } = this.#source;

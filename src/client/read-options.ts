@@ -144,8 +144,8 @@ function checkTo(to: NonNullable<TailOptions["to"]>): void {
     throw invalid(`to has both timestamp and ${surplus}`, "give { timestamp } alone, or a number");
   const { timestamp } = to;
   checkTime("to.timestamp", timestamp);
-  // Null, "" and a number of seconds are refused. They would be read as times in 1970, so the tail
-  // would end without a record.
+  // Null, "" and a timestamp in seconds are refused. They would be read as times in 1970, so the
+  // tail would end without a record.
   if (typeof timestamp !== "number" && !isDate(timestamp))
     throw invalid(`to.timestamp is ${shownOption(timestamp)}`, TIME_HINT);
   if (looksLikeSeconds(timestamp))
@@ -256,8 +256,8 @@ type AskOffsets = (atTimestamp: number | undefined) => Promise<OffsetsResponse>;
 const MAX_AHEAD_MS = 60_000;
 
 /**
- * Converts `from` to the start offset that a consumer group or a queue stores. The offsets that it
- * uses are confirmed by a majority.
+ * Converts `from` to the start offset that a consumer group or a queue stores. If it has to ask for
+ * the log's offsets, it uses a linearizable read.
  * @throws LogError INVALID_ARGUMENT for a time in the future, which has no offset yet
  */
 export function startOffset(
@@ -269,8 +269,8 @@ export function startOffset(
     const request = { consistency: "CONSISTENCY_LINEARIZABLE", atTimestamp } as const;
     const answer = await callCluster(context, "read", "Offsets", request, options);
     const nowMs = context.clock.wallMs();
-    // If the log has a record at that time, the time is not in the future: the local clock is
-    // behind.
+    // If the log has a record at or after the requested time, that time is not in the future. It
+    // only seems so because the local clock is behind.
     if (atTimestamp === undefined || atTimestamp <= nowMs + MAX_AHEAD_MS || hasRecordAt(answer))
       return answer;
     throw invalid(

@@ -4,7 +4,7 @@ import { Semaphore } from "../common/semaphore.ts";
 import { Backlog, type TimeLimit } from "./backlog.ts";
 
 /**
- * The range of the limit on a client's concurrent reads. The minimum keeps one stalled read from
+ * The range of the limit on a client's concurrent reads. The minimum prevents one stalled read from
  * blocking all others. The maximum is half of what a node allows on one connection.
  */
 const SLOTS = { least: 4, most: 512 };

@@ -50,7 +50,10 @@ export interface AppendInput<V = string | Uint8Array> {
   /** The value, or `null` for a tombstone, which deletes the key in a compacted log. */
   readonly value: V | null;
   readonly headers?: { readonly [name: string]: string } | ReadonlyMap<string, string> | undefined;
-  /** The time of the event, in whole milliseconds since 1970. It is Kafka's timestamp. */
+  /**
+   * The time of the event that the record describes, in whole milliseconds since 1970. It
+   * corresponds to the timestamp that a Kafka producer sets.
+   */
   readonly createTime?: number | undefined;
 }
 

@@ -9,11 +9,14 @@ import type { Endpoints } from "./endpoints.ts";
 import type { LogBinding } from "./log-binding.ts";
 import type { RetryBudget } from "./retry-budget.ts";
 
-/** Options for retries. Each retry follows a random delay from 0 to a limit that doubles. */
+/**
+ * Options for retries. Before each retry, the client waits a random time between 0 and an upper
+ * bound. That bound doubles with each retry.
+ */
 export interface RetryOptions {
   /**
-   * A call that has no `timeoutMs` of its own gives up after this long. Default 30 000. If this
-   * option is not set, a queue's running worker never gives up.
+   * A call that has no `timeoutMs` of its own gives up after this long. Default 30 000. That
+   * default does not apply to a queue's running worker, which by default never gives up.
    */
   readonly maxElapsedMs?: number | undefined;
   /** The upper bound of the first random delay. Default 20. */
@@ -62,7 +65,7 @@ export class Backoff {
     return Math.floor(this.#random.next() * Math.min(mostMs, this.#ceiling.next()));
   }
 
-  /** Returns to the shortest delays, after a success. */
+  /** Resets the delays to their shortest range. It is called after a success. */
   reset(): void {
     this.#ceiling.reset();
   }
@@ -94,8 +97,8 @@ const CAUSES: Readonly<Record<ErrorCode, "call" | "node" | "transient">> = {
   STORAGE_FULL: "transient",
   TIMEOUT: "transient",
   UNAVAILABLE: "transient",
-  // The leader may have fenced the stream only because it saw a newer stream of this same producer.
-  // In that case, a retry can succeed.
+  // PRODUCER_FENCED means that a newer append stream has replaced this one. The newer stream may
+  // belong to this same producer, and in that case a retry can succeed.
   PRODUCER_FENCED: "transient",
 };
 
@@ -125,7 +128,7 @@ export interface RetryContext {
   readonly scheduler: Scheduler;
   readonly random: Random;
   readonly endpoints: Endpoints;
-  /** The client's link to one log. All calls to nodes go through it. */
+  /** The client's access to one log. All calls to nodes about that log go through it. */
   readonly binding: LogBinding;
   readonly policy: RetryPolicy;
   /** Limits the rate of retries of the client, over all its logs. */
@@ -153,12 +156,13 @@ interface RetryLimits {
 const ELECTION_MS = 5000;
 const ELECTION_PAUSE_SHARE = 0.1;
 /**
- * The longest pause early in an election, while `ELECTION_PAUSE_SHARE` would give a shorter one.
+ * The limit on a pause early in an election. It applies until `ELECTION_PAUSE_SHARE` of the time
+ * spent so far is longer.
  */
 const ELECTION_PAUSE_MS = 50;
 /**
- * The bounds on how long a retry waits for the retry budget. Between these bounds, it waits at most
- * as long as its call has been failing.
+ * The bounds on how long a retry waits for permission from the client's rate limit on retries
+ * (`RetryBudget`). Between these bounds, it waits at most as long as its call has been failing.
  */
 const MIN_BUDGET_WAIT_MS = 1000;
 export const MAX_BUDGET_WAIT_MS = 5000;
@@ -168,7 +172,8 @@ export const MAX_BUDGET_WAIT_MS = 5000;
  */
 const HANDOVER_MS = 5000;
 /**
- * A stream that has lasted this long counts as a success, so the backoff starts over when it fails.
+ * A stream that has lasted this long counts as a success, so the backoff is reset when that stream
+ * later fails.
  */
 export const SETTLED_MS = 1000;
 
@@ -189,7 +194,7 @@ export class Retries {
    * failure.
    */
   #sinceMs: number | undefined;
-  /** The time from which `patienceMs` counts. */
+  /** The time from which the retries' time limit (`patienceMs`) counts. */
   #waitsSinceMs: number | undefined;
   #last: LogError | undefined;
   /** True if the last error named another leader, which is tried without a pause. */
@@ -198,9 +203,9 @@ export class Retries {
   readonly #corruptSinceMs = new Map<string, number>();
   #hasAskedForMembers = false;
   /**
-   * The nodes at which this retry loop has failed. The set is cleared once all nodes are in it. It
-   * is needed because the client's concurrent calls share one preferred node, so other calls could
-   * keep sending this loop back to a node that has failed it.
+   * The nodes at which this retry loop has failed. The set is cleared once all nodes are in it. The
+   * loop needs its own set because the client's concurrent calls share one preferred node, and
+   * other calls could keep resetting that preference to a node where this loop has failed.
    */
   readonly #tried = new Set<string>();
   /**
@@ -208,7 +213,7 @@ export class Retries {
    * leader need not ask another node for the read index.
    */
   #namedLeader: string | undefined;
-  /** True from the first pause until a node accepts an attempt. */
+  /** True from the first pause between attempts until a node accepts an attempt. */
   #isRetrying = false;
 
   constructor(context: RetryContext, target: "leader" | "member", limits: RetryLimits = {}) {
@@ -298,7 +303,10 @@ export class Retries {
     await retryBudget.turn({ log: binding.name, isLasting, maxWaitMs }, signal);
   }
 
-  /** Records that a node has accepted an attempt. A successful retry refills the retry budget. */
+  /**
+   * Records that a node has accepted an attempt. If it was a retry, the client's rate limit on
+   * retries then allows more of them.
+   */
   accepted(): void {
     if (this.#isRetrying) this.#context.retryBudget.succeeded();
     this.#isRetrying = false;

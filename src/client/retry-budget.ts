@@ -3,8 +3,8 @@ import type { Cancel, Clock, Scheduler } from "../common/ports.ts";
 /** The capacity of the budget, which is the largest burst of retries. */
 const MAX_RETRIES = 100;
 /**
- * The budget gains one retry per this interval. Even a node with a tenth of a CPU core can handle
- * that rate.
+ * The budget gains one retry each time this interval passes. Even a node with a tenth of a CPU core
+ * can handle that rate.
  */
 const REFILL_MS = 50;
 /**
@@ -13,8 +13,8 @@ const REFILL_MS = 50;
  */
 const RETRIES_PER_SUCCESS = 10;
 /**
- * A call that has been failing for a long time may not use the last this many retries of the
- * budget. They are reserved for new failures, such as a failover in another log.
+ * This many retries of the budget are reserved for new failures, such as a failover in another log.
+ * A call that has been failing for a long time may not use them.
  */
 const RESERVE = 50;
 
@@ -34,9 +34,9 @@ export interface RetryRequest {
 type Waiters = Map<string, Set<() => void>>;
 
 /**
- * A token bucket that limits a client's retries, over all its logs. Without it, the retries of many
- * logs would take the nodes' processor time from the elections that they wait for. When the bucket
- * is empty, the logs are served round-robin, however many calls each of them has.
+ * A token bucket that limits a client's retries, over all its logs. Without it, the retries for
+ * many logs would use up the processor time that the nodes need to elect those logs' leaders. When
+ * the bucket is empty, the logs are served round-robin, however many calls each of them has.
  */
 export class RetryBudget {
   readonly #clock: Clock;

@@ -274,8 +274,8 @@ export class TailIterator<V> implements Tail<V> {
     const { clock, policy, readWindow } = this.#context;
     const retries = new Retries(this.#context, "member", { patienceMs: policy.maxElapsedMs });
     const sinceMs = clock.nowMs();
-    // `hasSignal` is false because a tail's signal is usually just the way to stop the tail, and
-    // not a time limit.
+    // `hasSignal` would mean that the signal may act as a time limit. It is false because a tail's
+    // signal is usually just the way to stop the tail.
     const limit = { timeoutMs: this.#options.timeoutMs ?? Infinity, hasSignal: false };
     await this.#lookUp({ signal });
     while (!this.#done) {
@@ -296,7 +296,8 @@ export class TailIterator<V> implements Tail<V> {
         const error = this.#naming(LogError.from(thrown));
         slot.failed(error);
         if (signal.aborted) {
-          // Recording the failure makes the client's next tail avoid this silent node.
+          // The node has not answered in time. Recording that failure makes the client's next tail
+          // avoid the node.
           if (error.code === "TIMEOUT" && !attempt.isServed) retries.failed(address, error);
           throw error;
         }
@@ -509,8 +510,8 @@ export class TailIterator<V> implements Tail<V> {
   }
 
   /**
-   * Resolves an end time to an offset. Returns undefined if records before that time may still
-   * come.
+   * Resolves an end time to an offset. Returns undefined if records with an earlier timestamp may
+   * still be appended.
    */
   async #endAt(atTimestamp: number, options: CallOptions): Promise<number | undefined> {
     const hasCome = atTimestamp <= this.#context.clock.wallMs();

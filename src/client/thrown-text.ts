@@ -18,7 +18,8 @@ export function thrownText(thrown: unknown): string {
     const [outermost = "", ...causes] = messagesOf(thrown, new Set());
     text = joinedWithin([outermost, ...causes.slice(-MAX_SHOWN)], ": ");
   } catch {
-    // A getter of the thrown value has thrown in turn, so the fallback text below is used.
+    // Reading the thrown value has itself thrown, for example in a getter, so the fallback text
+    // below is used.
   }
   return text === "" ? `the handler threw ${kindOf(thrown)}` : text;
 }

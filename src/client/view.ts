@@ -153,7 +153,10 @@ export class KeyValueView<V> implements View<V> {
   #deletions: TopicDeletions | undefined;
   #position: number | undefined;
 
-  /** @param writers the set of writers that the client flushes before it closes */
+  /**
+   * @param writers the objects that the client closes first when it is closed, so that their
+   * pending appends are flushed
+   */
   constructor(
     context: ClientContext,
     { codec = codecs.bytes as unknown as Codec<V>, prefix = "" }: ViewOptions<V>,

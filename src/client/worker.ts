@@ -22,7 +22,10 @@ import { WorkStream } from "./work-stream.ts";
 /** The part of a worker's first message that is the same on all its streams. */
 export type WorkerSettings = Omit<JoinQueue, "queueId" | "workerId" | "held">;
 
-/** The reason with which a worker ends a healthy stream, to rejoin with new settings. */
+/**
+ * The error that a worker gives as the reason when it ends a healthy stream in order to rejoin its
+ * queue with new settings.
+ */
 const NEW_SETTINGS = new LogError("ABORTED", "the worker joins again with new settings");
 
 /**

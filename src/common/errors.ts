@@ -126,7 +126,8 @@ function printBriefly(error: LogError): void {
   for (const name of OPTIONAL_FIELDS)
     if (error[name] === undefined) Object.defineProperty(error, name, { enumerable: false });
   let { cause } = error;
-  // A LogError or a gRPC status as the cause only repeats the message. Other causes stay visible.
+  // The cause is hidden only if it is a LogError or a gRPC status, because those just repeat the
+  // message.
   if (!(cause instanceof LogError || "metadata" in Object(cause))) return;
   Object.defineProperty(error, "cause", {
     get: () => cause,

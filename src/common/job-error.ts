@@ -25,8 +25,8 @@ export function oneLine(text: string): string {
  * has its cause there.
  */
 export function shortened(text: string, maxBytes: number = MAX_JOB_ERROR_BYTES): string {
-  // The round trip through UTF-8 also replaces lone surrogates, which Protobuf strings must not
-  // have.
+  // Encoding to UTF-8 and decoding again also replaces lone surrogates, which Protobuf strings must
+  // not have.
   const bytes = encoder.encode(text);
   if (bytes.length <= maxBytes) return decoder.decode(bytes);
   const isInCharacter = (at: number): boolean => ((bytes[at] ?? 0) & 0xc0) === 0x80;

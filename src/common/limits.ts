@@ -61,7 +61,10 @@ export const RESERVE_BYTES = 8 << 20;
 export const SNAPSHOT_CHUNK_BYTES = 256 << 10;
 /** Snapshot bytes sent and not yet acknowledged, which a receiver may have to keep in memory. */
 export const SNAPSHOT_WINDOW_BYTES = 4 << 20;
-/** The largest checkpoint. A file above this size counts as corrupt and is not read. */
+/**
+ * The largest checkpoint, which is a file with the state machine's state at one log index. A larger
+ * file counts as corrupt and is not read.
+ */
 export const MAX_CHECKPOINT_BYTES = 256 << 20;
 /** Largest snapshot that a node accepts. */
 export const MAX_SNAPSHOT_BYTES = 2 ** 42;
@@ -161,8 +164,9 @@ export const DEFAULT_LEASE_MS = 3000;
 /** How many jobs of a queue can be open at once, unless it was created with another window. */
 export const DEFAULT_QUEUE_WINDOW = 250_000;
 /**
- * The number of unfinished jobs that each queue may keep in memory even when the node's limit for
- * all queues is reached. Before cluster version 9, it is also a queue's default limit.
+ * The number of unfinished jobs that each queue may keep in memory, even when the node's limit on
+ * the unfinished jobs of all queues is reached. Before cluster version 9, it is also a queue's
+ * default limit on unfinished jobs.
  */
 export const SMALL_QUEUE_WINDOW = 1024;
 /**
@@ -171,8 +175,8 @@ export const SMALL_QUEUE_WINDOW = 1024;
  */
 export const MAX_OPEN_JOBS = 16_384;
 /**
- * The most distinct error texts and keys that a queue keeps. It is also the most jobs on one page
- * that are listed with their error text and key.
+ * The most distinct error texts and record keys that a queue keeps for its jobs. It is also the
+ * most jobs on one page of a job listing that are shown with their error text and key.
  */
 export const MAX_DETAILED_JOBS = 8192;
 /** The highest allowed `window`, which is a queue's limit on jobs read but not yet finished. */
@@ -210,7 +214,10 @@ export const WORKER_DEFAULTS = {
   jobTimeoutMs: 7_200_000,
 } as const;
 
-/** The longest time that `triggerSnapshot` waits for the compaction before it answers. */
+/**
+ * The longest time that `triggerSnapshot` waits for the log's compaction to finish before it
+ * answers.
+ */
 export const MAX_CLEANUP_WAIT_MS = 60_000;
 
 /** A log remembers a Kafka producer at least this long after its last batch. */

@@ -80,8 +80,9 @@ export function errorAbout(log: string | undefined, error: LogError): LogError {
 }
 
 /**
- * Returns a warning to add to any advice to delete old records. It says that reading a key's
- * history would then fail by default. Returns an empty string unless the log has `key.index`.
+ * Returns a warning to add to any advice to delete old records. The warning says that reading all
+ * past records of a key (its history) would then fail by default. Returns an empty string unless
+ * the log has the setting `key.index`.
  */
 export function costToHistories(settings: { readonly keyIndex: boolean } | undefined): string {
   if (settings?.keyIndex !== true) return "";

@@ -67,7 +67,7 @@ export function isTopicName(value: unknown): value is string {
   return isLogName(value) && partitionOf(value).partition === 0;
 }
 
-/** Returns whether programs from before cluster version 9 accept this name. */
+/** Whether releases of Balsa from before cluster version 9 accept this log name. */
 export function isEarlyLogName(name: string): boolean {
   return name.length <= MAX_EARLY_LOG_NAME_LENGTH && EARLY_LOG_NAME.test(name);
 }

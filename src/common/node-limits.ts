@@ -25,12 +25,13 @@ export const NODE_LIMITS = {
    */
   outcomeBytes: 1 << 20,
   /**
-   * The bytes of job results that a queue's leader proposes at once, so that entries stay small.
+   * The bytes of job results that a queue's leader proposes at once, so that Raft entries stay
+   * small.
    */
   roundBytes: MAX_APPEND_ENTRIES_BYTES / 2,
   /**
-   * A queue's memory for records that it has read ahead. The queue may use the same amount again
-   * for the records of its unfinished jobs.
+   * A queue's memory for records that it has read in advance, before they become jobs. The queue
+   * may use the same amount again for the records of its unfinished jobs.
    */
   jobRecordBytes: 1 << 20,
   /**
@@ -48,8 +49,8 @@ export const NODE_LIMITS = {
   snapshotsToPeer: 2,
   /**
    * The concurrent disk syncs of all logs but the default log. It equals the number of threads that
-   * Node.js has for file I/O. Further syncs would wait in the queue of Node.js, where the urgent
-   * sync of a vote cannot overtake them.
+   * Node.js has for file I/O. Further syncs would wait inside Node.js, where an urgent sync, such
+   * as that of a Raft vote, cannot overtake them.
    */
   syncs: 4,
   /**
@@ -65,13 +66,16 @@ export const NODE_LIMITS = {
   cachedFrameBytes: 16 << 20,
   /** The memory for one log's unapplied entries. Entries beyond it are read back from the log. */
   unappliedBytes: 4 << 20,
-  /** The cache of segment index entries, for all logs together. One log may take up to half. */
+  /**
+   * The cache of the indexes that locate log entries in segment files, for all logs together. One
+   * log may take up to half.
+   */
   cachedIndexBytes: 8 << 20,
   /** The cache of blocks from the files that index records by key, for all logs together. */
   cachedKeyBytes: 32 << 20,
   /**
-   * The memory for sorted sets of keys. If a log's set does not fit, a request to list keys
-   * searches the log instead.
+   * The memory for keeping each log's record keys in sorted order. If a log's keys do not fit, a
+   * request to list keys searches the log instead.
    */
   orderedKeyBytes: 64 << 20,
   /**
@@ -86,14 +90,15 @@ export const NODE_LIMITS = {
 
   /**
    * The memory for the requests and answers of all Kafka connections. Unanswered appends may take
-   * `pendingBytes` of it. The rest equals what the node's other ports allow for unfinished
-   * requests.
+   * `pendingBytes` of it. The remainder is as much as the node's other network ports allow for
+   * partly received requests.
    */
   kafkaMemoryBytes: 128 << 20,
   /** The most unanswered requests of one Kafka connection. A slow node allows fewer. */
   kafkaOpenRequests: 256,
   /**
-   * The bytes that the node reads ahead on a Kafka connection while the next request has to wait.
+   * The bytes that the node still reads from a Kafka connection while it cannot yet start that
+   * connection's next request.
    */
   kafkaReadAheadBytes: 64 << 10,
   /**
@@ -102,7 +107,8 @@ export const NODE_LIMITS = {
    */
   kafkaReads: 32,
   /**
-   * The concurrent lookups of unknown Kafka topics. Each needs a read index, which they can share.
+   * The concurrent lookups of Kafka topics that this node does not know. Each lookup needs a Raft
+   * read index, and concurrent lookups can share one.
    */
   kafkaLookups: 256,
 };

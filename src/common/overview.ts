@@ -63,7 +63,7 @@ export interface GroupRow extends Row {
   readonly log: string;
   readonly isOfKafka: boolean;
   readonly lag?: number | undefined;
-  /** The age of the oldest record that the group has not committed. */
+  /** The age of the oldest record that the consumer group has not yet committed as processed. */
   readonly lagSeconds?: number | undefined;
   readonly members?: number | undefined;
   readonly lost?: number | undefined;

@@ -64,7 +64,8 @@ export function partitionsOf<Log extends { readonly name: string }>(
 export type PartitionUse = "reads" | "writes to" | "concerns";
 
 /**
- * Returns the warning for a call that uses only partition 0. The caller puts the log's name first.
+ * Returns the warning for a call that uses only partition 0. The text lacks its subject, so the
+ * caller must put the log's name before it.
  */
 export function usesOnlyFirst(topic: string, partitions: number, use: PartitionUse): string {
   const last = partitionName(topic, partitions - 1);

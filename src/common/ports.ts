@@ -24,9 +24,9 @@ export interface Scheduler {
 export type SinceCongested = () => number;
 
 /**
- * A congested link extends a time limit by at most this long. There must be a maximum, because
- * other calls may keep the link congested forever. It is long enough for the largest batch, which
- * needs nine minutes at 64 kbit/s.
+ * While the network link is congested, timeouts are extended, but by at most this long. There must
+ * be a maximum, because other calls may keep the link congested forever. It is long enough for the
+ * largest batch, which needs nine minutes at 64 kbit/s.
  */
 export const MAX_EXTENSION_MS: number = 15 * 60_000;
 

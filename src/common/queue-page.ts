@@ -6,7 +6,7 @@ export const JOB_FILTERS = ["failed", "parked", "delayed", "waiting", "running"]
 export interface JobsQuery {
   /** The id of the queue. If undefined, the first queue of the log is meant. */
   readonly queue?: number | undefined;
-  /** The lowest offset of the page of jobs. */
+  /** The offset from which jobs are listed. */
   readonly from?: number | undefined;
   readonly filter?: (typeof JOB_FILTERS)[number] | undefined;
 }
@@ -25,7 +25,7 @@ export interface QueuePage {
   /** The requested queue, or undefined if the log has no such queue. */
   readonly shown?: ShownQueue | undefined;
   /**
-   * False if the page is read-only. If true, the nodes still check the caller's rights for each
+   * False if the web page is read-only. If true, the nodes still check the caller's rights for each
    * action.
    */
   readonly mayChange: boolean;
@@ -45,7 +45,7 @@ export interface ShownQueue {
   readonly deadLetters: number;
   readonly workers?: number | undefined;
   readonly jobs: readonly JobRow[];
-  /** The `from` of the next page, if there is one. */
+  /** The `from` with which to request further jobs, if there are more. */
   readonly moreJobsFrom?: number | undefined;
 }
 

@@ -188,15 +188,15 @@ export interface NodePicture {
   /** The followers, if the node is a leader. */
   readonly peers: readonly PeerPicture[];
   /**
-   * The limit on unanswered AppendEntries per follower. It is set only if the scene records every
-   * disk sync.
+   * The limit on unanswered AppendEntries per follower. It is set only if the observed run is
+   * recorded in full detail, with every disk sync.
    */
   readonly maxInflightMessages: number;
   /** Clients that tail the log through this node, and the offset that each reads next. */
   readonly readers: readonly ReaderPicture[];
   /**
-   * The node's commands from `firstIndex` on, and the content of its disk as JSON. They are set
-   * only if the node runs a Raft implementation other than Balsa's.
+   * The commands in the node's Raft log from `firstIndex` on, and the content of its disk as JSON.
+   * They are set only if the node runs a Raft implementation other than Balsa's.
    */
   readonly commands: readonly string[];
   readonly saved: string;
@@ -321,7 +321,10 @@ export interface RecordsPicture {
   readonly wanted: OffsetRange;
   /** True if the records have keys, and no index has told whether those have newer records. */
   readonly isNewerUnknown?: boolean | undefined;
-  /** The newest record of the query's key, if an index knows it and it matches the query. */
+  /**
+   * The newest record with the key that the query asks for, if the log's key index knows that
+   * record and it matches the query.
+   */
   readonly newest?: RecordPicture | undefined;
 }
 
@@ -353,7 +356,7 @@ export interface WholeRecord extends Omit<RecordPicture, "value" | "header" | "s
   readonly valueBase64: string | undefined;
 }
 
-/** A program that is connected to a group. */
+/** A program that is connected to a consumer group. */
 export interface GroupMemberInfo {
   /**
    * The member's host and process id, or a Kafka member's client id and address. It may be empty.
@@ -366,12 +369,18 @@ export interface GroupMemberInfo {
   readonly state: "active" | "waiting" | "silent" | "subscribed";
 }
 
-/** What only the leader knows about a group. */
+/** What only the log's leader knows about a consumer group. */
 export interface GroupActivity {
   readonly members: readonly GroupMemberInfo[];
-  /** The age of the oldest record that the group has not committed, or 0 if there is none. */
+  /**
+   * The age of the oldest record that the group has not yet committed as processed, or 0 if there
+   * is none.
+   */
   readonly lagMs?: number | undefined;
-  /** True if the group has no member, and records have waited for a minute without any commit. */
+  /**
+   * True if the group has no member, and records have waited for a minute without the group
+   * committing an offset.
+   */
   readonly unattended: boolean;
 }
 

@@ -50,8 +50,8 @@ export function byCreation(one: Pick<NamedLog, "id">, other: Pick<NamedLog, "id"
 
 /**
  * Groups logs into topics, oldest first. If a topic was deleted and created again, the old and the
- * new one are separate groups. Each partition 0 starts a new group, because a topic's partition 0
- * is created first.
+ * new one are separate groups. Each log that is a partition 0 starts a new group, because it is
+ * created before the topic's other partitions.
  */
 export function topicsOverTime<Log extends NamedLog>(logs: readonly Log[]): readonly Some<Log>[] {
   const topics: [Log, ...Log[]][] = [];

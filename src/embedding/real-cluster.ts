@@ -200,7 +200,10 @@ export class RealCluster implements AsyncDisposable {
     await this.#own.listening(node);
   }
 
-  /** Empties the disk of a node that is down. After a restart, the node does not vote. */
+  /**
+   * Empties the disk of a node that is down. After a restart, the node does not vote, because it
+   * has forgotten its earlier votes and its log.
+   */
   wipe(node: string): Promise<void> {
     return this.#down(node).then(() => this.#own.wipe(node));
   }
@@ -313,7 +316,10 @@ export class RealCluster implements AsyncDisposable {
     await this.leader();
   }
 
-  /** Closes the clients from `connect`, kills the nodes, and deletes a temporary directory. */
+  /**
+   * Closes the clients from `connect`, kills the nodes, and deletes the cluster's directory if it
+   * is a temporary one.
+   */
   close(): Promise<void> {
     return (this.#closing ??= this.#close());
   }

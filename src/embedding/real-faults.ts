@@ -26,7 +26,10 @@ const CHAOS_FAULTS: Readonly<Record<RealFault, readonly FaultPlan["do"][]>> = {
 };
 
 export const REAL_FAULTS = Object.keys(CHAOS_FAULTS) as readonly RealFault[];
-/** `throttle` is not a default, so that existing tests keep their faults and their timing. */
+/**
+ * `throttle` is not among the default faults, because adding it would change the faults and the
+ * timing of users' existing tests.
+ */
 export const DEFAULT_FAULTS: readonly RealFault[] = ["kill", "pause", "network", "disk"];
 
 /**

@@ -23,7 +23,10 @@ const DEFAULT_FAULTS = [
   "program-pause",
   "program-cut",
 ] as const;
-/** `throttle` is not a default, so that the seeds of existing tests produce the same faults. */
+/**
+ * `throttle` is not among the default faults, because adding it would change the faults that the
+ * seeds of users' existing tests produce.
+ */
 const FAULT_NAMES = [...DEFAULT_FAULTS, "throttle"] as const;
 
 /** A kind of random fault. A cluster survives all of them, and a program must too. */

@@ -6,8 +6,8 @@ import { processMistakes } from "../client/client-warnings.ts";
 const ADVICE = "test such code on real nodes, with startCluster of balsa/testing";
 
 /**
- * The wait before a warning that simulated time stands still. It is shorter than the 5 s after
- * which Vitest and Jest time out.
+ * How long simulated time may stand still before a warning is emitted. It is shorter than the 5 s
+ * after which Vitest and Jest time out.
  */
 const STANDSTILL_MS = 3000;
 
@@ -73,8 +73,8 @@ export class RealIoWatch {
   }
 
   /**
-   * Warns if simulated time does not advance soon after a program has started. If time stops later,
-   * there is no warning, because that looks the same as the end of the test.
+   * Warns if simulated time does not advance within `STANDSTILL_MS` of a program's start. If time
+   * stops later, there is no warning, because that looks the same as the end of the test.
    */
   watchStandstill(program: string): void {
     const warning =

@@ -12,8 +12,8 @@ import { checkTopic } from "./partitions.ts";
 /** The longest time that a request waits for its changes. A timeout of 0 also means this time. */
 const LONGEST_CHANGE_MS = 30_000;
 /**
- * A request that names more resources than a cluster can have is refused, because it would keep the
- * node busy.
+ * The most topics and brokers that one request may name. A cluster cannot have more, and a longer
+ * request would keep the node busy.
  */
 const MAX_TOPICS_IN_REQUEST = MAX_LOGS + MAX_MEMBERS;
 

@@ -1,4 +1,7 @@
-/** Changes the settings of topics. Clients send these calls to any node. */
+/**
+ * This file handles the Kafka requests that change the settings of topics. Clients send them to any
+ * node.
+ */
 import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
 import { sleep } from "../common/scope.ts";

@@ -9,9 +9,9 @@ const FRESH_MS = 500;
 /** How long a client waits for those answers. A paused member must not hold up every client. */
 const PATIENCE_MS = 100;
 /**
- * The time limit for the first status request to a member. It is longer than later ones, because
- * that request must open a connection. If it timed out, clients would cache a broker list without
- * that member, and would miss the member's consumer groups.
+ * How long a client waits for this node's first status request to another member. It is longer than
+ * for later requests, because the first one must open a connection. If the wait timed out, clients
+ * would cache a broker list without that member, and would miss the member's consumer groups.
  */
 const FIRST_PATIENCE_MS = 1000;
 

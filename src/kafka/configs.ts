@@ -13,7 +13,10 @@ import { describeBroker, type DescribedSetting, describeLog } from "./described-
 const LONGEST_OPENING_MS = 5000;
 const OPENING_PAUSE_MS = 50;
 
-/** Handles DescribeConfigs. Without a majority, it answers with what this node has applied. */
+/**
+ * Handles DescribeConfigs. If no majority is reachable, it answers with the settings that this node
+ * knows, which may be out of date.
+ */
 export const describeConfigs: Handler<typeof DESCRIBE_CONFIGS> = async (context, request, call) => {
   using scope = new RequestScope(context, call, LONGEST_OPENING_MS);
   const answers = request.resources.map(async ({ keys, name, type }) => {
@@ -55,7 +58,8 @@ async function describe(
     const log = await logOfTopic(context, name, "inspect", call).catch((thrown: unknown) => {
       if (kafkaCodeOf(thrown, context.node.defaultLog) !== "NOT_LEADER_OR_FOLLOWER") throw thrown;
     });
-    // A linearizable read first catches up with any change that another node has just acknowledged.
+    // This linearizable read makes the node catch up first, in case another node has just
+    // acknowledged a change of the settings.
     if (log !== undefined) await confirmedLogs([log], context.scheduler);
     const settings = log?.recoveredReplica?.settings.current();
     if (settings !== undefined) return describeLog(context, settings);

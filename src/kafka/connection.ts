@@ -27,7 +27,7 @@ export interface KafkaSocket {
   /** Closes the connection after what was written. */
   end(): void;
   destroy(): void;
-  /** Closes the connection with a TCP reset. If this method is absent, `destroy` is used alone. */
+  /** Closes the connection with a TCP reset. If this method is absent, only `destroy` is called. */
   reset?(): void;
   /** Called for each request. */
   used(): void;

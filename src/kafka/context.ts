@@ -80,7 +80,8 @@ export interface KafkaSession {
   /** Logs an administrative call of the caller. `result` is `OK`, or the code of a LogError. */
   administered(call: AdminCall, result: string, log?: string): void;
   /**
-   * Logs a refusal. Handlers need not call this for errors in a response, which are logged anyway.
+   * Logs that a request was refused. Handlers need not call this for errors that they put in a
+   * response, because those are logged anyway.
    */
   refused(what: string): void;
   /** Takes no more requests, and closes the connection when the open ones are answered. */

@@ -31,8 +31,8 @@ export interface DescribedSetting extends SourcedValue {
 const UNSET: Partial<Record<SettingName, string>> = {
   segmentMs: LONG_MAX,
   maxCompactionLagMs: LONG_MAX,
-  // A batch of this size is always accepted. A larger one is accepted only if its records are
-  // small.
+  // With no limit set, Balsa reports the batch size that it always accepts. It accepts a larger
+  // batch only if the batch's records are small.
   maxMessageBytes: String(MAX_KAFKA_MESSAGE_BYTES),
 };
 

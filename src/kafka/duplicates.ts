@@ -35,8 +35,9 @@ export async function checkDuplicate(
 }
 
 /**
- * Compares two batches without their timestamps, because kafkajs sets new ones on each retry, and
- * the topic's timestamp type may have changed.
+ * Compares two batches without their timestamps. A retried batch can have different timestamps,
+ * because kafkajs sets new ones on each retry, and because the topic's timestamp type may have
+ * changed.
  */
 function haveSameRecords(first: Uint8Array, second: Uint8Array): boolean {
   return Buffer.compare(first, second) === 0 || withoutTimes(first).equals(withoutTimes(second));

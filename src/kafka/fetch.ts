@@ -42,9 +42,9 @@ export const fetch: Handler<typeof FETCH> = async (context, request, call) => {
     (asked, topic) => new PartitionFetch(context, call, topic, asked),
   );
   const all = topics.flatMap(({ partitions }) => partitions);
-  // Reads first the partitions that were most often left out of a full response. The node must
-  // rotate the partitions itself, because its responses are smaller than most clients allow, so
-  // clients do not notice that a response was full.
+  // The partitions that were most often left out of a full response are read first, so that none
+  // starves. Clients would rotate the partitions themselves after a full response, but they do not
+  // notice one, because this node's size limit is lower than most clients' limits.
   all.sort((one, other) => other.timesLeftOut - one.timesLeftOut);
   const room = { maxBytes: Math.min(request.maxBytes, MAX_READ_BYTES), bytes: 0, isFull: false };
   const endMs = clock.nowMs() + Math.min(request.maxWaitMs, MAX_WAIT_MS);

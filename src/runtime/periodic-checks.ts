@@ -5,7 +5,10 @@ export const CHECK_EVERY_MS = 1000;
 const ROUNDS_PER_QUIET_CHECK = 10;
 /** An idle log counts as quiet after this many checks in a row have found no pending work. */
 const QUIET_AFTER_CHECKS = 3;
-/** This many logs are checked in one turn of the event loop, so that appends do not wait long. */
+/**
+ * At most this many logs are checked in one turn of the event loop, so that appends do not wait
+ * long.
+ */
 const CHECKS_PER_TURN = 8;
 
 /** A log with periodic work, such as retention by age. */

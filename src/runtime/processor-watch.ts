@@ -1,10 +1,10 @@
 import type { Cancel, Clock, Scheduler } from "../common/ports.ts";
 
-/** A node that is merely busy runs its timers this late. Only lateness beyond it is a delay. */
+/** Even a healthy, busy node runs its timers this late. Only further lateness counts as a delay. */
 const USUAL_DELAY_MS = 25;
 /**
- * Each `DELAY_MS_PER_TIMEOUT` of recent delay adds one normal length to the node's timeouts. A
- * timeout grows to at most `MAX_PATIENCE` times its normal length.
+ * For each `DELAY_MS_PER_TIMEOUT` by which the node's events were recently delayed, its timeouts
+ * grow by their normal length, up to `MAX_PATIENCE` times that length.
  */
 const DELAY_MS_PER_TIMEOUT = 50;
 const MAX_PATIENCE = 4;
@@ -24,7 +24,9 @@ const KEPT_PROBES = 200;
 
 interface Probe {
   readonly atMs: number;
-  /** The total of {@link ProcessorWatch.excusedUntil} at `atMs`. */
+  /**
+   * The total time before `atMs` that timeouts ignore (see {@link ProcessorWatch.excusedUntil}).
+   */
   readonly excusedMs: number;
   /** The factor by which timeouts are stretched until the next probe. */
   readonly patience: number;
@@ -94,7 +96,7 @@ export class ProcessorWatch implements ProcessorLoad {
     return probe.excusedMs + (sinceMs - listenedMs / probe.patience);
   }
 
-  /** Returns the monotonic time minus all excused time (see {@link excusedUntil}). */
+  /** Returns the monotonic time minus the time that timeouts ignore (see {@link excusedUntil}). */
   listenedMs(): number {
     const nowMs = this.#clock.nowMs();
     return nowMs - this.excusedUntil(nowMs);

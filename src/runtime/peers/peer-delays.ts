@@ -26,9 +26,9 @@ export class PeerDelays {
   }
 
   /**
-   * Returns the `voters` that can take over logs from a node that is short of processor time.
-   * Returns none if any voter is delayed too, because the load is then the likely cause, and a
-   * handover would only move it.
+   * Returns the `voters` that can take over the leadership of logs from a node that is short of
+   * processor time. Returns none if any voter is delayed too, because the workload is then the
+   * likely cause, and a handover would only move it.
    */
   relievers(voters: readonly NodeId[]): readonly NodeId[] {
     if (voters.some((voter) => this.isLate(voter))) return [];

@@ -141,7 +141,7 @@ export class Applier {
     if (typeof nextOffset === "number")
       return this.#reach(index, term, nextOffset, this.#changes.take(index));
     this.#continueAfter(nextOffset, (offset) => {
-      // `#changes` may have dropped the entries from memory during the read.
+      // Check again, because `#changes` may have dropped unapplied entries during the read.
       if (state.appliedIndex >= this.#changes.droppedUpTo)
         this.#reach(index, term, offset, this.#changes.take(index));
     });
@@ -209,7 +209,10 @@ export class Applier {
     return { index: LogIndex(faulty.index - 1), term: undefined };
   }
 
-  /** Applies all entries up to `index`. `changes` lists those of them that change the state. */
+  /**
+   * Applies all entries up to `index`. `changes` lists those of them that do more than advance the
+   * high watermark.
+   */
   #reach(
     index: LogIndex,
     term: Term | undefined,

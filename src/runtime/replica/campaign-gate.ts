@@ -17,7 +17,7 @@ const UNSETTLED_MS = 5000;
  */
 const HEAD_START_TIMEOUTS = 2;
 
-/** The parts of a replica that its gate uses. */
+/** The parts of a replica that {@link CampaignGate} uses. */
 export interface GateContext {
   readonly budgets: NodeBudgets;
   readonly clock: Clock;
@@ -70,8 +70,9 @@ export class CampaignGate {
     if (this.#hasHadLeader || this.#majoritySinceMs === undefined || !this.#awaitsPreferred)
       return 0;
     const headStartMs = HEAD_START_TIMEOUTS * options.electionTimeoutMsMax;
-    // A node holds the elections of its logs a few at a time. So the wait restarts whenever the
-    // preferred leader of some log wins.
+    // A node runs the elections of its logs a few at a time, so this log's preferred leader may not
+    // have had its turn yet. The wait therefore restarts whenever some log elects its preferred
+    // leader.
     const fromMs = Math.max(this.#majoritySinceMs, budgets.starting.preferredWonMs);
     return budgets.processor.leftOf(headStartMs, fromMs);
   }

@@ -31,7 +31,10 @@ export class CoreLoop implements Core {
   #stepping = false;
   #stopped = false;
   #held = false;
-  /** The total excused time that the core has been told of. Undefined before the first step. */
+  /**
+   * The total time that timeouts ignore because this node ran late, as last reported to the core.
+   * Undefined before the first event.
+   */
   #excusedMs: number | undefined;
 
   constructor(context: LogContext, raft: Raft, rest: Rest) {

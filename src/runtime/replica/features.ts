@@ -47,8 +47,8 @@ export function requireFeature(context: FeatureContext, feature: keyof typeof FE
 }
 
 /**
- * Throws a retryable error if the cluster's version has a feature. It is called for a log that
- * lacks the feature, which then means that the upgrade has not reached that log yet.
+ * Throws a retryable error if the cluster's version has a feature. Call it when a log lacks the
+ * feature: if the cluster has it, the upgrade has merely not reached that log yet.
  * @throws LogError UNAVAILABLE
  */
 export function refuseDuringUpgrade(
@@ -61,7 +61,7 @@ export function refuseDuringUpgrade(
   });
 }
 
-/** Returns the settings that a node's configuration gives a log that begins at this version. */
+/** Returns the configured settings without those that this cluster version does not support. */
 export function configuredSettings(settings: LogSettings, clusterVersion: number): LogSettings {
   const isOld = clusterVersion < SINCE_VERSION.topicSettings;
   return {
@@ -73,8 +73,8 @@ export function configuredSettings(settings: LogSettings, clusterVersion: number
 
 /**
  * Returns the settings in which a topic created by a Kafka client differs from the configured ones.
- * Compaction keeps its last record, because programs that restore their state from a topic wait for
- * the record at the last offset.
+ * Compaction keeps the last record of such a topic, because programs that restore their state from
+ * a topic wait for the record at the last offset.
  */
 export function kafkaTopicChanges(clusterVersion: number): Partial<LogSettings> {
   return clusterVersion < SINCE_VERSION.keepLastRecord ? {} : { compactionKeepLastRecord: true };

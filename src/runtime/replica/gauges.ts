@@ -105,7 +105,10 @@ export interface ReplicaStatistics {
   readonly groups: () => readonly ReadingGroup[];
   /** The consumer groups that read another log. */
   readonly sourcedGroups: () => readonly (Group & { readonly isStopped: boolean })[];
-  /** Undefined if the log stores no position of a Kafka group. */
+  /**
+   * How much of the limit on the committed offsets of Kafka groups is used. Undefined if the log
+   * stores none.
+   */
   readonly kafkaUseRatio?: number | undefined;
 }
 
@@ -126,7 +129,8 @@ export function groupStatistics(
       .map((cursor) => {
         if (cursor.kind === "group") return rowOf(cursor, undefined);
         const topic = topics.get(cursor.source ?? DEFAULT_LOG.id);
-        // A Kafka group does not stop when a topic is deleted. It only loses that position.
+        // Skip a Kafka group's position in a deleted topic. The group goes on reading its other
+        // topics.
         return topic === undefined ? undefined : rowOf(cursor, topic);
       });
     return rows.filter((row) => row !== undefined);

@@ -5,8 +5,8 @@ import type { MaintenanceEntry, ProposalQueue } from "./appends/proposals.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 
 /**
- * Appends the control entries by which a leader keeps three things up to date: the time of its log,
- * the encryption key and the cluster version.
+ * Appends the control entries by which a leader keeps three things up to date: the clock that
+ * timestamps entries, the encryption key and the cluster version.
  */
 export class LeaderDuties {
   readonly #context: ReplicaContext;
@@ -17,7 +17,9 @@ export class LeaderDuties {
     this.#proposals = proposals;
   }
 
-  /** On the leader, appends the entries that are due. It must be called regularly. */
+  /**
+   * On the leader, appends the control entries that are needed now. It must be called regularly.
+   */
   check(): void {
     this.#context.time.askOthers();
     this.#updateTime();
@@ -25,7 +27,7 @@ export class LeaderDuties {
     this.#updateVersion();
   }
 
-  /** Whether an entry may be due soon, so that the next check must not be put off. */
+  /** Whether a control entry may be needed soon, so that the next check must not be put off. */
   get isUrgent(): boolean {
     const { defaultLog, state, time } = this.#context;
     return time.isDisputed || state.clusterVersion < (defaultLog?.clusterVersion() ?? 0);

@@ -10,8 +10,8 @@ const CLIENT_CLOSES_MS = 2000;
 /** A node closes a connection itself after a little more than this much silence. */
 const NODE_CLOSES_MS = 9000;
 /**
- * When a link recovers, the news that the client has closed its connection arrives at most this
- * long after the client's delayed messages.
+ * When a network link recovers and the client has closed its connection meanwhile, this node sees
+ * the close at most this long after the client's delayed messages.
  */
 const BACKLOG_MS = 1000;
 /** A living client has this long to connect again over a link that has just begun to work. */

@@ -79,7 +79,10 @@ export class LogTime {
     this.#earlierOriginMs = logMs - this.#context.clock.nowMs();
   }
 
-  /** The current log time, as derived from the last message that this node got from a leader. */
+  /**
+   * The current time on the clock with which the leader timestamps records, as derived from the
+   * last message that this node got from a leader.
+   */
   get followedMs(): number | undefined {
     const originMs = this.#earlierOriginMs;
     if (originMs === undefined) return undefined;
@@ -135,7 +138,10 @@ export class LogTime {
     return nowMs - sinceMs >= STEADY_MS ? Math.round(nowMs + originMs) : undefined;
   }
 
-  /** Whether the clocks of a majority disagreed with the log's time at the last comparison. */
+  /**
+   * Whether, at the last comparison, the wall clocks of a majority disagreed with the clock that
+   * timestamps records.
+   */
   get isDisputed(): boolean {
     return this.#other !== undefined;
   }

@@ -20,7 +20,10 @@ export interface AppendApi {
    * @throws LogError INVALID_ARGUMENT if the queues of this cluster version ignore delays
    */
   delayLimitMs(): Promise<number | undefined>;
-  /** Returns the log's time, by which delayed jobs become due, if this node knows it. */
+  /**
+   * Returns the current time on the clock with which the leader timestamps records, if this node
+   * knows it. Delayed jobs become due by that clock.
+   */
   logTimeMs(): number | undefined;
 }
 

@@ -34,7 +34,7 @@ export class CommittedKeys {
   readonly #loaded = new WeakSet<ProposedEntry>();
   /**
    * The number of upcoming conditional appends whose keys were looked up in advance. A wrong count
-   * costs only time.
+   * affects only speed, not correctness.
    */
   #prefetched = 0;
 

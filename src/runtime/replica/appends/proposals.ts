@@ -49,8 +49,8 @@ interface AnsweredAppend {
   readonly append: ProposedEntry;
   readonly answer: DeferredAnswer;
   /**
-   * The number of entries that precede this append in its group. The append's answer is valid only
-   * if the Raft core accepts those entries.
+   * The number of entries that precede this append in the group of appends that is proposed
+   * together. The append's answer is valid only if the Raft core accepts those entries.
    */
   readonly after: number;
 }
@@ -72,8 +72,8 @@ export class ProposalQueue {
   readonly #beginning: LogBeginning;
   readonly #gate: ReadGate;
   /**
-   * For each group that the core has refused in part, the position of the first refused entry, and
-   * the error.
+   * For each group of appends that the Raft core has refused in part, the position of the first
+   * refused entry, and the error.
    */
   readonly #refusedSuffixes = new WeakMap<
     readonly ProposedEntry[],
@@ -109,7 +109,10 @@ export class ProposalQueue {
     return this.#changing !== undefined;
   }
 
-  /** On the leader, the producers and groups as they will be once all appended entries apply. */
+  /**
+   * On the leader, the named producers and consumer groups as they will be once all appended
+   * entries are applied.
+   */
   get stampedCursors(): CursorTable {
     return this.#admission.cursors;
   }
@@ -324,7 +327,7 @@ export class ProposalQueue {
 
   /** Refuses an append that its producer may send again. */
   #refuseForNow({ producer, settle }: ProposedEntry, error: LogError): void {
-    // Later appends of the same producer may be waiting already. Fence the producer, so that they
+    // Later appends of the same producer may be waiting already. Refuse those too, so that they
     // cannot overtake this one.
     if (producer !== undefined) this.#fences.close(producer.id);
     settle?.(error);
@@ -546,7 +549,7 @@ function spaceFor(entry: Control): Space {
   if (["settings", "createLog", "createLogs"].includes(entry.control)) return "ordinary";
   // Retention may wait for a consumer, so an operator must always be able to delete one.
   if (entry.control === "deleteQueue" || entry.control === "forget") return "all";
-  // A Kafka group can rebalance only after the log has forgotten its old members.
+  // A Kafka group can rebalance only after this entry has deleted its stored list of members.
   if (entry.control === "endGeneration") return "all";
   if (entry.control === "open") {
     const { kind } = entry.opened;

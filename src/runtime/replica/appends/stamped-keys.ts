@@ -87,7 +87,10 @@ export class GroupKeys {
   readonly #stamped: () => StampedKeys;
   readonly #entries: readonly ProposedEntry[];
   readonly #newest = new Map<string, NewestRecord>();
-  /** How many of the group's entries have their keys in `#newest`. `#end` is the next offset. */
+  /**
+   * How many of the group's entries have their keys in `#newest`. `#end` is the offset after those
+   * entries.
+   */
   #read = 0;
   #end: Offset;
 

@@ -185,7 +185,9 @@ export interface RestoredState {
   readonly droppedUpTo: LogIndex;
   /** The encryption keys of `state`, followed by those that later entries introduce. */
   readonly keys: readonly KeyInForce[];
-  /** The highest log start offset that a trim after `committed` sets, or 0. */
+  /**
+   * The highest log start offset that a `trim` entry after `committed` sets, or 0 if there is none.
+   */
   readonly trimmedTo: number;
   /** The configuration in effect at `committed`, followed by those in all later entries. */
   readonly configurations: readonly Configuration[];
@@ -284,7 +286,8 @@ async function* changesBehind(
   upTo: LogIndex,
 ): AsyncGenerator<Frame, void, undefined> {
   const from = LogIndex(appliedIndex + 1);
-  // Data entries change the state only once the log has a cursor or a queue.
+  // Data entries matter to the state only once the log has had a named producer, a consumer group
+  // or a queue.
   const hadNames = cursors.lastEpoch > 0 || queues.lastId > 0;
   const named = hadNames ? from : yield* changesWithoutNames(log, from, upTo);
   if (named === undefined || named > upTo) return;

@@ -1,6 +1,6 @@
-// A checkpoint is written at the end of each segment, and in each remote object. So a log with a
-// large state gets longer segments, to keep its checkpoints from taking more space than its
-// entries.
+// A checkpoint (a copy of the state machine) is written at the end of each segment, and with each
+// segment in remote storage. So a log with a large state gets longer segments, to keep its
+// checkpoints from taking more space than its entries.
 import type { LogState } from "../../../statemachine/log-state.ts";
 import { type LogSettings, segmentLimit } from "../../../statemachine/settings.ts";
 import type { CheckpointStore } from "../../../storage/snapshots/checkpoints.ts";
@@ -56,8 +56,9 @@ export function isWorthCheckpoint(
 }
 
 /**
- * Returns the free space that a log needs for large checkpoints. Before it can delete anything, it
- * may have to write one at its end and one at its new start, where the state may have been larger.
+ * Returns the free space that a log needs for large checkpoints. Before the log can delete
+ * anything, it may have to write two: one at its end, and one at its new start, where the state may
+ * have been larger than it is now.
  */
 export function checkpointRoom(state: State, store: Pick<CheckpointStore, "list">): number {
   const stored = store.list().reduce((most, { bytes }) => Math.max(most, bytes), 0);

@@ -40,7 +40,10 @@ export function checkKept(group: string, next: number, logStartOffset: number): 
   });
 }
 
-/** @throws LogError unless the log can store a cursor of this kind and name */
+/**
+ * Checks the name of a named producer or a consumer group.
+ * @throws LogError if the name is empty or too long, or the cluster version lacks this `kind`
+ */
 export function checkName(context: ReplicaContext, kind: CursorKind, name: string): void {
   const bytes = Buffer.byteLength(name);
   if (bytes === 0 || bytes > MAX_NAME_BYTES)

@@ -11,10 +11,11 @@ import type { KafkaGroupsApi } from "./kafka-groups-api.ts";
 export interface CursorsApi {
   readonly kafkaGroups: KafkaGroupsApi;
   /**
-   * Opens a named producer or a group, and creates it if the name is new.
-   * @throws LogError INVALID_ARGUMENT if the log has too many names or the group has another
-   *   source, PRODUCER_FENCED if another program has taken the name, BACKPRESSURE if the epochs are
-   *   used up
+   * Starts a new epoch of a named producer or a group, which fences its earlier epochs. Creates the
+   * producer or group if the name is new.
+   * @throws LogError INVALID_ARGUMENT if the log has too many names or the group reads another log
+   *   than the given one, PRODUCER_FENCED if another program has taken the name, BACKPRESSURE if
+   *   the epochs are used up
    */
   open(kind: CursorKind, name: string, opening?: CursorOpening): Promise<CursorOpened>;
   /**
@@ -24,7 +25,9 @@ export interface CursorsApi {
   move(id: number, epoch: number, next: Offset, mayGoBack?: boolean): Promise<void>;
   /** Sets the position of a group. Its members have to join again. */
   seek(group: string, next: Offset, source?: SourceId): Promise<void>;
-  /** Deletes a named producer or a group. The leader refuses its appends from then on. */
+  /**
+   * Deletes a named producer or a group. From then on, the leader refuses appends made in its name.
+   */
   forget(kind: CursorKind, name: string): Promise<void>;
   /**
    * Adds a member to a group.
@@ -36,7 +39,7 @@ export interface CursorsApi {
    */
   all(): readonly CursorStatus[];
   find(kind: CursorKind, name: string): CursorStatus | undefined;
-  /** Whether the log has the maximum number of cursors of this kind. */
+  /** Whether the log has the maximum number of named producers or groups of this kind. */
   isFull(kind: CursorKind): boolean;
   /**
    * Looks up the age of each group's oldest unread record. Waits only briefly, and never rejects.
@@ -56,7 +59,7 @@ export type ReaderOf = (source: SourceId | undefined) => Pick<ReadApi, "locate" 
 export interface CursorOpened extends ProducerOpened {
   readonly id: number;
   readonly epoch: number;
-  /** The position at which the producer or the group continues (see `Cursor.next`). */
+  /** The sequence number after the producer's last record, or the offset the group reads next. */
   readonly next: number;
 }
 

@@ -87,7 +87,8 @@ export class Cursors implements CursorsApi {
     const held = kind === "group" && needsHold(position, offset) ? [{ source, offset }] : [];
     return this.#consumers.whileHeld(held, ([start = 0]) => {
       if (next !== undefined) checkKept(name, next, start);
-      // Another member has created the group during the wait. This older call must not fence it.
+      // Another member has created the group while this call was waiting. This older call fails, so
+      // that it does not fence that member.
       else if (this.#proposals.stampedCursors.find(kind, hash) !== position)
         throw new LogError("UNAVAILABLE", `the group ${name} was created meanwhile`, {
           hint: "join again",
@@ -214,7 +215,8 @@ export class Cursors implements CursorsApi {
     const group = this.#context.state.cursors.get(id);
     if (!this.#proposals.open || group === undefined || !isGroup(group)) return undefined;
     const { isPresent, members } = this.#membersOf(group);
-    // A stopped group has no valid position, and so no lag. It is reported as stopped instead.
+    // A group is stopped when its log has lost records that the group had read. Its position is
+    // then invalid, so it has no lag.
     if (group.stopped === true) return { members, unattended: false };
     const { lag, lost } = backlogOf(group.next, range);
     if (lag === 0) return { members, lagMs: 0, unattended: false };
@@ -227,7 +229,10 @@ export class Cursors implements CursorsApi {
     return { members, lagMs, unattended: !isPresent && idleMs >= UNATTENDED_AFTER_MS };
   }
 
-  /** Returns the members that read the cursor's log, and whether the group has any live member. */
+  /**
+   * Returns the group's members that read the log to which this position belongs, and whether the
+   * group has any live member.
+   */
   #membersOf(group: Cursor): { members: readonly GroupMemberInfo[]; isPresent: boolean } {
     const groupName = this.#nameOf(group) ?? "";
     if (group.kind === "group") {

@@ -23,15 +23,17 @@ export interface CommitOptions {
   /** The metadata to store with each offset. It is dropped before cluster version 9. */
   readonly metadata?: ReadonlyMap<LogId, string>;
   /**
-   * Called to check the commit again after it has waited for retention to be stopped at its
-   * offsets. Throws to refuse the commit.
+   * Called to check the commit again if it had to wait until retention was told to keep the records
+   * at its offsets. Throws to refuse the commit.
    */
   readonly confirm?: () => void;
 }
 
 /** The serialized members of a Kafka group, from which the next coordinator continues. */
 export interface Roster {
-  /** Identifies this version of the members. A revision is never used again after a change. */
+  /**
+   * Identifies this version of the member list. Once the list changes, the value is never reused.
+   */
   readonly revision: string;
   text(): string;
 }
@@ -47,8 +49,8 @@ export interface KafkaGroupsApi {
   /** Returns the positions of all groups without their metadata, by the name of the group. */
   all(): Promise<ReadonlyMap<string, readonly KafkaPosition[]>>;
   /**
-   * Moves the positions of a group, also backward. An undefined offset deletes the position. If the
-   * group's members have changed, they are stored first.
+   * Moves the positions of a group, forward or backward. An undefined offset deletes the position.
+   * If the group's members have changed, the new member list is written to the log first.
    */
   commit(
     group: string,
@@ -60,7 +62,9 @@ export interface KafkaGroupsApi {
    * position in one more log. Each call that returns true counts one position against that limit.
    */
   roomFor(group: string): (source: LogId) => boolean;
-  /** Stores the group's members in the log, so that no new coordinator starts from older ones. */
+  /**
+   * Stores the group's members in the log, so that a new coordinator cannot load an outdated list.
+   */
   storeMembers(group: string): Promise<void>;
   /** Returns the stored members of all groups, with which a new coordinator begins. */
   rosters(): readonly Roster[];
@@ -77,7 +81,7 @@ export interface KafkaGroupsApi {
    * @param byAge false if unused groups may still come back, so that they must be kept
    */
   expire(active: readonly string[], byAge?: boolean): Promise<void>;
-  /** Sets the coordinator that has the members of the groups, or removes it. */
+  /** Sets the group coordinator, which tracks the members of all groups. Undefined removes it. */
   attach(coordinator: KafkaMemberships | undefined): void;
 }
 

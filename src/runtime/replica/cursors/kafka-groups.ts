@@ -93,8 +93,9 @@ export class KafkaGroups implements KafkaGroupsApi {
     };
     const held = this.#positionsToHold(group, offsets);
     if (held.length === 0) return commit(offsets);
-    // A position that is new or moves back must first stop retention in its topic (a *hold*).
-    // Commit the other positions first, so that an unavailable topic cannot block them.
+    // Before a position is created or moved back, retention in its topic must be told to keep the
+    // records from that offset on. Commit the other positions first, so that an unavailable topic
+    // cannot block them.
     const others = new Map(offsets);
     for (const { source } of held) others.delete(source);
     const refusals = others.size > 0 ? await commit(others) : [];
@@ -264,7 +265,8 @@ export class KafkaGroups implements KafkaGroupsApi {
     const used = new Set([...this.#read, ...attended]);
     this.#read.clear();
     const { stampedCursors } = this.#proposals;
-    // Delete stored members that the coordinator does not have, such as after a failed write.
+    // Delete the stored members of groups that are no longer active. A failed write, for example,
+    // can leave them behind.
     const leftOver = generationsOf(stampedCursors).filter(({ hash }) => !attended.has(hash));
     const ids = cursorsOf(stampedCursors).map(({ id }) => id);
     do {
@@ -279,7 +281,10 @@ export class KafkaGroups implements KafkaGroupsApi {
     } while (ids.length > 0);
   }
 
-  /** Returns the entry that renews or deletes a position, if that is due. */
+  /**
+   * Returns the entry, if one is needed, that keeps a position in use from expiring, or that
+   * deletes a position which has expired or whose topic is deleted.
+   */
   #renewOrExpire(
     known: Cursor,
     used: ReadonlySet<string>,
@@ -294,8 +299,8 @@ export class KafkaGroups implements KafkaGroupsApi {
     if (this.#mayHoldRecords(source)) return [];
     // Nothing expires by a time that no majority confirms.
     const nowMs = time.confirmedMs(log.tail.timestamp) ?? 0;
-    // A stopped position never expires, because the group would then restart wherever its client
-    // chooses.
+    // A position is stopped when its log has lost records that the group had read. It never
+    // expires, because the group would then silently restart wherever its client chooses.
     const isOld = byAge && known.stopped !== true && hasExpired(known, nowMs);
     return isOld ? this.#move(known, undefined) : [];
   }
@@ -309,8 +314,8 @@ export class KafkaGroups implements KafkaGroupsApi {
   }
 
   /**
-   * Whether `source` may keep unprocessed records for groups. If so, their positions in it must not
-   * expire.
+   * Whether the log `source` may have `retention.keep.unprocessed`. If so, the positions of groups
+   * in that log must not expire.
    */
   #mayHoldRecords(source: LogId): boolean {
     const { neighbour, whyUnreadable } = this.#context;

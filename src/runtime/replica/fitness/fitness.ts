@@ -17,11 +17,11 @@ import type { FileRepair } from "../repair/file-repair.ts";
 import { hasStalled, IndexWatch, SlowDiskWatch } from "./watches.ts";
 
 /**
- * A fault makes the replica unfit once this many checks in a row have found it. Most repairs end
- * sooner.
+ * A fault makes the replica unfit to lead once this many checks in a row have found it. Most
+ * repairs end sooner.
  */
 const LASTING_CHECKS = 3;
-/** A disk counts as slow for this long after it was last found to be. */
+/** A disk still counts as slow for this long after it was last measured as slow. */
 const SLOW_DISK_MS = 600_000;
 /**
  * For this long after a leader has found its link saturated, it expects the other voters to elect a
@@ -55,15 +55,15 @@ export class Fitness implements FitnessApi {
   readonly #disk = new SlowDiskWatch();
   readonly #index = new IndexWatch();
   /**
-   * The other logs that calls have needed but that this node cannot read. A log is removed once it
-   * is readable.
+   * The other logs that this log needs, such as those that its queues read, but that this node
+   * cannot read. A log is removed once it is readable.
    */
   readonly #missedSources = new Set<LogId>();
   /** For each current fault, the number of checks in a row that have found it. */
   #checksByCause = new Map<HandicapCause, number>();
   #handicap = FIT;
   #slowUntilMs = Number.NEGATIVE_INFINITY;
-  /** Whether a follower was fitter than this leader at the previous check. */
+  /** Whether the previous check found a follower that should take over from this leader. */
   #hadSuccessor = false;
   /** The core's status at the previous check, if this node led then. */
   #statusAsLeader: RaftStatus | undefined;
@@ -127,7 +127,7 @@ export class Fitness implements FitnessApi {
     this.#slowUntilMs = clock.nowMs() + SLOW_DISK_MS;
   }
 
-  /** The faults that make this replica unfit, and that no other part of the replica reports. */
+  /** The faults that make this replica unfit to lead, and that no other part of it reports. */
   get problems(): readonly Problem[] {
     const slow = "its disk was much slower than those of the others within the last ten minutes";
     return problemsOf({
@@ -163,7 +163,8 @@ export class Fitness implements FitnessApi {
     const { state, whyUnreadable } = this.#context;
     for (const { definition } of state.queues.all())
       if (definition.source !== undefined) this.needsSource(definition.source);
-    // Any log may store a consumer for which retention must wait.
+    // Retention needs to read all logs, because any of them may store a queue or a group whose
+    // unprocessed records must be kept.
     if (state.settings?.retentionKeepUnprocessed === true)
       for (const id of allLogIds(this.#context)) this.needsSource(id);
     for (const id of this.#missedSources) {
@@ -219,8 +220,8 @@ export class Fitness implements FitnessApi {
     if (isShort && policy.managesCluster) validation.handshakes.askAll();
     const status = this.#context.core.status();
     if (status.handicap === FIT && !isShort) this.#attempts = 0;
-    // The successor must be fitter at two checks in a row, because a fault that all nodes share
-    // does not begin or end at the same moment on each.
+    // Hand over only if two checks in a row find a successor. A fault that all nodes share does not
+    // begin or end at the same moment on each, so one node may briefly look better.
     const hadSuccessor = this.#hadSuccessor;
     this.#hadSuccessor = this.#successor(status) !== undefined;
     if (!hadSuccessor || !this.#hadSuccessor || clock.nowMs() < this.#nextAttemptMs) return;

@@ -9,8 +9,8 @@ const SLOW_MS = 10_000;
 const LATE_SYNCS_MIN = 10;
 
 /**
- * Detects that a leader's disk is slower than those of its followers. This shows because an entry
- * may be committed and applied before the leader itself has it on disk (Raft thesis, 10.2.1).
+ * Detects that a leader's disk is slower than those of its followers. The sign is that entries are
+ * committed and applied before the leader itself has them on disk (Raft thesis, 10.2.1).
  */
 export class SlowDiskWatch {
   #persisted = 0;
@@ -71,7 +71,8 @@ export class IndexWatch {
   #keepsUp = true;
 
   /**
-   * Compares the index with the log as it was at the previous call.
+   * Returns whether the index keeps up. It does once it has reached the high watermark of the
+   * previous call, and stops doing so when it is behind and either new or not advancing.
    * @param position the offset that the index has reached, or undefined if the log has no index
    */
   keepsUp(position: number | undefined, highWatermark: number): boolean {

@@ -17,7 +17,8 @@ import type { Consumer, Unprocessed } from "./consumers.ts";
 const REVIEW_EVERY_MS = 10_000;
 /**
  * After a start, all records count as unprocessed until this node has replayed the other logs,
- * which may store consumers. Without `retention.keep.unprocessed`, that lasts at most this long.
+ * which may store consumers. Without `retention.keep.unprocessed`, the node waits at most this long
+ * for that replay.
  */
 const REPLAY_MS = 30_000;
 
@@ -125,16 +126,19 @@ export class ConsumerWatch {
     return neighbour(id)?.consumersOf(logRef.id, state.logStartOffset) ?? [];
   }
 
-  /** Returns the ids of all known logs, plus the `listed` ones that a stale catalogue may lack. */
+  /**
+   * Returns the ids of all logs that this node knows of, plus the `listed` ones, which it may not
+   * have heard of yet.
+   */
   #logIds(listed: readonly ConsumerLog[]): readonly LogId[] {
     const others = listed.map(({ id }) => id).filter((id) => !isDeleted(this.#context, id));
     return [...new Set([...allLogIds(this.#context), this.#context.logRef.id, ...others])];
   }
 
   /**
-   * Whether this node may not know all Kafka groups that read this partition. Groups that are older
-   * than the partition never announced themselves to it. This node knows them once its catalogue of
-   * logs lists the partition.
+   * Whether this node may not know all Kafka groups that read this partition. A group that is older
+   * than the partition has never registered with it. This node is sure to know such groups once its
+   * replica of the default log lists the partition.
    */
   #mayMissGroups(): boolean {
     const { logRef, state } = this.#context;

@@ -23,12 +23,12 @@ export interface Unprocessed {
 }
 
 /**
- * The view that a log has of another log's replica on the same node. It serves to find consumers,
- * and to stop retention for them.
+ * The view that a log has of another log's replica on the same node. A log uses it to find the
+ * queues and groups that read it, so that retention can keep their unprocessed records.
  */
 export interface Neighbour {
   readonly state: LogState;
-  /** Whether `state` has reached the last entry that this node found at its start. */
+  /** Whether this node has applied all entries that the log had on disk when the node started. */
   readonly isReplayed: boolean;
   /** Resolves when `state` has every entry that was committed before the call. */
   catchUp(limitMs?: number): Promise<void>;

@@ -53,7 +53,7 @@ export class StoredConsumers implements Neighbour {
   readonly #gate: ReadGate;
   readonly #listener: Listener;
   readonly #lastIndexAtStart: number;
-  /** The holds that calls in progress still need. */
+  /** The requests to stop retention (*holds*) that calls in progress still need. */
   readonly #wanted = new Set<WantedHold>();
   #announced: readonly Hold[] = [];
 
@@ -101,7 +101,8 @@ export class StoredConsumers implements Neighbour {
     for (const cursor of state.cursors.all()) {
       if (!isGroup(cursor) || (cursor.source ?? log.id) !== source) continue;
       const kind = cursor.kind === "group" ? "group" : "Kafka group";
-      // A stopped group may be resumed at any offset, so it keeps all records.
+      // A group is stopped when its log has lost records that it had read. An operator may resume
+      // it at any offset, so all records are kept for it.
       const offset = cursor.stopped === true ? start : cursor.next;
       found.push({ kind, log, offset, name: () => plainName(context, cursor) });
     }
@@ -129,7 +130,9 @@ export class StoredConsumers implements Neighbour {
     return groups.values();
   }
 
-  /** Returns the partitions of a log's topic. Only the default log knows them. */
+  /**
+   * Returns all partitions of the topic to which `source` belongs. Only the default log knows them.
+   */
   #partitionsOfTopic(source: LogId): readonly LogId[] {
     const { logs } = this.state.catalogue;
     const name = findLog(logs, source)?.name;
@@ -191,7 +194,7 @@ export class StoredConsumers implements Neighbour {
     for (const hold of holds) this.#wanted.add(hold);
     try {
       const starts = await Promise.all(holds.map((hold) => this.#take(hold)));
-      // If the term has changed, another leader may have ended the holds meanwhile.
+      // If the term has changed, another leader may have let retention continue meanwhile.
       if (leader.term !== term) throw unconfirmed();
       return await change(starts);
     } finally {
@@ -205,8 +208,8 @@ export class StoredConsumers implements Neighbour {
   }
 
   /**
-   * Returns the entries that release the retention holds of finished calls and of earlier leaders,
-   * so that retention can continue.
+   * Returns the entries that let retention continue where finished calls or earlier leaders had
+   * stopped it.
    */
   endedHolds(): readonly HoldControl[] {
     return this.state.holds.taken

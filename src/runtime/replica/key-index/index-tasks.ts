@@ -99,7 +99,7 @@ export class IndexTasks {
     this.#maintenanceInputs = all;
   }
 
-  /** @param run does one step, and returns whether the lane may have more to do */
+  /** @param run does one step, and returns whether the tasks in `lane` may have more to do */
   #addTask(lane: Lane, run: () => Promise<boolean>, retryMs: number): BackgroundTask {
     const { replica, signal } = this.#context;
     const step = async (): Promise<void> => {
@@ -110,7 +110,8 @@ export class IndexTasks {
       } catch (thrown) {
         if (!isFault(thrown)) throw thrown;
         if (signal.aborted) return;
-        // The index can be built again, so a fault of its files need not halt the node.
+        // The index can be rebuilt, so turn a fault of its files into a `LogError`, which does not
+        // halt the node.
         throw thrown instanceof LogError ? thrown : new LogError("UNAVAILABLE", thrown.message);
       } finally {
         this.#wakeMaintenance();

@@ -88,7 +88,9 @@ export class IndexedKeys {
     return { offsets: first, end };
   }
 
-  /** Returns the last `limit` offsets of a key below `before`, highest first. */
+  /**
+   * Returns the offsets of the newest `limit` records with this key below `before`, highest first.
+   */
   offsetsBefore(
     key: Uint8Array,
     before: Offset,

@@ -119,12 +119,12 @@ export class Cleaner {
     return waits ? "its disk has no room for a compaction" : undefined;
   }
 
-  /** True while files may still exist whose segments the log no longer lists. */
+  /** True while the files of segments that were removed from the log may still be on the disk. */
   get isDeleting(): boolean {
     return this.#isDeleting;
   }
 
-  /** Why the cleaner leaves work undone that the newest snapshot allows. */
+  /** Why the cleaner has not compacted or deleted all that the newest snapshot allows. */
   get obstacle(): CleanupReason | undefined {
     // Report nothing while the cleaner runs, because it may succeed where it failed last time.
     if (this.#task.isRunning) return undefined;
@@ -195,8 +195,8 @@ export class Cleaner {
 
   #isHeldTooMuch(): boolean {
     const { settings } = this.#context.state;
-    // Leave out the segments that are kept for a follower, because they would stay even if they did
-    // not wait for the compaction.
+    // Count only the segments that wait for nothing but the compaction. Those that a follower still
+    // needs would stay anyway.
     const { pinnedFrom = Number.POSITIVE_INFINITY } = this.pins;
     const waiting = this.#deletable().filter(({ lastIndex }) => lastIndex < pinnedFrom);
     return bytesOf(waiting) > this.#patience * (settings ? segmentLimit(settings) : 0);

@@ -49,7 +49,7 @@ const LONG_LIMIT_MS = 3_600_000;
  */
 const SEGMENTS_PER_SKIPPED_CHECK = 500;
 
-/** How often a triggered snapshot looks whether the cleaner has finished. */
+/** How often `snapshotAndClean` checks whether the compaction and the deletions have finished. */
 const CLEANUP_POLL_MS = 50;
 
 /**
@@ -93,7 +93,7 @@ export class LogMaintenance implements MaintenanceApi {
   #periodIndex: LogIndex | undefined;
   /** True while entries that the retention rules proposed are not applied yet. */
   #isProposing = false;
-  /** True if another check must follow as soon as those entries are applied. */
+  /** True if retention must be checked again as soon as the proposed entries are applied. */
   #isCheckQueued = false;
   /**
    * Describes the segments that retention keeps only because consumers have not processed their
@@ -101,7 +101,7 @@ export class LogMaintenance implements MaintenanceApi {
    * and `bytes` their size.
    */
   #held: { readonly from: LogIndex; readonly sinceMs: number; readonly bytes: number } | undefined;
-  /** True while the record bytes of all segments are known, or are being measured. */
+  /** True if the size of the records in each segment is known, or is being measured. */
   #isMeasured = false;
   #sealsWithoutCheck = 0;
   #stopped = false;
@@ -149,7 +149,8 @@ export class LogMaintenance implements MaintenanceApi {
    */
   checkRetention(): void {
     if (this.#isProposing || this.#stopped || !this.#proposals.open) return;
-    // Wait while new settings are being appended, because they may forbid the trim.
+    // Wait while new settings are being appended, because they may keep records that the current
+    // settings would delete.
     if (this.#context.state.settings === undefined || this.#proposals.isChangingSettings) return;
     if (this.#settings.differFromTopic) return;
     const input = this.#retentionInput();
@@ -251,7 +252,8 @@ export class LogMaintenance implements MaintenanceApi {
     if (this.#held === undefined) return undefined;
     const { bytes, sinceMs } = this.#held;
     const { retentionBytes = 0, retentionKeepUnprocessed } = this.#proposals.settings;
-    // Consumers append control entries of their own, so a small excess is normal.
+    // Consumers record their progress in control entries, so a log that is somewhat above its size
+    // limit is normal.
     if (!retentionKeepUnprocessed && bytes <= retentionBytes) return undefined;
     if (this.#context.clock.nowMs() < sinceMs + LASTING_HOLD_MS) return undefined;
     return `retention keeps ${bytesText(bytes)} beyond its limits for unprocessed records`;
@@ -301,7 +303,8 @@ export class LogMaintenance implements MaintenanceApi {
     const offset = next?.baseOffset ?? log.start.nextOffset;
     const isCovered = index > 0 && index <= state.snapshot.index;
     const snapshot = !isCovered ? "none" : index > previous ? "taken" : "unchanged";
-    // Since the call, the active segment has grown, and older ones may have been deleted.
+    // Build the "before" picture from the current segments, because the active one has grown since
+    // the call. Add the segments that were deleted since then.
     const gone = atCall.segments.filter(({ firstIndex }) => firstIndex <= log.start.last.index);
     const before = { ...atCall, segments: [...gone, ...sealed] };
     for (;;) {
@@ -369,7 +372,10 @@ export class LogMaintenance implements MaintenanceApi {
       this.#measureSegments().catch(fail);
   }
 
-  /** Measures how many bytes of each segment are records. The next check retries a failure. */
+  /**
+   * Measures how many bytes of each segment are records. If that fails, the next retention check
+   * tries again.
+   */
   async #measureSegments(): Promise<void> {
     const { log, unexpected } = this.#context;
     this.#isMeasured = true;

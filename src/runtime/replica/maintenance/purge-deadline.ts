@@ -21,11 +21,11 @@ export class PurgeDeadline {
   readonly #context: ReplicaContext;
   readonly #cleaner: Pick<Cleaner, "delay">;
   /**
-   * The oldest record that no purge has covered on this node. It is remembered, because a file's
-   * newest timestamp moves on with appends and merges.
+   * The oldest record that no forced compaction (purge) has covered on this node. It is remembered,
+   * because its age is estimated from its file's newest timestamp, which appends and merges raise.
    */
   #oldest: Unpurged | undefined;
-  /** The index of the first purge that the leader has ordered for `#oldest`. */
+  /** The index of the first forced compaction (purge) that the leader has ordered for `#oldest`. */
   #firstPurgeIndex: number | undefined;
 
   constructor(context: ReplicaContext, cleaner: Pick<Cleaner, "delay">) {
@@ -33,7 +33,7 @@ export class PurgeDeadline {
     this.#cleaner = cleaner;
   }
 
-  /** Finds the oldest unpurged record again. It must be called regularly. */
+  /** Updates `#oldest`. It must be called regularly. */
   review(): void {
     const { compacted, state } = this.#context;
     const before = this.#oldest;
@@ -46,7 +46,9 @@ export class PurgeDeadline {
       this.#firstPurgeIndex ??= state.purge?.index;
   }
 
-  /** A message that says that the deadline is missed, and why. */
+  /**
+   * If this node has missed `max.compaction.lag.ms`, a message that says so and gives the cause.
+   */
   get missed(): string | undefined {
     const { clock, state } = this.#context;
     const lagMs = state.settings?.maxCompactionLagMs;
@@ -67,7 +69,7 @@ export class PurgeDeadline {
     const file = uncompared ?? log.segments().find(hasRecords);
     if (file === undefined) return undefined;
     // Subtract the tolerated clock skew, because this node's wall clock may be that far ahead of
-    // the log time.
+    // the clock that timestamps records.
     const reachedMs = Math.max(log.tail.timestamp, clock.wallMs() - 2 * MAX_SKEW_MS);
     const ageMs = reachedMs - writtenMs(state.period, file.lastIndex, file.lastTimestamp);
     return {
@@ -93,13 +95,16 @@ export class PurgeDeadline {
     return "the leader's order to compact has not arrived, which needs a majority and free space";
   }
 
-  /** Whether the log time has advanced too little since the last purge for its records to age. */
+  /**
+   * Whether the records that the last forced compaction (purge) covers are still younger than
+   * `min.compaction.lag.ms`, because the timestamps of new entries are not advancing.
+   */
   #isTimeStuck(): boolean {
     const { log, state } = this.#context;
     const { coveredMs = 0, index = 0 } = state.purge ?? {};
     const isYoung = log.tail.timestamp < coveredMs + (state.settings?.minCompactionLagMs ?? 0);
-    // The log time also stands still when there is no majority. A second purge order rules that
-    // case out, because an order needs a majority.
+    // The timestamps also stand still when there is no majority. A second purge rules that case
+    // out, because the leader needs a majority to order one.
     return isYoung && index > (this.#firstPurgeIndex ?? index);
   }
 }

@@ -10,8 +10,8 @@ import type { ReplicaContext } from "../replica-context.ts";
 import type { Rolls } from "./rolls.ts";
 
 /**
- * The part of `max.compaction.lag.ms` that is set aside for the leader's next check, and for
- * overwriting the old records in the journal.
+ * The part of `max.compaction.lag.ms` that is set aside for the wait until the leader's next check,
+ * and for overwriting the copies of old records in the node's write-ahead journal.
  */
 const RESERVED_MS = 6000;
 
@@ -30,7 +30,8 @@ export class Purges {
   readonly #pending = new Set<{ readonly from: number }>();
   /**
    * The time of the next purge on the monotonic clock, and the state from which it was computed.
-   * The log's time is not enough, because it stands still after a leader whose clock was ahead.
+   * The clock that timestamps records is not enough, because it stands still after a leader whose
+   * clock was ahead.
    */
   #plan: (Pick<LogState, "purge" | "settings"> & { readonly atMs: number }) | undefined;
 
@@ -71,7 +72,8 @@ export class Purges {
         const next = log.segments().find(({ firstIndex }) => firstIndex > index);
         const purgeTo = next?.baseOffset ?? log.start.nextOffset;
         await this.#proposals.appendMaintenance([{ control: "snapshot", index, purgeTo }]);
-        // The entry has no effect if an ordinary snapshot was already on its way.
+        // Try again unless the purge took effect. It has none if an ordinary snapshot at the same
+        // index was appended first.
         if ((state.purge?.index ?? 0) >= index) return state.snapshot.index;
       }
     } finally {
@@ -94,7 +96,8 @@ export class Purges {
     if (settings?.maxCompactionLagMs === undefined) return false;
     const dueMs = purgeDueMs(settings, state, log.segments());
     if (dueMs === undefined) return false;
-    // An early purge does no harm, so it does not wait until a majority has confirmed the time.
+    // Use the leader's time even if no majority has confirmed it, because an early purge is
+    // harmless.
     const atMs = clock.nowMs() + dueMs - time.nowMs(log.tail.timestamp);
     const plan = this.#plan;
     const isKept = plan?.settings === settings && plan.purge === purge && plan.atMs < atMs;

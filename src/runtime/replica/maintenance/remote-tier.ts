@@ -34,7 +34,8 @@ const RETRY_MS = 5000;
 /** How long an object that could not be replaced is skipped, so that the others are tried first. */
 const REPLACE_AGAIN_MS = 600_000;
 /**
- * After this many failures in a row, the leader counts as unable to use the store, and hands over.
+ * After this many failures in a row, the leader counts as unable to use the remote store, and hands
+ * over the leadership.
  */
 const LASTING_FAILURES = 6;
 /**
@@ -77,13 +78,15 @@ export class RemoteTier {
   readonly #found: () => void;
   /** The objects that this node has found in its store, by the first entry of their segment. */
   readonly #verified = new Map<LogIndex, string>();
-  /** One task for each job, so that a failure delays no other job. */
+  /**
+   * One background task for each kind of work, so that a failure in one does not delay the others.
+   */
   readonly #tasks: readonly BackgroundTask[];
-  /** Lets only one job use the store at a time. */
+  /** Lets only one background task use the remote store at a time. */
   readonly #turns = new Sequencer();
   /**
-   * For each failing job, how often it has failed in a row while this node was the leader, and when
-   * it last failed.
+   * For each kind of work that is failing, how often it has failed in a row while this node was the
+   * leader, and when it last failed.
    */
   readonly #failures = new Map<Job, { readonly count: number; readonly lastMs: number }>();
   /**
@@ -156,7 +159,7 @@ export class RemoteTier {
     });
   }
 
-  /** Describes the lost objects whose segments this node no longer has. */
+  /** Describes the segments that are lost in the remote store and that this node no longer has. */
   #lostRecords(): string | undefined {
     const lost = this.#context.remote.lost.list();
     const [first, ...more] = lost.filter((one) => this.#sealed(one.firstIndex) === undefined);
@@ -191,8 +194,8 @@ export class RemoteTier {
   get isUnusable(): boolean {
     const { clock, remote, state } = this.#context;
     const isOn = state.settings?.remoteStorageEnable === true;
-    // Check the topic's setting too, because a node without a store cannot copy
-    // `remoteStorageEnable` from the topic to this log.
+    // Check the topic's setting too. This partition's own setting may be outdated, because a leader
+    // without a store cannot adopt `remoteStorageEnable` from the topic.
     if (remote.store === undefined)
       return isOn || this.#settings.ofTopic?.remoteStorageEnable === true;
     if (!isOn) return false;
@@ -211,7 +214,7 @@ export class RemoteTier {
     const { clock, remote, tracer } = this.#context;
     if (this.#stopped || remote.store === undefined) return;
     try {
-      // The progress of one job may give work to the other jobs.
+      // Progress in one kind of work may enable the others, so wake all tasks.
       if (await job(remote.store)) this.wake();
       if (this.#leads) this.#failures.delete(job);
     } catch (thrown) {

@@ -181,8 +181,8 @@ function beyondLimits(input: RetentionInput): RetentionDecision["expired"] {
 /**
  * Returns how many of the segments that exceed the size or age limit can be deleted without waiting
  * for a queue or a consumer group. Without `retention.keep.unprocessed`, unprocessed records are
- * deleted too. In that case only the bytes of newer records count towards `retention.bytes`, and
- * not the control entries that consumers write about their progress.
+ * deleted too, but only if they are too old or the records alone exceed `retention.bytes`. The
+ * control entries that consumers write about their progress do not count towards that size.
  */
 function countReleased(input: RetentionInput, beyond: RetentionDecision["expired"]): number {
   const unprocessed = beyond.length > 0 ? input.unprocessed() : undefined;

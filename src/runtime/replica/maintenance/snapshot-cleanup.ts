@@ -7,7 +7,7 @@ import { type RetentionStatusInput, retentionStatusOf } from "./retention-status
 
 /** The state of a log that explains why a snapshot has not freed more space. */
 export interface CleanupInput extends RetentionStatusInput {
-  /** Why the cleaner does not do the work that the snapshot allows. */
+  /** Why this node has not compacted or deleted all that the snapshot allows. */
   readonly obstacle: CleanupReason | undefined;
   readonly isEmbedded: boolean;
   /** True if the snapshot is a purge, which forces every node to compact up to it. */

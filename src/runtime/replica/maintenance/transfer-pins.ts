@@ -2,7 +2,7 @@ import { LogIndex } from "../../../common/brand.ts";
 
 /** Keeps the entries that one follower needs after its snapshot from being deleted. */
 export interface Pin {
-  /** Returns the last entry that the follower has, or gets with its snapshot. */
+  /** Returns the index of the last entry that the follower has, or will have with its snapshot. */
   last: () => LogIndex;
   /**
    * The size of the snapshot that the follower would need without this pin. Keeping up to that many
@@ -32,7 +32,7 @@ export class TransferPins {
     return LogIndex(Math.min(...[...this.#pins].map((pin) => pin.last())) + 1);
   }
 
-  /** Pins all entries after `last`. */
+  /** Keeps all entries after `last` from being deleted. */
   pin(last: LogIndex): Pin {
     const pin: Pin = { last: () => last, worthBytes: 0, release: () => this.#pins.delete(pin) };
     this.#pins.add(pin);

@@ -276,7 +276,7 @@ export class MemberChanges implements MembersApi {
    * leader, so that the next check must come soon.
    */
   check(): boolean {
-    // A member may have announced another client address.
+    // Look for pending changes, because a member may have announced another client address.
     this.advance();
     const { leader, members, nodeId } = this.#context;
     const [preferred = nodeId] = members.membership.preferred ?? [];

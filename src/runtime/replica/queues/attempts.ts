@@ -70,7 +70,7 @@ export function withJitter(release: Release, worker: WorkerOptions, random: Rand
   return { ...release, delayMs: release.delayMs + Math.round(mostMs * random.next()) };
 }
 
-/** Takes a job from its worker without counting a failure or a crash. */
+/** Returns the change that takes a job from its worker without counting a failure or a crash. */
 export function unchanged({ crashes, failures, offset, step }: OpenJob): Release {
   return { offset, step, delayMs: 0, failures, crashes };
 }

@@ -21,7 +21,7 @@ export interface CommandEntry {
 export interface CommandLimits {
   /** The plain name of the queue, for error messages. The stored name may be encrypted. */
   readonly name: string;
-  /** The time of the log when the command was given. */
+  /** When the command was given, on the clock that timestamps records. */
   readonly logMs: number;
   /**
    * The most jobs that one log entry changes. The jobs that the operator named all go into one

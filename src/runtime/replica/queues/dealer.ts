@@ -24,11 +24,12 @@ import { planRound } from "./round.ts";
 const REFUSED_PAUSE_MS = 20;
 
 /**
- * The dealer sleeps at most this long, because the log's clock may jump, and other queues may free
- * part of the node's limit on jobs in progress.
+ * The dealer sleeps at most this long, because two things change without waking it: the clock that
+ * timestamps records may jump, and other queues may free part of the node's limit on jobs in
+ * progress.
  */
 const LONGEST_SLEEP_MS = 5000;
-/** One step adds at most this many times `#roundJobs` jobs to the `JobSchedule`. */
+/** One call of `#step` adds at most `SCHEDULED_ROUNDS * #roundJobs` jobs to the `JobSchedule`. */
 const SCHEDULED_ROUNDS = 2;
 
 /** An operator's command in progress. A command for many jobs takes several log entries. */
@@ -172,8 +173,8 @@ export class Dealer {
     if (state.appliedIndex < this.#awaitedIndex) return this.#wakeAfter(REFUSED_PAUSE_MS);
     if (state.queues.get(this.#queue.id) === undefined) return this.end(deletedQueue(this.#name));
     const nowMs = clock.nowMs();
-    // Which workers have jobs is known only at this point, because an earlier entry that assigns
-    // jobs may not have been applied before.
+    // Start waiting for the workers that have jobs to reconnect. This cannot be done sooner,
+    // because they are known only once all earlier entries that assign jobs are applied.
     if (!this.#hasBegun) this.pool.awaitHolders(nowMs);
     this.#hasBegun = true;
     const leaseLookMs = this.pool.checkLeases(nowMs);
@@ -230,8 +231,8 @@ export class Dealer {
   }
 
   /**
-   * Appends the next entry of a command. The command is absent from `#commands` until that entry
-   * has succeeded or failed.
+   * Appends the next entry of a command. The command stays out of `#commands` while that entry is
+   * pending, and is put back if more entries must follow.
    */
   #continueCommand(command: RunningCommand): void {
     try {

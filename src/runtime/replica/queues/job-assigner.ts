@@ -6,8 +6,8 @@ import type { Lane } from "./job-schedule.ts";
 import type { JoinedWorker } from "./joined-worker.ts";
 
 /**
- * A retry waits up to this long for a worker that is less likely to fail it, before it goes to a
- * riskier one.
+ * A retried job waits up to this long for a worker on which it is less likely to fail, before it
+ * goes to a riskier worker.
  */
 const BETTER_WORKER_WAIT_MS = 5000;
 /** A last attempt waits up to this long before it goes to a worker that may be broken. */
@@ -32,7 +32,7 @@ type Candidate = Pick<Load, "isThrottled" | "worker">;
 
 /** Chooses the workers for the jobs of one *deal*, a log entry that assigns jobs to workers. */
 export class JobAssigner {
-  /** The earliest time at which a job that must wait now may be given to a worker. */
+  /** The earliest time at which one of the jobs that had to wait may be given to a worker. */
   nextLookMs = Number.POSITIVE_INFINITY;
   readonly #loads: readonly Load[];
   /** The workers that are briefly congested or disconnected. A retry may wait for one of them. */
@@ -110,8 +110,8 @@ export class JobAssigner {
   }
 
   /**
-   * Returns the workers that may get a job, in two lists: those least likely to fail it, and the
-   * riskier ones that are acceptable because the job has waited long enough.
+   * Returns the workers that may get a job, in up to two lists: those on which it is least likely
+   * to fail, and the riskier ones that are acceptable because the job has waited long enough.
    */
   #choices(job: OpenJob, dueMs: number): readonly (readonly Load[])[] {
     if (job.step === "bury")
@@ -181,7 +181,10 @@ function capacityAfter(job: OpenJob, { places, worker }: Load): number {
   return Math.min(places, capacityWith(job, worker.options));
 }
 
-/** Whether suspect jobs leave the worker less than half of its configured capacity. */
+/**
+ * Whether jobs that are suspected of crashing workers have cut this worker to less than half of its
+ * configured capacity.
+ */
 function isBelowHalfCapacity(load: Load, places = load.places): boolean {
   return 2 * places < load.worker.options.places;
 }

@@ -13,7 +13,7 @@ export interface NodeCommand {
   /** The command-line arguments of the `node` executable. */
   readonly args: readonly string[];
   readonly env: NodeJS.ProcessEnv;
-  /** Whether the node gets its own process group, so that a Ctrl-C reaches only this process. */
+  /** If true, the node gets its own process group, so a Ctrl-C reaches only its parent. */
   readonly detached: boolean;
 }
 

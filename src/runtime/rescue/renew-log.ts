@@ -87,7 +87,10 @@ async function checkpointSealed({ data, log }: OpenedLog): Promise<void> {
   if (decoded?.kind === "valid") await data.checkpoints.save(decoded.checkpoint);
 }
 
-/** @throws FatalError("corruption") if a node without peers cannot open the compacted log */
+/**
+ * Checks the files of the compacted log. The rescued node has no peers that could repair them.
+ * @throws FatalError("corruption") if one of the files is corrupt or missing
+ */
 export async function requireCompactedLog({ data, place, ports }: OpenedLog): Promise<void> {
   const directory = join(place.path, SNAPSHOT_DIRECTORY);
   const found = await findCompactedLog(ports.fileSystem, directory, data.hardState, [], true);

@@ -99,8 +99,9 @@ function hangDisk(injection: FaultInjection, host: SimHost): void {
 
 const REFILL_EVERY_MS = 20;
 /**
- * The free space that `fillDisk` leaves, as a fraction of the threshold for low disk space. With
- * more than half of that threshold free, a node still accepts the entries of queues and groups.
+ * The free space that `fillDisk` leaves, as a fraction of the threshold for low disk space. The
+ * *allowance* is the free space above half of that threshold. While some of it is left, queues and
+ * consumer groups can still record their progress.
  */
 const FREE = { withAllowance: 0.75, withoutAllowance: 0.5 };
 

@@ -80,8 +80,8 @@ export class JobKeys {
   }
 
   /**
-   * Forgets a job's in-memory key hash if the job has left the queue, or if the replicated state
-   * has the hash.
+   * Called when a job changes. Drops the local copy of its key's hash once the job has left the
+   * queue (`job` is undefined), or once the replicated state stores that hash.
    */
   changed(offset: number, job: JobKey | undefined): void {
     if (job === undefined || this.#isInRow(job)) this.#hashes.delete(offset);

@@ -1,24 +1,64 @@
 import type { NodeId } from "./brand.ts";
-import type { TraceFacts } from "./trace.ts";
+import { namesOnePartition, partitionOf, storedName } from "./partition-name.ts";
 
 /**
- * The moments in a node at which a test can inject a fault. docs/reference/failpoints.md says what
- * is true at each.
+ * The moments in a node at which a test can inject a fault, each with what makes it happen.
+ * docs/reference/failpoints.md says what is true at each.
  */
-export const MOMENT_NAMES = [
-  "append.stamped",
-  "append.synced",
-  "append.committed",
-  "vote.saved",
-  "election.won",
-  "segment.rolled",
-  "snapshot.saved",
-  "truncation.halfway",
-  "snapshot.halfway",
-  "job.dealt",
-] as const;
+const CAUSES = {
+  "append.stamped": "a leader accepts records",
+  "append.leaderSynced": "a leader syncs records that it has accepted",
+  "append.followerSynced": "a follower syncs records, so the cluster needs more than one node",
+  "append.committed": "a leader commits records that it has accepted",
+  "vote.saved": "a node votes in an election, for example after the leader is killed",
+  "election.won": "a node wins an election, for example after the leader is killed",
+  "segment.rolled": "a segment is full; a small segmentBytes makes that happen sooner",
+  "snapshot.saved": "retention, a trim or a compaction lets a node delete a segment",
+  "truncation.halfway": "retention, a trim or a compaction lets a node delete a segment",
+  "snapshot.halfway": "a node needs entries that the leader deleted while that node was down",
+  "job.dealt": "a queue gives a job to a worker",
+  "job.finished": "a worker has finished a job of a queue",
+} as const;
 
-export type MomentName = (typeof MOMENT_NAMES)[number];
+export type MomentName = keyof typeof CAUSES;
+
+export const MOMENT_NAMES = Object.keys(CAUSES) as readonly MomentName[];
+
+/** The batch of an append. */
+type BatchFacts = {
+  /** The offset of the batch's first record. */
+  readonly offset: number;
+  readonly records: number;
+  readonly index: number;
+  readonly term: number;
+};
+
+type JobFacts = {
+  readonly queue: string;
+  readonly offset: number;
+  readonly attempt: number;
+};
+
+/** What a node reports at each moment. `lastIndex` is the last entry that a snapshot covers. */
+export interface MomentFacts {
+  "append.stamped": BatchFacts;
+  "append.leaderSynced": BatchFacts;
+  "append.followerSynced": BatchFacts;
+  "append.committed": BatchFacts;
+  "vote.saved": { readonly term: number; readonly votedFor: string };
+  "election.won": { readonly term: number };
+  "segment.rolled": { readonly file: string; readonly offset: number };
+  "snapshot.saved": { readonly lastIndex: number };
+  "truncation.halfway": { readonly lastIndex: number };
+  "snapshot.halfway": {
+    readonly from: string;
+    readonly lastIndex: number;
+    readonly bytes: number;
+    readonly totalBytes: number;
+  };
+  "job.dealt": JobFacts;
+  "job.finished": JobFacts;
+}
 
 /** One occurrence of a moment. */
 export interface Moment {
@@ -26,10 +66,104 @@ export interface Moment {
   readonly node: NodeId;
   /** The name of the log. */
   readonly log: string;
-  readonly facts: TraceFacts;
+  readonly facts: Readonly<Record<string, string | number>>;
 }
+
+/** Reports that one log of one node is at a moment. The process may end inside this call. */
+export type Reach = <Name extends MomentName>(name: Name, facts: MomentFacts[Name]) => void;
 
 /** What a failpoint does to the node. `disconnect` ends the node's connections to its clients. */
 export const FAILPOINT_ACTIONS = ["kill", "pause", "disconnect"] as const;
 
 export type FailpointAction = (typeof FAILPOINT_ACTIONS)[number];
+
+/** Says at which occurrence of a moment a failpoint fires, and what it does. */
+export interface FailpointRule {
+  readonly moment: MomentName;
+  /** If undefined, every node matches. */
+  readonly node?: string | undefined;
+  /** A topic, or one partition such as `orders@0`. If undefined, every log matches. */
+  readonly log?: string | undefined;
+  /** The number of matching occurrences that pass before the failpoint fires. */
+  readonly skip: number;
+  readonly action: FailpointAction;
+}
+
+/** Whether `log` is the log, or a partition of the topic, that a user has named as `wanted`. */
+export function coversLog(wanted: string, log: string): boolean {
+  return namesOnePartition(wanted) ? storedName(wanted) === log : partitionOf(log).topic === wanted;
+}
+
+/** Counts the occurrences of one failpoint's moment. */
+export class FailpointCounter {
+  readonly rule: FailpointRule;
+  #matched = 0;
+  /** How often the moment has passed in places that the rule excludes. */
+  readonly #elsewhere = new Map<string, number>();
+
+  constructor(rule: FailpointRule) {
+    this.rule = rule;
+  }
+
+  /** Counts an occurrence, and returns whether the failpoint is due at it. */
+  count({ log, name, node }: Moment): boolean {
+    const { rule } = this;
+    if (name !== rule.moment) return false;
+    const isLog = rule.log === undefined || coversLog(rule.log, log);
+    if (isLog && (rule.node ?? node) === node) return ++this.#matched > rule.skip;
+    const place = isLog ? `on ${node}` : `in the log ${log}`;
+    this.#elsewhere.set(place, (this.#elsewhere.get(place) ?? 0) + 1);
+    return false;
+  }
+
+  /** Says what has happened instead, for the error of a failpoint that has not fired. */
+  get seen(): string {
+    const { moment, skip } = this.rule;
+    const others = [...this.#elsewhere].map(([place, count]) => `${times(count)} ${place}`);
+    if (this.#matched > 0) return `it passed ${times(this.#matched)}, and skip is ${skip}`;
+    if (others.length > 0) return `it passed only ${others.join(" and ")}`;
+    return `it comes when ${CAUSES[moment]}, and that has not happened since it was armed`;
+  }
+}
+
+/** The failpoints of one cluster that have not fired yet. */
+export class ArmedFailpoints {
+  readonly #armed = new Map<FailpointCounter, (moment: Moment) => void>();
+
+  /** The rules, in the order in which they were armed. */
+  get rules(): readonly FailpointRule[] {
+    return [...this.#armed.keys()].map(({ rule }) => rule);
+  }
+
+  /** Calls `fire` once, at the occurrence that the counter's rule chooses. */
+  arm(counter: FailpointCounter, fire: (moment: Moment) => void): void {
+    this.#armed.set(counter, fire);
+  }
+
+  disarm(counter: FailpointCounter): void {
+    this.#armed.delete(counter);
+  }
+
+  /**
+   * Counts an occurrence, and returns the rule that has fired at it, if any. If several are due,
+   * only the oldest fires, and the others wait for the next occurrence.
+   */
+  pass(moment: Moment): FailpointRule | undefined {
+    const [due] = [...this.#armed].filter(([counter]) => counter.count(moment));
+    if (due === undefined) return undefined;
+    const [counter, fire] = due;
+    this.#armed.delete(counter);
+    fire(moment);
+    return counter.rule;
+  }
+}
+
+/** Returns a text such as `append.committed on n1 in the log orders`. */
+export function placeText({ log, moment, node }: Omit<FailpointRule, "action" | "skip">): string {
+  const onNode = node === undefined ? "" : ` on ${node}`;
+  return `${moment}${onNode}${log === undefined ? "" : ` in the log ${log}`}`;
+}
+
+function times(count: number): string {
+  return count === 1 ? "once" : `${count} times`;
+}

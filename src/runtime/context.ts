@@ -3,6 +3,7 @@ import type { FatalError } from "../common/errors.ts";
 import type { FrameBlock } from "../common/frame.ts";
 import type { CompressionType } from "../common/limits.ts";
 import type { LogId, LogRef } from "../common/log-id.ts";
+import type { Moment, Reach } from "../common/moments.ts";
 import type { Clock, Random, Scheduler } from "../common/ports.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { Effect, RaftEvent, RaftStatus } from "../raft/index.ts";
@@ -95,6 +96,11 @@ export interface NodePorts extends Surroundings {
    * halt the node. The hook is costly, because a status is built for each step.
    */
   readonly observe?: ((unstarted: RaftStatus, log: LogRef) => StepObserver) | undefined;
+  /**
+   * The hook for a test's failpoints. It is called synchronously at each moment, and may end or
+   * pause the process. A production node has none.
+   */
+  readonly atMoment?: ((moment: Moment) => void) | undefined;
   /** The registry for the node's metrics. If omitted, the node creates its own. */
   readonly metrics?: NodeMetrics;
   /** Returns the problems in the node's environment, such as an invalid access file. */
@@ -127,6 +133,8 @@ export interface LogContext extends Surroundings {
   readonly transport: LogTransport & Partial<Pick<PeerTransport, "contact">>;
   /** The observer of {@link NodePorts}, bound to this log. */
   readonly observe?: ((unstarted: RaftStatus) => StepObserver) | undefined;
+  /** The hook `atMoment` of {@link NodePorts}, bound to this log. */
+  readonly reach?: Reach | undefined;
   readonly options: NodeOptions;
   readonly members: ClusterMembers;
   /** The resources that all logs of the node share. */

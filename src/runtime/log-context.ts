@@ -58,7 +58,7 @@ const RECORDED_EVENTS_OF_NAMED_LOG = 256;
 /** Builds the context of one log. All logs of the node share `ports`. */
 export function logContext(ports: NodePorts, parts: LogParts): LogContext {
   const { budgets, defaultLog, fail, logRef, options, registry, transport } = parts;
-  const { clock, encryption, observe, random, traceDetails = false } = ports;
+  const { atMoment, clock, encryption, observe, random, traceDetails = false } = ports;
   const { nodeId } = options;
   const { embedded, fileSystem, policy, recordedEvents, scheduler } = isDefaultLog(logRef)
     ? choicesForDefaultLog(ports)
@@ -88,6 +88,7 @@ export function logContext(ports: NodePorts, parts: LogParts): LogContext {
     scheduler,
     embedded,
     observe: observe && ((unstarted) => observe(unstarted, logRef)),
+    reach: atMoment && ((name, facts) => atMoment({ name, node: nodeId, log: logRef.name, facts })),
     members: new ClusterMembers(options, defaultLog?.members),
     compactionWorkers: ports.compactionWorkers ?? inlineWorkers(runPorts),
     tracer: new Tracer(nodeId, clock, trace, traceDetails, logRef, recordedEvents),

@@ -13,9 +13,9 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
       {
         file: "storage/log/segment-files.ts",
         find: `    await this.#named().update({ ...recorded, firstSegment: next });
-    await this.#remove(stems.flatMap(`,
+    await this.#remove(paths,`,
         replace: `    const save = () => this.#named().update({ ...recorded, firstSegment: next });
-    await this.#remove(stems.flatMap(`,
+    await this.#remove(paths,`,
       },
       {
         file: "storage/log/segment-files.ts",

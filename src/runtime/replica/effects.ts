@@ -88,6 +88,7 @@ export class Effects implements Sender {
         return this.#parts.snapshotReceiver.discard();
       case "commit":
         tracer.detail("entry.committed", { index: effect.index, ofTerm: effect.term });
+        this.#context.appendMoments?.committed(effect.index);
         metrics.proposals.committed(effect.index);
         log.committed(effect.index);
         this.#parts.proposals.traced.committed(effect.index);
@@ -112,7 +113,7 @@ export class Effects implements Sender {
       case "rest":
         return this.#rest(effect);
       case "trace":
-        return tracer.add(effect);
+        return this.#trace(effect);
       default:
         return unreachable(effect);
     }
@@ -134,6 +135,13 @@ export class Effects implements Sender {
     this.#context.transport.send(to, message);
   }
 
+  #trace(effect: EffectOf<"trace">): void {
+    const { core, reach, tracer } = this.#context;
+    tracer.add(effect);
+    if (effect.event === "election.won")
+      reach?.("election.won", { term: core.status().currentTerm });
+  }
+
   #rest(effect: EffectOf<"rest">): void {
     const { core, leader, rest } = this.#context;
     this.#deadline.stop();
@@ -142,10 +150,13 @@ export class Effects implements Sender {
   }
 
   #persistHardState({ hardState }: EffectOf<"persistHardState">): void {
-    const { core, directory, fail } = this.#context;
-    directory.hardState
-      .update(hardState)
-      .then(() => core.post({ type: "hardStatePersisted", hardState }), fail);
+    const { core, directory, fail, reach } = this.#context;
+    const { currentTerm: term, votedFor } = hardState;
+    const persisted = (): void => {
+      if (votedFor !== undefined) reach?.("vote.saved", { term, votedFor });
+      core.post({ type: "hardStatePersisted", hardState });
+    };
+    directory.hardState.update(hardState).then(persisted, fail);
   }
 
   #truncateSuffix({ from }: EffectOf<"truncateSuffix">): void {
@@ -153,6 +164,7 @@ export class Effects implements Sender {
     tracer.trace("log.truncated", { from, lastIndex: log.tail.last.index });
     log.truncateSuffix(from);
     this.#applier.truncated(from);
+    this.#context.appendMoments?.truncated(from);
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
   }
 
@@ -182,6 +194,7 @@ export class Effects implements Sender {
         : this.#parts.proposals.stamp(effect, group);
     if (effect.source !== "leader") this.#context.observeEntries?.(frames, this.#context.logRef);
     if (this.#context.tracer.detailed) this.#traceAppended(frames);
+    this.#context.appendMoments?.appending(frames, effect.source !== "leader");
     this.#context.budgets.busyLogs.appended(this.#context.logRef.id);
     this.#applier.appending(frames);
     this.#context.log.append(frames);

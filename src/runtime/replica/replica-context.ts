@@ -10,6 +10,7 @@ import type { StampInput } from "../../storage/types.ts";
 import type { AppendSpan } from "../../wire/tracing.ts";
 import type { LogContext } from "../context.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
+import type { AppendMoments } from "./append-moments.ts";
 import type { Expectation, Settle } from "./appends/append-api.ts";
 import type { Leadership } from "./leadership.ts";
 import type { LogTime } from "./log-time.ts";
@@ -33,6 +34,8 @@ export interface ReplicaContext extends LogContext {
   readonly remote: RemoteLog;
   readonly state: LogState;
   readonly unrepaired: Unrepaired;
+  /** Undefined unless a test has given the node a hook for failpoints. */
+  readonly appendMoments?: AppendMoments | undefined;
 }
 
 /** The consensus core, as the other parts of its replica use it. */

@@ -17,6 +17,7 @@ import { memberFacts, termRunsText, type Tracer } from "../tracer.ts";
 import { Cursors } from "./cursors/cursors.ts";
 import { ignoredLag, ignoredRetention } from "./appends/log-beginning.ts";
 import { ProposalQueue } from "./appends/proposals.ts";
+import { AppendMoments } from "./append-moments.ts";
 import { Applier } from "./applier.ts";
 import { CoreLoop } from "./core-loop.ts";
 import { Effects } from "./effects.ts";
@@ -222,6 +223,7 @@ export class Replica implements ReplicaApi {
       compacted,
       remote,
       state,
+      appendMoments: events.appendMoments,
       unrepaired: new Unrepaired({
         ...node,
         compacted,
@@ -497,6 +499,7 @@ export class Replica implements ReplicaApi {
     const leads = this.leader.role === "leader";
     if (led && !leads) {
       this.#context.metrics.peers.steppedDown();
+      this.#context.appendMoments?.steppedDown();
       this.#context.transport.closeStreams();
       this.snapshotSender.abort();
       this.maintenance.steppedDown();
@@ -618,6 +621,7 @@ export class Replica implements ReplicaApi {
     if (!keepSuffix || state.appliedIndex < last.index)
       state.install(decodeStateImage(image), { index: last.index, nextOffset });
     if (!keepSuffix) this.#applier.reset();
+    if (!keepSuffix) this.#context.appendMoments?.truncated(0);
     this.#cleaner.checkpointer.replaced(keepSuffix ? last.index : Number.POSITIVE_INFINITY);
     this.compactedKeys.applied();
     this.keyIndex.applied();
@@ -632,14 +636,17 @@ export class Replica implements ReplicaApi {
 /** Traces the events of the log at once, and passes them to the replica once it exists. */
 class LogEvents implements LogListener {
   replica: Replica | undefined;
+  readonly appendMoments: AppendMoments | undefined;
   readonly #context: LogContext;
 
   constructor(context: LogContext) {
+    this.appendMoments = context.reach && new AppendMoments(context.reach);
     this.#context = context;
   }
 
   persisted(last: EntryId): void {
     this.#context.tracer.detail("disk.synced", { index: last.index, ofTerm: last.term });
+    this.appendMoments?.synced(last.index);
     this.replica?.proposals.traced.synced(last.index);
     this.replica?.core.post({ type: "entriesPersisted", last });
     this.replica?.fitness.persisted(last.index);
@@ -658,8 +665,10 @@ class LogEvents implements LogListener {
     this.#context.tracer.trace("segment.rebuilt", { file, what });
   }
 
-  segmentRolled({ file, firstIndex }: SegmentStatus): void {
+  segmentRolled({ baseOffset: offset, file, firstIndex }: SegmentStatus): void {
     this.#context.tracer.trace("segment.rolled", { file, firstIndex });
+    // The first segment of a log follows no other.
+    if (firstIndex > 1) this.#context.reach?.("segment.rolled", { file, offset });
   }
 
   segmentSealed(segment: SegmentStatus): void {

@@ -38,7 +38,11 @@ export class LogStartMover {
   }
 
   /** Implements `WriteAheadLog.truncatePrefix`. */
-  async truncate(to: LogIndex, recorded: PrefixRemoval): Promise<readonly SegmentStatus[]> {
+  async truncate(
+    to: LogIndex,
+    recorded: PrefixRemoval,
+    halfway?: () => void,
+  ): Promise<readonly SegmentStatus[]> {
     assert(
       to <= this.#files.snapshotIndex(recorded),
       "only what a durable snapshot covers may be deleted",
@@ -49,7 +53,7 @@ export class LogStartMover {
     for (let end = ends(count); end !== undefined && !this.#hasCheckpoint(end); end = ends(count))
       count--;
     const gone = this.#drop(count);
-    await this.#removeFiles(gone, recorded);
+    await this.#removeFiles(gone, recorded, halfway);
     return gone.map((segment) => segment.status());
   }
 
@@ -115,7 +119,11 @@ export class LogStartMover {
     return gone;
   }
 
-  async #removeFiles(gone: readonly Segment[], recorded: PrefixRemoval): Promise<void> {
+  async #removeFiles(
+    gone: readonly Segment[],
+    recorded: PrefixRemoval,
+    halfway?: () => void,
+  ): Promise<void> {
     const { first } = this.#contents.segments;
     if (gone.length === 0) return recorded.snapshot && this.#files.record(recorded);
     assert(first !== undefined, "the active segment is never deleted");
@@ -124,7 +132,7 @@ export class LogStartMover {
       await this.#sealer.idle();
       await closeAll(gone);
       const stems = gone.map(({ stem }) => stem);
-      await this.#files.dropPrefix(stems, { baseOffset, firstIndex }, recorded);
+      await this.#files.dropPrefix(stems, { baseOffset, firstIndex }, recorded, halfway);
     });
     this.#writer.deletedUpTo((firstIndex - 1) as LogIndex);
   }

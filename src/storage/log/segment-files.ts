@@ -181,9 +181,11 @@ export class SegmentFiles {
     stems: readonly string[],
     next: SegmentRef,
     recorded: PrefixRemoval,
+    halfway?: () => void,
   ): Promise<void> {
+    const paths = stems.flatMap((stem) => [this.logPath(stem), this.indexPath(stem)]);
     await this.#named().update({ ...recorded, firstSegment: next });
-    await this.#remove(stems.flatMap((stem) => [this.logPath(stem), this.indexPath(stem)]));
+    await this.#remove(paths, halfway);
   }
 
   /**
@@ -211,9 +213,10 @@ export class SegmentFiles {
   }
 
   /** Deletes the files in the given order. Some of them may already be gone. */
-  async #remove(paths: readonly string[]): Promise<void> {
+  async #remove(paths: readonly string[], halfway?: () => void): Promise<void> {
     const names = new Set(await this.fileSystem.list(this.#directory));
-    for (const path of paths) {
+    for (const [at, path] of paths.entries()) {
+      if (2 * at === paths.length) halfway?.();
       if (names.has(nameOf(path))) await this.fileSystem.unlink(path);
       await this.pool.forget(path);
     }

@@ -210,13 +210,16 @@ export class WriteAheadLog {
    * checkpoint. Readers see the change immediately, and it is durable when the promise resolves
    * (docs/internals/crash-safety.md). `recorded` goes into the same write of the hard state. Its
    * snapshot, or else the previously recorded snapshot, must cover the removed entries.
+   * @param halfway a test's hook, which is called when half of the files are deleted
    * @returns the removed segments, oldest first.
    */
   async truncatePrefix(
     to: LogIndex,
     recorded: PrefixRemoval = {},
+    halfway?: () => void,
   ): Promise<readonly SegmentStatus[]> {
-    return this.#halt.stopped ? [] : this.#halt.guard(this.#startMover.truncate(to, recorded));
+    if (this.#halt.stopped) return [];
+    return this.#halt.guard(this.#startMover.truncate(to, recorded, halfway));
   }
 
   /**

@@ -242,7 +242,7 @@ export class Cleaner {
   }
 
   async #deleteSegments(): Promise<void> {
-    const { core, log, state, unrepaired } = this.#context;
+    const { core, log, reach, state, unrepaired } = this.#context;
     const last = this.#lastDeletable();
     if (last === undefined) return;
     await this.#saveCheckpoint(last);
@@ -250,11 +250,13 @@ export class Cleaner {
     const term = termAt(log.terms(), last.lastIndex);
     // A snapshot was installed meanwhile.
     if (term === undefined || last.lastIndex <= log.start.last.index) return;
-    const gone = await log.truncatePrefix(last.lastIndex, {
-      snapshot: { index: last.lastIndex, term },
-    });
+    const { lastIndex } = last;
+    reach?.("snapshot.saved", { lastIndex });
+    const halfway = reach && (() => reach("truncation.halfway", { lastIndex }));
+    const snapshot = { index: lastIndex, term };
+    const gone = await log.truncatePrefix(lastIndex, { snapshot }, halfway);
     if (gone.length === 0 || this.#stopped) return;
-    core.post({ type: "prefixTruncated", last: { index: last.lastIndex, term } });
+    core.post({ type: "prefixTruncated", last: snapshot });
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
     this.#traceDeleted(gone, state.logStartOffset);
   }

@@ -226,7 +226,9 @@ export class Dealer {
       );
     this.pool.served(deal?.give ?? [], nowMs);
     this.#commit(results, deal, (error) => {
-      if (error === undefined) this.#committed = outcomes;
+      if (error !== undefined) return;
+      this.#committed = outcomes;
+      this.pool.reachFinished(outcomes);
     });
   }
 

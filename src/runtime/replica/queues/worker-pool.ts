@@ -4,6 +4,7 @@ import { randomInteger } from "../../../common/ports.ts";
 import type { OpenJob } from "../../../statemachine/open-jobs.ts";
 import type { Deal } from "../../../statemachine/queue-controls.ts";
 import type { Queue } from "../../../statemachine/queues.ts";
+import type { JobId } from "../../../wire/messages/log-messages.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { WorkerHealth } from "./worker-health.ts";
 import type { JobRecords } from "./job-records.ts";
@@ -155,11 +156,23 @@ export class WorkerPool {
       }
       const id = idOf(job);
       delivered.set(job.offset, { id, sinceMs: nowMs });
+      this.#reach("job.dealt", id);
       stream.send({ id, record, lastError: this.#texts.open(job.error ?? "") ?? "" });
     }
     records.read(unread, schedule);
     const obstacle = this.#obstacle(records.logStartOffset, schedule);
     if (obstacle !== undefined) this.stopAll(obstacle);
+  }
+
+  /** Reports the jobs that have succeeded to a test's failpoints, once that is committed. */
+  reachFinished(committed: ReadonlySet<Outcome>): void {
+    if (this.#context.reach === undefined) return;
+    for (const { error, id } of committed) if (error === undefined) this.#reach("job.finished", id);
+  }
+
+  #reach(moment: "job.dealt" | "job.finished", { attempt, dead, offset }: JobId): void {
+    // A dead job goes to a worker only to be copied to the log of dead letters.
+    if (!dead) this.#context.reach?.(moment, { queue: this.#name, offset, attempt });
   }
 
   /** Returns the reason why no job can be dealt until an operator acts, if there is one. */

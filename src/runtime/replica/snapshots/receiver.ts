@@ -205,7 +205,12 @@ export class SnapshotReceiver {
       write: (at, bytes) =>
         ifCurrent(async (incoming) => {
           await incoming.write(at, bytes);
+          const { last, totalBytes } = receiving.offer;
+          const wasBelowHalf = 2 * receiving.bytes < totalBytes;
           receiving.bytes = at + bytes.length;
+          if (!wasBelowHalf || 2 * receiving.bytes < totalBytes) return;
+          const facts = { from, lastIndex: last.index, bytes: receiving.bytes, totalBytes };
+          this.#context.reach?.("snapshot.halfway", facts);
         }),
       finish: () => ifCurrent((incoming) => this.#finish(incoming, receiving)),
       abandon: () => {

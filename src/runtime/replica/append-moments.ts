@@ -1,0 +1,64 @@
+import type { LogIndex } from "../../common/brand.ts";
+import type { FrameBlock } from "../../common/frame.ts";
+import type { MomentFacts, Reach } from "../../common/moments.ts";
+
+interface Batch {
+  readonly facts: MomentFacts["append.stamped"];
+  /** Whether this node has stamped the batch as the leader. */
+  readonly isOwn: boolean;
+}
+
+/**
+ * Follows each entry with records through this node, and reports its moments to a test's
+ * failpoints. A production node has no such object.
+ */
+export class AppendMoments {
+  readonly #reach: Reach;
+  #unsynced: Batch[] = [];
+  #uncommitted: Batch[] = [];
+
+  constructor(reach: Reach) {
+    this.#reach = reach;
+  }
+
+  /** Must be called before the entries are written or sent. */
+  appending(frames: FrameBlock, isOwn: boolean): void {
+    for (let at = 0; at < frames.count; at++) {
+      const records = frames.recordCount(at);
+      if (records === 0) continue;
+      const offset = frames.baseOffset(at);
+      const facts = { offset, records, index: frames.index(at), term: frames.term(at) };
+      this.#unsynced.push({ facts, isOwn });
+      if (!isOwn) continue;
+      this.#uncommitted.push({ facts, isOwn });
+      this.#reach("append.stamped", facts);
+    }
+  }
+
+  /** Must be called before the core learns of the sync. */
+  synced(index: LogIndex): void {
+    for (const { facts, isOwn } of takeUpTo(this.#unsynced, index))
+      this.#reach(isOwn ? "append.leaderSynced" : "append.followerSynced", facts);
+  }
+
+  /** Must be called before the entries are applied, because that acknowledges them. */
+  committed(index: LogIndex): void {
+    for (const { facts } of takeUpTo(this.#uncommitted, index))
+      this.#reach("append.committed", facts);
+  }
+
+  /** A former leader acknowledges nothing, even if its successor commits its entries. */
+  steppedDown(): void {
+    this.#uncommitted = [];
+  }
+
+  /** Forgets the entries from `index` on, which the log has dropped. */
+  truncated(index: number): void {
+    this.#unsynced = this.#unsynced.filter(({ facts }) => facts.index < index);
+  }
+}
+
+function takeUpTo(batches: Batch[], index: LogIndex): readonly Batch[] {
+  const later = batches.findIndex(({ facts }) => facts.index > index);
+  return batches.splice(0, later < 0 ? batches.length : later);
+}

@@ -83,7 +83,7 @@ export class Nemesis {
     { facts, begin, end }: PreparedFault,
     lastsMs: number,
   ): Promise<void> {
-    const fault = { kind: plan.do, atMs: driverMs(), untilMs: undefined, ...facts };
+    const fault = { kind: plan.do, atMs: driverMs(), untilMs: undefined, target, ...facts };
     const noted: { -readonly [Key in keyof Fault]: Fault[Key] } = fault;
     this.faults.push(noted);
     const whom = plan.do === "kill-all" || plan.do === "ring" ? "" : ` ${target}`;

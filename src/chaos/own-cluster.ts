@@ -8,7 +8,7 @@ import { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import { PROXIES_VARIABLE } from "../server/peer-proxies.ts";
-import type { ChaosCluster } from "./cluster.ts";
+import { type ChaosCluster, driverMs } from "./cluster.ts";
 import { confirmedLeader } from "./confirmed-leader.ts";
 import { DiskSwitches, SWITCH_VARIABLE } from "./disk-switch.ts";
 import { releasePorts, reservePorts } from "./free-ports.ts";
@@ -69,6 +69,8 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
   links: LinkThread | undefined;
   readonly disks: DiskSwitches | undefined;
   readonly directory: string;
+  /** When the cluster was created, on the clock of `driverMs`. */
+  readonly createdMs: number = driverMs();
   readonly #options: OwnClusterOptions;
   readonly #reaper: Reaper;
   readonly #ports: number[] = [];
@@ -122,6 +124,11 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
         for (const nodeId of cluster.nodeIds) cluster.wipe(nodeId);
       }
     }
+  }
+
+  /** Whether `close` leaves the directory in place. */
+  get keepsDirectory(): boolean {
+    return this.#options.directory !== undefined;
   }
 
   get nodeIds(): readonly NodeId[] {

@@ -10,6 +10,7 @@ import { refuseOtherLog } from "../client/log-option.ts";
 import { refuseMistakes } from "../client/mistakes.ts";
 import { LogError } from "../common/errors.ts";
 import { DEFAULT_FAULTS, REAL_FAULTS, type RealFault, RealFaults } from "./real-faults.ts";
+import { recorderOfProcesses } from "./real-run.ts";
 import type { StateCallOptions } from "./replicated-state.ts";
 import {
   checkFaultsStopped,
@@ -25,6 +26,7 @@ import {
   type TestLogOptions,
   withLog,
 } from "./test-arguments.ts";
+import type { TestRecorder } from "./test-recorder.ts";
 
 /** Where a node listens, each as `host:port`. The addresses stay the same after a restart. */
 export interface NodeAddresses {
@@ -68,6 +70,7 @@ const SIMULATED_ONLY: Readonly<Record<string, string>> = {
 export class RealCluster implements AsyncDisposable {
   readonly #own: OwnCluster;
   readonly #seed: number;
+  readonly #recorder: TestRecorder;
   readonly #clients: Client[] = [];
   /** The nodes that the test itself has killed or paused. */
   readonly #held = new Set<string>();
@@ -92,6 +95,20 @@ export class RealCluster implements AsyncDisposable {
   constructor(own: OwnCluster, seed: number = randomInt(2 ** 30)) {
     this.#own = own;
     this.#seed = seed;
+    this.#recorder = recorderOfProcesses(own, seed, (node) => this.output(node));
+  }
+
+  /** The seed of the random faults. */
+  get seed(): number {
+    return this.#seed;
+  }
+
+  /**
+   * Returns a short timeline of the run, with the command that replays it on the page. It also
+   * works after `close`. Without the option `directory`, the replay is written only now.
+   */
+  explain(): string {
+    return this.#recorder.explain();
   }
 
   /** The names of the nodes: `n1`, `n2` … */
@@ -335,6 +352,7 @@ export class RealCluster implements AsyncDisposable {
       await Promise.race([closed, sleep(CLOSE_CLIENTS_MS, undefined, { ref: false })]);
       // The output is saved, because a test runner's failure hooks run after the cluster is closed.
       for (const node of this.nodes) this.#lastOutputs.set(node, this.#own.output(node));
+      this.#recorder.close();
     } finally {
       await this.#own.close();
     }

@@ -41,6 +41,8 @@ import {
 import { withTime } from "./test-client.ts";
 import { faultKinds, injectInRounds, type TestFault } from "./test-faults.ts";
 import { connectWhenUp, Program, type ProgramCode, type TestProgram } from "./test-program.ts";
+import type { TestRecorder } from "./test-recorder.ts";
+import { recorderOfSimulation } from "./test-simulated-run.ts";
 import { TestTime } from "./test-time.ts";
 
 export type { AppendInput, LogRecord } from "../client/record.ts";
@@ -168,6 +170,7 @@ export async function createTestCluster<Machine extends StateMachine>(
 export class TestCluster<Machine extends StateMachine = StateMachine> implements AsyncDisposable {
   readonly #simulation: Simulation;
   readonly #time: TestTime;
+  readonly #recorder: TestRecorder;
   /** The simulated process of the test itself. */
   readonly #own: ClientProcess;
   readonly #random: Random;
@@ -196,10 +199,12 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     this.#empty = new Set(simulation.hosts);
     this.#own = new ClientProcess(simulation, simulation.fork());
     this.#random = simulation.fork();
+    this.#recorder = recorderOfSimulation(simulation);
     this.#time = new TestTime({
       time: simulation.time,
       check: () => this.#checkNodes(),
       describe: () => this.#describe(),
+      threw: (call, thrown) => this.#recorder.threw(call, thrown),
     });
     simulation.watchers.push({
       started: (host) => void this.#addState(host).catch((thrown) => this.#time.fail(thrown)),
@@ -209,6 +214,18 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   /** The names of the nodes: `n1`, `n2` … */
   get nodes(): readonly string[] {
     return this.#simulation.hosts.map(({ nodeId }) => nodeId);
+  }
+
+  get seed(): number {
+    return this.#simulation.seed;
+  }
+
+  /**
+   * Returns a short timeline of the run, with the command that replays it on the page. It also
+   * works after `close`. The replay is written to a temporary directory only now.
+   */
+  explain(): string {
+    return this.#recorder.explain();
   }
 
   /** The simulated milliseconds since the start. */
@@ -266,7 +283,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     const kinds = faultKinds(faults, this.#programs);
     checkFaultsStopped(this.#stopFaults !== undefined);
     this.#limitTime();
-    this.#stopFaults = injectInRounds(this.#simulation, kinds);
+    this.#stopFaults = injectInRounds(this.#simulation, kinds, this.#recorder);
   }
 
   /**
@@ -438,6 +455,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
    * would otherwise keep running.
    */
   async close(): Promise<void> {
+    this.#recorder.close();
     this.#time.stop(new LogError("CLOSED", "the cluster is closed"));
   }
 

@@ -13,6 +13,7 @@ import { SimProcess } from "../sim/cluster/host.ts";
 import type { Simulation } from "../sim/cluster/simulation.ts";
 import { checkFaults } from "./test-arguments.ts";
 import type { Program } from "./test-program.ts";
+import type { TestRecorder } from "./test-recorder.ts";
 
 const DEFAULT_FAULTS = [
   "kill",
@@ -68,7 +69,11 @@ export const CALM_MS = 5000;
  * continuous faults can keep a cluster down for longer than a client waits, which would fail
  * correct programs.
  */
-export function injectInRounds(simulation: Simulation, kinds: readonly FaultKind[]): Cancel {
+export function injectInRounds(
+  simulation: Simulation,
+  kinds: readonly FaultKind[],
+  recorder: TestRecorder,
+): Cancel {
   const random = simulation.fork();
   const { scheduler } = new SimProcess(simulation.time);
   let nemesis: Nemesis;
@@ -76,13 +81,16 @@ export function injectInRounds(simulation: Simulation, kinds: readonly FaultKind
   const round = (): void => {
     const seed = randomInteger(random, 0, 0x7fff_ffff);
     nemesis = new Nemesis(simulation, { seed, kinds, skip: new Set() });
+    recorder.watchFaults(nemesis.faults);
     cancel = scheduler.after(ROUND_MS, () => {
       nemesis.stop();
       cancel = scheduler.after(CALM_MS, round);
     });
   };
+  recorder.did({ verb: "startFaults" });
   round();
   return () => {
+    recorder.did({ verb: "stopFaults" });
     cancel();
     nemesis.stop();
   };
@@ -105,7 +113,8 @@ function ofProgram(
     const running = programs.filter(({ state }) => state === "running");
     const victim = pick(injection.random, running);
     if (victim === undefined) return injection.skip();
-    injection.after(durationMs(injection.random), injection.begin({}, begin(victim)));
+    const lastsMs = durationMs(injection.random);
+    injection.after(lastsMs, injection.begin({ target: victim.name }, begin(victim)));
   };
   return { name, weight, inject };
 }

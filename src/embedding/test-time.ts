@@ -26,6 +26,8 @@ interface TestTimeOptions {
   readonly check: () => void;
   /** Describes the seed and the state of the run, for error messages. */
   readonly describe: () => string;
+  /** Called when a call of the test or of a program fails. */
+  readonly threw: (call: string, thrown: unknown) => void;
 }
 
 /**
@@ -72,7 +74,11 @@ export class TestTime {
       const isHeard = () => program?.process.alive ?? this.#endWait(wait);
       call.then(
         (result) => isHeard() && resolve(result),
-        (thrown: unknown) => isHeard() && reject(thrown),
+        (thrown: unknown) => {
+          if (!isHeard()) return;
+          this.#options.threw(what, thrown);
+          reject(thrown);
+        },
       );
       if (program !== undefined) return;
       if (this.#ended !== undefined) return this.#refuse(wait, this.#ended);

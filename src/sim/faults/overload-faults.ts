@@ -33,7 +33,7 @@ export function throttle(injection: FaultInjection, host: SimHost, share: number
   const { simulation } = injection;
   const before = host.processorShare;
   simulation.throttle(host, share);
-  return injection.begin({ hinders: true }, () => {
+  return injection.begin({ hinders: true, target: host.nodeId }, () => {
     // The old CPU share is restored only if no test has set another share meanwhile.
     if (host.processorShare === share) simulation.throttle(host, before);
   });

@@ -15,6 +15,8 @@ export interface NodeCommand {
   readonly env: NodeJS.ProcessEnv;
   /** If true, the node gets its own process group, so a Ctrl-C reaches only its parent. */
   readonly detached: boolean;
+  /** Called when the process has ended. If it calls `end`, the exit counts as an intended one. */
+  readonly exited?: (() => void) | undefined;
 }
 
 export interface NodeExit extends UnexpectedExit {
@@ -51,7 +53,7 @@ export class NodeProcess {
   #throttle: Throttle | undefined;
 
   constructor(nodeId: NodeId, outputPath: string, command: NodeCommand, reaper: Reaper) {
-    const { args, env, detached } = command;
+    const { args, env, detached, exited } = command;
     const output = openSync(outputPath, "a");
     this.#outputPath = outputPath;
     this.#firstByte = this.#readTo = fstatSync(output).size;
@@ -72,6 +74,7 @@ export class NodeProcess {
         this.isRunning = false;
         // The throttle must send no more signals, because the system may reuse the process id.
         this.#throttle?.end();
+        exited?.();
         if (!this.#isEnding) this.ownExit = this.#describeExit(nodeId, code, reason);
         resolve(code);
       };

@@ -1,4 +1,5 @@
 import { type NodeId, Term } from "../common/brand.ts";
+import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { TRACE_EVENT_NAMES, type TraceEvent, type TraceEventName } from "../common/trace.ts";
 import { parseObject } from "../sim/campaign/trace-file.ts";
 import { LEADERSHIP_ENDS } from "../sim/checkers/leaders.ts";
@@ -21,30 +22,43 @@ const COMMON_FIELDS: ReadonlySet<string> = new Set([
   "err",
 ]);
 
-/** Collects the trace of real nodes from their JSON output, and tracks the current leader. */
+/** Collects the trace of real nodes from their JSON output, and tracks the current leaders. */
 export class NodeTrace {
   readonly #events: TraceEvent[] = [];
-  readonly #leaderTerms = new Map<NodeId, number>();
+  /** For the name of each log, the nodes that claim to lead it, with their terms. */
+  readonly #leaderTerms = new Map<string, Map<NodeId, number>>();
 
   /** Adds a line of the log of `nodeId`. Lines that are not trace events are ignored. */
   add(nodeId: NodeId, line: string): void {
     const event = traceEventOf(nodeId, line);
     if (event === undefined) return;
     this.#events.push(event);
-    if (event.logId !== undefined) return;
-    if (event.event === "leader.ready") this.#leaderTerms.set(nodeId, event.term);
-    else if (LEADERSHIP_ENDS.has(event.event)) this.#leaderTerms.delete(nodeId);
+    const { log = DEFAULT_LOG_NAME } = event;
+    const terms = this.#leaderTerms.get(log) ?? new Map<NodeId, number>();
+    this.#leaderTerms.set(log, terms);
+    if (event.event === "leader.ready") terms.set(nodeId, event.term);
+    else if (LEADERSHIP_ENDS.has(event.event)) terms.delete(nodeId);
   }
 
   /** Records that the node's process has ended, which it may do without a log line. */
   ended(nodeId: NodeId): void {
-    this.#leaderTerms.delete(nodeId);
+    for (const terms of this.#leaderTerms.values()) terms.delete(nodeId);
   }
 
   /** The node that leads the newest term of the default log. */
   get leader(): NodeId | undefined {
-    const [newest] = [...this.#leaderTerms].sort(([, a], [, b]) => b - a);
-    return newest?.[0];
+    return this.leadersOf(DEFAULT_LOG_NAME)[0];
+  }
+
+  /** Returns the nodes that claim to lead the log, beginning with the newest term. */
+  leadersOf(log: string): readonly NodeId[] {
+    const terms = [...(this.#leaderTerms.get(log) ?? [])];
+    return terms.sort(([, a], [, b]) => b - a).map(([nodeId]) => nodeId);
+  }
+
+  /** The names of the logs that the nodes have mentioned. */
+  get logs(): readonly string[] {
+    return [...this.#leaderTerms.keys()];
   }
 
   /** All events, sorted by time. The events of one node keep the order of its output. */

@@ -11,6 +11,12 @@ import { PROXIES_VARIABLE } from "../server/peer-proxies.ts";
 import { type ChaosCluster, driverMs } from "./cluster.ts";
 import { confirmedLeader } from "./confirmed-leader.ts";
 import { DiskSwitches, SWITCH_VARIABLE } from "./disk-switch.ts";
+import {
+  FAILPOINT_SHIM_FLAG,
+  FailpointJournal,
+  JOURNAL_FILE,
+  JOURNAL_VARIABLE,
+} from "./failpoint-journal.ts";
 import { releasePorts, reservePorts } from "./free-ports.ts";
 import { LinkThread } from "./link-thread.ts";
 import { type NodeCommand, type NodeExit, NodeProcess } from "./node-process.ts";
@@ -53,6 +59,8 @@ export interface OwnClusterOptions extends ConfigOptions {
    * `disk-shim.ts`.
    */
   readonly faults?: boolean | undefined;
+  /** Whether the nodes load `failpoint-shim.ts`. */
+  readonly failpoints?: boolean | undefined;
   /** The environment of the nodes and the proxies. The default is that of this process. */
   readonly environment?: NodeJS.ProcessEnv | undefined;
   /** Returns flags for the Node.js executable that runs a node, such as `--cpu-prof`. */
@@ -68,6 +76,7 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
   nodes: readonly OwnNode[] = [];
   links: LinkThread | undefined;
   readonly disks: DiskSwitches | undefined;
+  readonly failpoints: FailpointJournal | undefined;
   readonly directory: string;
   /** When the cluster was created, on the clock of `driverMs`. */
   readonly createdMs: number = driverMs();
@@ -88,6 +97,8 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
     mkdirSync(this.directory, { recursive: true });
     this.#reaper = new Reaper(options.directory === undefined ? this.directory : undefined);
     this.disks = options.faults ? new DiskSwitches(this.directory) : undefined;
+    const journal = join(this.directory, JOURNAL_FILE);
+    this.failpoints = options.failpoints ? new FailpointJournal(journal) : undefined;
   }
 
   /** Writes the configuration files, and starts no node. */
@@ -219,7 +230,7 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
    * Resolves when the node listens, when it is killed or stopped, or when `signal` aborts.
    * @throws LogError UNAVAILABLE if the node has ended by itself, or TIMEOUT
    */
-  async listening(nodeId: NodeId, signal?: AbortSignal): Promise<void> {
+  async listening(nodeId: NodeId, signal?: Pick<AbortSignal, "aborted">): Promise<void> {
     const { client, http, kafka } = this.node(nodeId);
     const opened = [client, this.#options.http && http, this.#options.kafka && kafka];
     const started = this.process(nodeId);
@@ -250,6 +261,16 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
 
   async leader(): Promise<NodeId | undefined> {
     return this.#readTrace().leader;
+  }
+
+  /** Returns the running nodes whose output says that they lead the log, the newest term first. */
+  claimedLeaders(log: string): readonly NodeId[] {
+    return this.#readTrace().leadersOf(log);
+  }
+
+  /** The names of the logs that the nodes' output has mentioned. */
+  get seenLogs(): readonly string[] {
+    return this.#readTrace().logs;
   }
 
   async kill(nodeId: NodeId, signal: "SIGKILL" | "SIGTERM" = "SIGKILL"): Promise<void> {
@@ -293,18 +314,22 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
     return failed.map(({ nodeId, how }) => `${nodeId} ended: ${how}`);
   }
 
-  /** Shuts all nodes down and keeps their data. A node that takes too long is killed. */
-  async stop(): Promise<void> {
-    const timer = setTimeout(() => void this.#endAll("SIGKILL"), STOP_TIMEOUT_MS);
-    await this.#endAll("SIGTERM");
+  /** Shuts nodes down, by default all, and keeps their data. One that takes too long is killed. */
+  async stop(nodeIds: readonly NodeId[] = [...this.#processes.keys()]): Promise<void> {
+    const stopping = nodeIds.map((nodeId) => this.process(nodeId));
+    const end = (signal: "SIGKILL" | "SIGTERM") =>
+      Promise.all(stopping.map((started) => started.end(signal)));
+    const timer = setTimeout(() => void end("SIGKILL"), STOP_TIMEOUT_MS);
+    await end("SIGTERM");
     clearTimeout(timer);
   }
 
   /** Kills all nodes for good. Deletes the directory only if it is a temporary one. */
   async close(): Promise<void> {
     this.#closed.abort(new LogError("CLOSED", "the cluster is closed"));
-    await this.#endAll("SIGKILL");
+    await Promise.all([...this.#processes.values()].map((started) => started.end("SIGKILL")));
     await this.links?.close();
+    this.failpoints?.close();
     releasePorts(this.#ports.splice(0));
     if (this.#options.directory === undefined) this.#deleteDirectory();
     this.#reaper.dismiss();
@@ -331,6 +356,7 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
   #commandOf(nodeId: NodeId, program: string): NodeCommand {
     const { environment = process.env, faults = false, nodeFlags } = this.#options;
     const flags = [...(faults ? ["--import", SHIM] : []), ...(nodeFlags?.(nodeId) ?? [])];
+    if (this.failpoints !== undefined) flags.push(FAILPOINT_SHIM_FLAG);
     // The user's `BALSA_` variables are meant for other nodes, so these nodes do not inherit them.
     const inherited = Object.entries(environment).filter(([name]) => !name.startsWith("BALSA_"));
     return {
@@ -338,11 +364,14 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
       env: {
         ...Object.fromEntries(inherited),
         [SWITCH_VARIABLE]: this.disks?.pathOf(nodeId),
+        [JOURNAL_VARIABLE]: this.failpoints?.path,
         [PROXIES_VARIABLE]: faults ? join(this.directory, PROXIES_FILE) : undefined,
         BALSA_SUPERVISED: "1",
       },
       // A chaos run still checks the nodes after a Ctrl-C, so that signal must not reach them.
       detached: faults,
+      // A failpoint may have ended the process.
+      exited: () => this.failpoints?.update(),
     };
   }
 
@@ -361,10 +390,6 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
 
   #newestExits(): readonly NodeExit[] {
     return [...this.#processes.values()].flatMap(({ ownExit }) => ownExit ?? []);
-  }
-
-  async #endAll(signal: "SIGKILL" | "SIGTERM"): Promise<void> {
-    await Promise.all([...this.#processes.values()].map((started) => started.end(signal)));
   }
 
   #deleteDirectory(): void {

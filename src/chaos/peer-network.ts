@@ -1,10 +1,13 @@
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
 import { hostOf, portOf } from "../common/address.ts";
 import type { NodeId } from "../common/brand.ts";
-import { deferred, type Deferred } from "../common/promises.ts";
+import { deferred } from "../common/promises.ts";
+import { backgroundScheduler } from "../common/system-ports.ts";
 import type { PeerProxy } from "../server/peer-proxies.ts";
+
+/** A delayed link stops reading while so many bytes wait in it. */
+const MAX_DELAYED_BYTES = 1 << 20;
 
 /** A node and the address on which it listens for peers. */
 interface PeerAddress {
@@ -140,22 +143,34 @@ async function holdUntil(socket: Socket, opened: Promise<unknown>): Promise<void
   if (socket.readable) socket.unshift(Buffer.concat(held));
 }
 
-/** Copies one chunk at a time, so a delay also limits the throughput. */
+/** Copies each chunk when the link lets it pass. */
 async function pump(from: Socket, to: Socket, link: PeerLink): Promise<void> {
   from.setNoDelay();
+  const closeBoth = (): void => {
+    from.destroy();
+    to.destroy();
+  };
+  let copied = Promise.resolve();
+  let waitingBytes = 0;
+  const copy = async (piece: Buffer, sentMs: number): Promise<void> => {
+    await link.passable(sentMs);
+    if (!to.destroyed && !to.write(piece)) await once(to, "drain");
+    waitingBytes -= piece.length;
+  };
   try {
-    for await (const piece of from) {
-      await link.passable();
-      if (link.delayMs > 0) await sleep(link.delayMs);
-      if (to.destroyed) return;
-      if (!to.write(piece as Buffer)) await once(to, "drain");
+    // Reading goes on while chunks wait, because otherwise their delays would add up.
+    for await (const piece of from as AsyncIterable<Buffer>) {
+      const sentMs = performance.now();
+      waitingBytes += piece.length;
+      copied = copied.then(() => copy(piece, sentMs)).catch(closeBoth);
+      if (link.delayMs === 0 || waitingBytes > MAX_DELAYED_BYTES) await copied;
     }
+    await copied;
     await link.passable();
     to.end();
   } catch {
     // One end has closed the connection.
-    from.destroy();
-    to.destroy();
+    closeBoth();
   }
 }
 
@@ -165,19 +180,36 @@ function key(from: NodeId, to: NodeId): string {
 
 /** One direction of the link between two nodes. */
 class PeerLink {
-  delayMs = 0;
-  #closed: Deferred<void> | undefined;
+  #isCut = false;
+  #delayMs = 0;
+  /** The functions that wake those who wait for this link. */
+  readonly #waiting = new Set<() => void>();
 
   set cut(cut: boolean) {
-    if (cut) this.#closed ??= deferred<void>();
-    else {
-      this.#closed?.resolve();
-      this.#closed = undefined;
-    }
+    this.#isCut = cut;
+    for (const wake of this.#waiting) wake();
   }
 
-  /** Resolves when the direction is not cut. */
-  async passable(): Promise<void> {
-    while (this.#closed !== undefined) await this.#closed.promise;
+  get delayMs(): number {
+    return this.#delayMs;
+  }
+
+  set delayMs(delayMs: number) {
+    this.#delayMs = delayMs;
+    for (const wake of this.#waiting) wake();
+  }
+
+  /** Resolves when the direction is not cut, and bytes that were sent at `sentMs` are due. */
+  async passable(sentMs = -Infinity): Promise<void> {
+    for (;;) {
+      const leftMs = sentMs + this.#delayMs - performance.now();
+      if (!this.#isCut && !(leftMs > 0)) return;
+      const { promise, resolve: wake } = deferred<void>();
+      const cancel = this.#isCut ? undefined : backgroundScheduler.after(leftMs, wake);
+      this.#waiting.add(wake);
+      await promise;
+      this.#waiting.delete(wake);
+      cancel?.();
+    }
   }
 }

@@ -1,3 +1,5 @@
+// oxlint-disable-next-line import/no-unassigned-import -- It must run before any class is defined.
+import "../common/dispose-symbols.ts";
 import { LogError } from "../common/errors.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
 import { checkIsGiven, invalid, kindOf } from "../client/append-arguments.ts";

@@ -136,9 +136,10 @@ export class Failpoints {
     result.promise.catch(() => undefined);
     let cancelTimer: Cancel | undefined;
     const giveUp = (code: LogError["code"], when: string): void => {
+      // A real node may have reached the moment just now, and then `disarm` fires the failpoint.
+      cluster.armed.disarm(counter);
       if (!this.#pending.delete(giveUp)) return;
       cancelTimer?.();
-      cluster.armed.disarm(counter);
       cluster.disarmed?.();
       result.reject(new LogError(code, `${what} was not reached ${when}: ${counter.seen}`));
     };

@@ -1,7 +1,6 @@
 import { randomInt } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { DiskFault } from "../chaos/disk-switch.ts";
-import type { NodeProcess } from "../chaos/node-process.ts";
 import type { OwnCluster } from "../chaos/own-cluster.ts";
 import { invalid } from "../client/append-arguments.ts";
 import { type ClientOptions, connect, IDENTITY } from "../client/client.ts";
@@ -9,7 +8,18 @@ import { type Client, CLIENT_SETTINGS } from "../client/log-client.ts";
 import { refuseOtherLog } from "../client/log-option.ts";
 import { refuseMistakes } from "../client/mistakes.ts";
 import { LogError } from "../common/errors.ts";
+import type { MomentName } from "../common/moments.ts";
+import type { DirectoryLock } from "../storage/disk/file-system.ts";
+import {
+  type Failpoint,
+  type FailpointOptions,
+  failpointRule,
+  type Failpoints,
+  needingAwait,
+} from "./failpoints.ts";
+import { failpointsOfProcesses, requireLog } from "./real-failpoints.ts";
 import { DEFAULT_FAULTS, REAL_FAULTS, type RealFault, RealFaults } from "./real-faults.ts";
+import { RealLinks } from "./real-links.ts";
 import { recorderOfProcesses } from "./real-run.ts";
 import type { StateCallOptions } from "./replicated-state.ts";
 import {
@@ -27,6 +37,16 @@ import {
   withLog,
 } from "./test-arguments.ts";
 import type { TestRecorder } from "./test-recorder.ts";
+import {
+  checkDelay,
+  checkKillOptions,
+  checkVerbOptions,
+  type KillOptions,
+  linkNamed,
+  type NamedNodes,
+  nodeNamed,
+  type NodeOptions,
+} from "./test-verbs.ts";
 
 /** Where a node listens, each as `host:port`. The addresses stay the same after a restart. */
 export interface NodeAddresses {
@@ -71,6 +91,10 @@ export class RealCluster implements AsyncDisposable {
   readonly #own: OwnCluster;
   readonly #seed: number;
   readonly #recorder: TestRecorder;
+  /** The lock of a directory that is kept. */
+  readonly #lock: DirectoryLock | undefined;
+  readonly #links: RealLinks;
+  readonly #failpoints: Failpoints;
   readonly #clients: Client[] = [];
   /** The nodes that the test itself has killed or paused. */
   readonly #held = new Set<string>();
@@ -92,10 +116,16 @@ export class RealCluster implements AsyncDisposable {
       });
   }
 
-  constructor(own: OwnCluster, seed: number = randomInt(2 ** 30)) {
+  constructor(own: OwnCluster, seed: number = randomInt(2 ** 30), lock?: DirectoryLock) {
+    this.#lock = lock;
     this.#own = own;
     this.#seed = seed;
     this.#recorder = recorderOfProcesses(own, seed, (node) => this.output(node));
+    this.#links = new RealLinks(own.links);
+    this.#failpoints = failpointsOfProcesses(own, ({ name: moment, ...place }, action, atMs) => {
+      if (action !== "disconnect") this.#held.add(place.node);
+      this.#recorder.did({ verb: "reached", moment, action, ...place }, atMs);
+    });
   }
 
   /** The seed of the random faults. */
@@ -136,15 +166,15 @@ export class RealCluster implements AsyncDisposable {
     return [...this.#injected];
   }
 
-  addresses(node: string): NodeAddresses {
-    checkNode(node, this.nodes);
+  addresses(name: string): NodeAddresses {
+    const node = nodeNamed(this.#names(), name);
     const { client, http, kafka } = this.#own.node(node);
     return { grpc: client, http, kafka };
   }
 
   /** Returns what the node has printed since its first start. Log messages are lines of JSON. */
-  output(node: string): string {
-    checkNode(node, this.nodes);
+  output(name: string): string {
+    const node = nodeNamed(this.#names(), name);
     return this.#lastOutputs.get(node) ?? this.#own.output(node);
   }
 
@@ -201,20 +231,59 @@ export class RealCluster implements AsyncDisposable {
     }
   }
 
-  /** Sends SIGKILL to the node at once. Resolves when its process is gone. */
-  kill(node: string): Promise<void> {
-    checkUp(node, this.#process(node).isUp);
-    this.#held.add(node);
-    return this.#own.kill(node);
+  /**
+   * Arms a fault that happens inside a node at a named moment, such as `append.committed`. Resolves
+   * when it is armed on all nodes, including those that start later.
+   */
+  failAt<Name extends MomentName>(
+    moment: Name,
+    options?: FailpointOptions,
+  ): Promise<Failpoint<Name>> {
+    const arm = async (): Promise<Failpoint<Name>> => {
+      const { timeoutMs, ...given } = failpointRule(moment, options);
+      const node = given.node === undefined ? undefined : this.#node(given.node, given);
+      if (given.log !== undefined) await requireLog(this.#own, given.log);
+      this.#checkOpen();
+      this.#recorder.did({ verb: "failAt", ...given, node });
+      return this.#failpoints.arm({ ...given, node }, timeoutMs);
+    };
+    return needingAwait(arm());
   }
 
-  /** Starts a node that is down, with a disk that works. Resolves when it is listening. */
+  /** Sends SIGKILL to the node at once. Resolves with its name when its process is gone. */
+  kill(name: string, options: KillOptions = {}): Promise<string> {
+    checkKillOptions(options);
+    if (options.signal === "SIGTERM") return this.stop(name, { log: options.log });
+    const node = this.#hold("kill", name, options);
+    return this.#own.kill(node).then(() => node);
+  }
+
+  /**
+   * Sends SIGTERM to the node, which hands over its leaderships and closes its files. Resolves with
+   * its name when its process is gone.
+   */
+  stop(name: string, options: NodeOptions = {}): Promise<string> {
+    checkVerbOptions("stop", options);
+    const node = this.#hold("stop", name, options);
+    return this.#own.stop([node]).then(() => node);
+  }
+
+  /**
+   * Starts a node that is down, with a disk that works. Resolves when it is listening, or when a
+   * failpoint has stopped it.
+   */
   async restart(node: string): Promise<void> {
     await this.#down(node);
-    this.#held.delete(node);
-    this.healDisk(node);
+    const held = this.#held;
+    held.delete(node);
+    this.#own.disks?.set(node, undefined);
+    this.#recorder.did({ verb: "restart", node });
     this.#own.start(node);
-    await this.#own.listening(node);
+    await this.#own.listening(node, {
+      get aborted() {
+        return held.has(node);
+      },
+    });
   }
 
   /**
@@ -222,51 +291,79 @@ export class RealCluster implements AsyncDisposable {
    * has forgotten its earlier votes and its log.
    */
   wipe(node: string): Promise<void> {
-    return this.#down(node).then(() => this.#own.wipe(node));
+    return this.#down(node).then(() => {
+      this.#recorder.did({ verb: "wipe", node });
+      this.#own.wipe(node);
+    });
   }
 
-  /** Freezes the node with SIGSTOP. Its connections stay open, but it answers nothing. */
-  pause(node: string): void {
-    const running = this.#process(node);
-    checkUp(node, running.isUp);
-    this.#held.add(node);
-    running.setPaused(true);
+  /**
+   * Freezes the node with SIGSTOP, and returns its name. Its connections stay open, but it answers
+   * nothing.
+   */
+  pause(name: string, options: NodeOptions = {}): string {
+    checkVerbOptions("pause", options);
+    const node = this.#hold("pause", name, options);
+    this.#own.process(node).setPaused(true);
+    return node;
   }
 
-  resume(node: string): void {
-    const running = this.#process(node);
-    checkUp(node, running.isUp);
+  resume(name: string): void {
+    const node = this.#running(name);
     this.#held.delete(node);
-    running.setPaused(false);
+    this.#recorder.did({ verb: "resume", node });
+    this.#own.process(node).setPaused(false);
   }
 
   /**
    * Limits the node to this share of a core, above 0 and at most 1. Like a container's CPU limit,
    * the throttle lasts through pauses and restarts. A share of 1 removes it.
    */
-  throttle(node: string, share: number): void {
-    this.#process(node);
+  throttle(name: string, share: number): void {
+    const node = this.#node(name);
     checkShare(share);
     if (share < 1) this.#throttled.add(node);
     else this.#throttled.delete(node);
+    this.#recorder.did({ verb: "throttle", node, share });
     this.#own.throttle(node, share);
   }
 
   /**
-   * Cuts all links between nodes of different groups. The nodes that are not listed form one more
-   * group, so `partition(["n1"])` isolates n1. The test itself can still reach all nodes.
+   * Cuts all links between nodes of different groups, and restores the others. The nodes that are
+   * not listed form one more group, so `partition(["n1"])` isolates n1. The test itself can still
+   * reach all nodes.
    */
   partition(...groups: readonly (readonly string[])[]): void {
     this.#checkOpen();
-    const groupOf = groupNumbers(groups, this.nodes);
+    const groupOf = groupNumbers(groups, this.nodes, (name) => this.#node(name));
+    this.#recorder.did({ verb: "partition", groupOf });
     for (const from of this.nodes)
       for (const to of this.nodes)
-        this.#own.links?.setCut(from, to, groupOf.get(from) !== groupOf.get(to));
+        this.#links.ofTest.setCut(from, to, groupOf.get(from) !== groupOf.get(to));
   }
 
-  /** Restores all links. */
+  /** Cuts one direction of a link. What the receiver sends back still arrives. */
+  cut(sender: string, receiver: string): void {
+    this.#checkOpen();
+    const [from, to] = linkNamed(this.#names(), sender, receiver);
+    this.#recorder.did({ verb: "cut", from, to });
+    this.#links.ofTest.setCut(from, to, true);
+  }
+
+  /** Delays one direction of a link. A delay of 0 ends that. */
+  delay(sender: string, receiver: string, ms: number): void {
+    this.#checkOpen();
+    const [from, to] = linkNamed(this.#names(), sender, receiver);
+    checkDelay(ms);
+    this.#recorder.did({ verb: "delay", from, to, ms });
+    this.#links.ofTest.setDelay(from, to, ms);
+  }
+
+  /** Ends the partition, the cuts and the delays. */
   heal(): void {
-    this.partition();
+    this.#checkOpen();
+    this.#recorder.did({ verb: "heal" });
+    this.#links.heal(this.nodes);
   }
 
   /**
@@ -274,17 +371,17 @@ export class RealCluster implements AsyncDisposable {
    * fault `slow-sync`.
    */
   failDisk(
-    node: string,
+    name: string,
     kind: RealDiskFault,
-    options: { readonly byMs?: number | undefined } = {},
+    options: NodeOptions & { readonly byMs?: number | undefined } = {},
   ): void {
-    checkUp(node, this.#process(node).isUp);
+    checkVerbOptions("failDisk", options, { byMs: true });
+    const node = this.#running(name, options);
     if (!DISK_FAULTS.includes(kind))
       throw invalid(
         `the fault is ${JSON.stringify(kind)}`,
         `give one of ${DISK_FAULTS.join(", ")}`,
       );
-    refuseMistakes("cluster.failDisk()", options, { byMs: true });
     if (kind !== "slow-sync" && options.byMs !== undefined)
       throw invalid(
         `${kind} has no byMs`,
@@ -292,18 +389,20 @@ export class RealCluster implements AsyncDisposable {
       );
     const { byMs = SLOW_SYNC_MS } = options;
     checkDuration("byMs", byMs);
+    this.#recorder.did({ verb: "failDisk", node, kind });
     this.#own.disks?.set(node, kind === "slow-sync" ? { kind, byMs } : { kind });
   }
 
   /** Ends the fault of the node's disk. A node that has halted because of it stays down. */
-  healDisk(node: string): void {
-    this.#process(node);
+  healDisk(name: string): void {
+    const node = this.#node(name);
+    this.#recorder.did({ verb: "healDisk", node });
     this.#own.disks?.set(node, undefined);
   }
 
   /** Returns whether the node's process exists. A node halts when a write or a sync fails. */
-  isRunning(node: string): boolean {
-    return this.#process(node).isUp;
+  isRunning(name: string): boolean {
+    return this.#own.process(this.#node(name)).isUp;
   }
 
   /** Starts injecting random faults of the given kinds. The default is all kinds but `throttle`. */
@@ -313,8 +412,12 @@ export class RealCluster implements AsyncDisposable {
     checkFaultsStopped(this.#faults !== undefined);
     const seed = this.#seed + this.#injected.length;
     const log = (line: string): void => void this.#injected.push(line);
-    const controlled = { held: this.#held, throttled: this.#throttled };
-    this.#faults = new RealFaults(this.#own, controlled, kinds, seed, log);
+    const controlled = { held: this.#held, throttled: this.#throttled, links: this.#links.random };
+    this.#recorder.did({ verb: "startFaults" });
+    this.#faults = new RealFaults(this.#own, controlled, kinds, seed, {
+      log,
+      watch: (faults) => this.#recorder.watchFaults(faults),
+    });
   }
 
   /**
@@ -326,7 +429,8 @@ export class RealCluster implements AsyncDisposable {
     this.#faults = undefined;
     if (faults !== undefined) {
       await faults.stop();
-      this.heal();
+      this.#recorder.did({ verb: "stopFaults" });
+      this.#links.heal(this.nodes);
       const free = this.nodes.filter((node) => !this.#held.has(node) && this.isRunning(node));
       await Promise.all(free.map((node) => this.#own.listening(node)));
     }
@@ -347,6 +451,7 @@ export class RealCluster implements AsyncDisposable {
 
   async #close(): Promise<void> {
     try {
+      this.#failpoints.close();
       await this.#faults?.stop();
       const closed = Promise.allSettled(this.#clients.map((client) => client.close()));
       await Promise.race([closed, sleep(CLOSE_CLIENTS_MS, undefined, { ref: false })]);
@@ -355,6 +460,7 @@ export class RealCluster implements AsyncDisposable {
       this.#recorder.close();
     } finally {
       await this.#own.close();
+      await this.#lock?.release();
     }
   }
 
@@ -363,15 +469,40 @@ export class RealCluster implements AsyncDisposable {
    * awaited.
    */
   #down(node: string): Promise<unknown> {
-    const ended = this.#process(node);
-    checkDown(node, ended.isUp);
-    return ended.exitCode();
+    checkNode(node, this.nodes);
+    checkDown(node, this.isRunning(node));
+    return this.#own.process(node).exitCode();
   }
 
-  #process(node: string): NodeProcess {
+  /** Notes that the test kills, stops or pauses a node, and returns the node's name. */
+  #hold(verb: "kill" | "stop" | "pause", name: string, options: NodeOptions): string {
+    const node = this.#running(name, options);
+    this.#held.add(node);
+    this.#recorder.did({ verb, node });
+    return node;
+  }
+
+  #running(name: string, options?: NodeOptions): string {
+    const node = this.#node(name, options);
+    checkUp(node, this.#own.process(node).isUp);
+    return node;
+  }
+
+  #node(name: string, { log }: NodeOptions = {}): string {
     this.#checkOpen();
-    checkNode(node, this.nodes);
-    return this.#own.process(node);
+    return nodeNamed(this.#names(), name, log);
+  }
+
+  #names(): NamedNodes {
+    const own = this.#own;
+    // A failpoint may just have killed or paused a node.
+    own.failpoints?.update();
+    return {
+      nodes: this.nodes,
+      logs: () => own.seenLogs,
+      leaderOf: (log) =>
+        own.claimedLeaders(log).find((node) => own.process(node).whySilent === undefined),
+    };
   }
 
   #checkOpen(): void {

@@ -1,9 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ChaosCluster } from "../chaos/cluster.ts";
+import type { ChaosCluster, Links } from "../chaos/cluster.ts";
 import { dueToRun } from "../chaos/late-halts.ts";
 import { Nemesis } from "../chaos/nemesis.ts";
 import type { OwnCluster } from "../chaos/own-cluster.ts";
 import { type FaultPlan, parseScenario, type Scenario } from "../chaos/scenario.ts";
+import type { Fault } from "../sim/observations/history.ts";
 import { CALM_MS, ROUND_MS } from "./test-faults.ts";
 
 /**
@@ -39,6 +40,15 @@ export interface TestControlledNodes {
   /** The nodes that the test has killed or paused. */
   readonly held: ReadonlySet<string>;
   readonly throttled: ReadonlySet<string>;
+  /** The links as the random faults see them, without the test's own cuts and delays. */
+  readonly links: Links;
+}
+
+interface FaultObserver {
+  /** Receives a line for each fault that begins. */
+  readonly log: (line: string) => void;
+  /** Receives the list of each round's faults, which grows during that round. */
+  readonly watch: (faults: readonly Fault[]) => void;
 }
 
 /**
@@ -50,16 +60,16 @@ export class RealFaults {
   readonly #stopped = new AbortController();
   readonly #done: Promise<void>;
 
-  /** @param log receives a line for each fault that begins */
   constructor(
     own: OwnCluster,
     controlled: TestControlledNodes,
     kinds: readonly RealFault[],
     seed: number,
-    log: (line: string) => void,
+    observer: FaultObserver,
   ) {
     this.#cluster = protectingControlled(own, controlled);
-    this.#done = kinds.length === 0 ? Promise.resolve() : this.#run(scenarioOf(kinds), seed, log);
+    this.#done =
+      kinds.length === 0 ? Promise.resolve() : this.#run(scenarioOf(kinds), seed, observer);
     // This prevents an unhandled rejection. `stop` reports the failure later.
     this.#done.catch(() => undefined);
   }
@@ -70,7 +80,7 @@ export class RealFaults {
     return this.#done;
   }
 
-  async #run(scenario: Scenario, firstSeed: number, log: (line: string) => void): Promise<void> {
+  async #run(scenario: Scenario, firstSeed: number, { log, watch }: FaultObserver): Promise<void> {
     const cluster = this.#cluster;
     const stopped = this.#stopped.signal;
     // The timers are unreferenced, so that the process can exit if the test never closes the
@@ -81,6 +91,7 @@ export class RealFaults {
       const round = new AbortController();
       void wait(ROUND_MS).then(() => round.abort());
       const nemesis = new Nemesis({ cluster, scenario, seed, signal: round.signal, log });
+      watch(nemesis.faults);
       await nemesis.run();
       await wait(CALM_MS);
       // A disk fault can halt a node even after the fault has ended, so such nodes are started
@@ -105,16 +116,18 @@ function scenarioOf(kinds: readonly RealFault[]): Scenario {
  */
 function protectingControlled(
   own: OwnCluster,
-  { held, throttled }: TestControlledNodes,
+  { held, links, throttled }: TestControlledNodes,
 ): ChaosCluster {
   const unlessHeld =
     (verb: "kill" | "start" | "restart" | "pause" | "resume") =>
     async (nodeId: string): Promise<void> => {
+      // A failpoint may just have killed or paused the node.
+      own.failpoints?.update();
       if (!held.has(nodeId)) await own[verb](nodeId);
     };
   return {
     nodes: own.nodes,
-    links: own.links,
+    links,
     disks: own.disks,
     kill: unlessHeld("kill"),
     start: unlessHeld("start"),

@@ -1,5 +1,5 @@
-import { readdir } from "node:fs/promises";
 import { resolve } from "node:path";
+import { MessageChannel } from "node:worker_threads";
 import type { LogSettings } from "../client/admin.ts";
 import { invalid, shownOption } from "../client/append-arguments.ts";
 import { type Names, refuseMistakes } from "../client/mistakes.ts";
@@ -17,8 +17,9 @@ export interface RealClusterOptions {
    */
   readonly certificates?: string | undefined;
   /**
-   * A new or empty directory for the cluster's files, which is kept after the test. By default, a
-   * temporary directory is used and then deleted.
+   * A directory for the cluster's files, which is kept after the test. It must be new, empty, or
+   * that of an earlier cluster, whose files are then deleted. By default, a temporary directory is
+   * used and then deleted.
    */
   readonly directory?: string | undefined;
   /** The seed for the random choices of `startFaults`. By default, each run has a different one. */
@@ -39,8 +40,6 @@ const OPTIONS: Names<RealClusterOptions> = {
 const OWN_KEYS =
   /^(node\.(id|data-dir)|cluster\.(voters|clients|join)|listen\.(client|peer|http|kafka))$/;
 
-/** Keeps the real timers, even if a user's test installs fake ones later. */
-const realTimers = { setTimeout, clearTimeout };
 const TIMER_PATIENCE_MS = 500;
 
 /**
@@ -53,12 +52,15 @@ export async function startCluster(
   options: RealClusterOptions = {},
 ): Promise<RealCluster> {
   checkSize(nodes);
-  await checkOptions(options);
+  checkOptions(options);
   await checkTimers();
   const { certificates, config, directory, seed, settings } = options;
   // These imports are dynamic, so that tests of the simulated cluster do not load gRPC.
   const { OwnCluster } = await import("../chaos/own-cluster.ts");
   const { RealCluster } = await import("./real-cluster.ts");
+  const { claimDirectory } = await import("./real-directory.ts");
+  const lock =
+    directory === undefined ? undefined : await claimDirectory(resolve(directory), nodes);
   const own = await OwnCluster.start({
     size: nodes,
     directory: directory && resolve(directory),
@@ -66,10 +68,14 @@ export async function startCluster(
     settings: config,
     environment: nodesEnvironment(),
     faults: true,
+    failpoints: true,
     http: true,
     kafka: true,
+  }).catch(async (thrown: unknown) => {
+    await lock?.release();
+    throw thrown;
   });
-  const cluster = new RealCluster(own, seed);
+  const cluster = new RealCluster(own, seed, lock);
   if (settings === undefined) return cluster;
   try {
     await using client = await cluster.connect();
@@ -95,22 +101,24 @@ function nodesEnvironment(): NodeJS.ProcessEnv {
  * Throws if the test uses fake timers that do not advance, because every retry would wait for ever.
  */
 async function checkTimers(): Promise<void> {
-  if (setTimeout === realTimers.setTimeout) return;
+  // A runner may have replaced every timer function before this module was loaded, but not the
+  // timer inside an `AbortSignal`. That timer does not keep the process alive, so a port does.
+  const limit = AbortSignal.timeout(TIMER_PATIENCE_MS);
+  const { port1 } = new MessageChannel();
+  port1.ref();
   const doRun = await new Promise<boolean>((answer) => {
-    setTimeout(() => {
-      realTimers.clearTimeout(limit);
-      answer(true);
-    });
-    const limit = realTimers.setTimeout(() => answer(false), TIMER_PATIENCE_MS);
+    setTimeout(() => answer(true));
+    limit.addEventListener("abort", () => answer(false));
   });
+  port1.close();
   if (!doRun)
     throw invalid(
       "startCluster() needs real timers, but the test has fake ones",
-      "turn them off, as with vi.useRealTimers(); createTestCluster() has simulated time",
+      "call vi.useRealTimers() or jest.useRealTimers() first; createTestCluster() has simulated time",
     );
 }
 
-async function checkOptions(options: RealClusterOptions): Promise<void> {
+function checkOptions(options: RealClusterOptions): void {
   refuseMistakes("startCluster()", options, OPTIONS);
   const { certificates, config = {}, directory, seed } = options;
   if (seed !== undefined && !Number.isSafeInteger(seed))
@@ -118,8 +126,6 @@ async function checkOptions(options: RealClusterOptions): Promise<void> {
   for (const [name, path] of Object.entries({ certificates, directory }))
     if (path !== undefined && (typeof path !== "string" || path === ""))
       throw invalid(`${name} is ${JSON.stringify(path)}`, "give the path of a directory");
-  if (directory !== undefined && (await readdir(directory).catch(() => [])).length > 0)
-    throw invalid(`${directory} is not empty`, "give a new directory, or leave the option out");
   const isFlat =
     typeof config === "object" &&
     config !== null &&

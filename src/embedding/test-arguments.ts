@@ -65,6 +65,7 @@ export function checkFaults(names: readonly string[], known: readonly string[]):
 export function groupNumbers(
   groups: readonly (readonly string[])[],
   nodes: readonly string[],
+  named: (name: string) => string = (name) => name,
 ): ReadonlyMap<string, number> {
   const groupOf = new Map<string, number>();
   groups.forEach((group, number) => {
@@ -76,7 +77,8 @@ export function groupNumbers(
       throw new LogError("INVALID_ARGUMENT", "a group is not an array of names", {
         hint: "write cluster.partition([await cluster.leader()])",
       });
-    for (const node of group) {
+    for (const name of group) {
+      const node = named(name);
       checkNode(node, nodes);
       if (groupOf.has(node)) throw new LogError("INVALID_ARGUMENT", `${node} is in two groups`);
       groupOf.set(node, number);

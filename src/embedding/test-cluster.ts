@@ -1,3 +1,5 @@
+// oxlint-disable-next-line import/no-unassigned-import -- It must run before any class is defined.
+import "../common/dispose-symbols.ts";
 import { processMistakes } from "../client/client-warnings.ts";
 import type { ConditionOptions } from "../client/conditions.ts";
 import { refuseOtherLog } from "../client/log-option.ts";

@@ -3,6 +3,7 @@ import type { FatalError } from "../common/errors.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
 import type { NodeConfig, ResolvedConfig } from "../runtime/config/config.ts";
 import { readEncryptionKeys } from "../runtime/config/encryption-keys.ts";
+import type { NodePorts } from "../runtime/context.ts";
 import { addEmbeddedGauges, type EmbeddedState } from "../runtime/replica/embedded-state.ts";
 import { addPortMetrics, type CountedPort } from "../runtime/metrics/port-metrics.ts";
 import { NodeMetrics } from "../runtime/metrics/metrics.ts";
@@ -19,6 +20,7 @@ import type { GrpcPort } from "../wire/grpc/grpc-port.ts";
 import { type PortLimits, withKafkaPort } from "../wire/ports/port-limits.ts";
 import { holdFreePort } from "./held-port.ts";
 import { limitedWarnings } from "./limited-warnings.ts";
+import { momentHook } from "./moment-hook.ts";
 import { NodeAccess } from "./node-access.ts";
 import type { NodeLogger } from "./node-logger.ts";
 import { supervisedRoute } from "./peer-proxies.ts";
@@ -74,6 +76,7 @@ export async function runNode(
   const version = packageVersion();
   const metrics = processMetrics(version, access);
   const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles };
+  const ports: Record<string, CountedPort> = {};
   const node = await LogNode.start(nodeOptions, {
     ...time,
     fileSystem: measuredFileSystem(nodeFileSystem, systemClock, metrics),
@@ -86,6 +89,7 @@ export async function runNode(
     trace: (event) => logger.trace(event),
     halt,
     embedded,
+    atMoment: failpointHook(ports),
   });
   const logSettings = () => node.defaultLog.recoveredReplica?.settings.current();
   if (embedded !== undefined) addEmbeddedGauges(metrics, embedded, logSettings);
@@ -110,7 +114,7 @@ export async function runNode(
     const guarded: Pick<GrpcPort, "endRefused">[] = [service.port, transport.port];
     const stopWatching = access.watch(guarded, () => transport.renewConnections());
     open.push(service, { close: async () => stopWatching() });
-    const ports: Record<string, CountedPort> = { client: service.port, peer: transport.port };
+    Object.assign(ports, { client: service.port, peer: transport.port });
     addPortMetrics(metrics, ports);
     logger.say(`serves clients at ${service.address}`);
     for await (const [name, port] of optionalPorts(config, service, access, { limits, logger })) {
@@ -123,6 +127,16 @@ export async function runNode(
     await close();
     throw thrown;
   }
+}
+
+/** Connects the hook of a test's failpoints, if one is preloaded, to the ports that are open. */
+function failpointHook(ports: Readonly<Record<string, CountedPort>>): NodePorts["atMoment"] {
+  const hook = momentHook();
+  const disconnect = (): void => {
+    for (const [name, { connections }] of Object.entries(ports))
+      if (name !== "peer") connections.closeAll();
+  };
+  return hook && ((moment) => hook(moment, disconnect));
 }
 
 function processMetrics(version: string, access: NodeAccess): NodeMetrics {

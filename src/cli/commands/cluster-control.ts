@@ -1,10 +1,18 @@
 import { constants } from "node:os";
 import { elapsedText } from "../../common/event-text.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { InvalidValue } from "../../runtime/config/quantity.ts";
-import { chosenLog } from "../arguments/log-flag.ts";
+import { MOMENT_NAMES, type MomentName } from "../../common/moments.ts";
+import { nearest } from "../../common/nearest.ts";
+import { InvalidValue, parseDurationMs } from "../../runtime/config/quantity.ts";
+import { chosenLog, givenLog } from "../arguments/log-flag.ts";
 import { localNodeNames } from "../connection/endpoints.ts";
-import { type Command, defineCommand, integer } from "../command.ts";
+import {
+  type ArgumentsOf,
+  badUsage,
+  defineCommand,
+  integer,
+  type OutputArguments,
+} from "../command.ts";
 import { EXIT, invalidValue } from "../failure.ts";
 import { clockTime, describeLine, parseLogLine } from "../../server/log-line.ts";
 import { type OutputFormat, printObject, printRows, write } from "../output/output.ts";
@@ -24,7 +32,7 @@ export const status = defineCommand({
   flags: procfileFlag,
   examples: [["cluster status", "state, process, role, addresses"]],
   async run({ procfile, writeOut }) {
-    const { nodes } = await requireAnswer(procfile, { verb: "status", nodes: [] });
+    const { nodes, lines } = await requireAnswer(procfile, { verb: "status", nodes: [] });
     await printRows(writeOut, nodes, [
       { header: "NODE", value: ({ name }) => name },
       { header: "STATE", value: ({ state }) => state },
@@ -44,6 +52,7 @@ export const status = defineCommand({
           [isolated ? "isolated" : [], reason ?? []].flat().join("; "),
       },
     ]);
+    for (const failpoint of lines) say(failpoint);
   },
 });
 
@@ -106,11 +115,77 @@ const nodePositional = {
   },
 } as const;
 
+const MOMENT_TIMEOUT_MS = 300_000;
+
+const momentFlags = {
+  ...nodeFlags,
+  log: { describe: "The log whose leader is meant; with --at, also the only log that counts" },
+  at: {
+    read: parseMoment,
+    complete: () => MOMENT_NAMES,
+    describe: "Wait for this moment in the node, such as append.committed",
+  },
+  skip: { read: integer(), describe: "With --at: let the moment pass this often first" },
+  timeout: { read: parseDurationMs, describe: "With --at: give up after this long (default: 5m)" },
+  detach: {
+    alias: "d",
+    type: "boolean",
+    describe: "With --at: return at once, and leave the failpoint armed",
+  },
+} as const;
+
+const MOMENT_DETAILS =
+  "--at needs `balsa cluster up --failpoints`. Name one node, or leader, or any for the first\n" +
+  "node that gets there. The moments are:\n" +
+  MOMENT_NAMES.map((name, at) => (at % 4 === 3 ? `  ${name}\n` : `  ${name}`))
+    .join("")
+    .trimEnd();
+
+function parseMoment(text: string): MomentName {
+  const moment = MOMENT_NAMES.find((name) => name === text);
+  if (moment !== undefined) return moment;
+  const meant = nearest(text, MOMENT_NAMES);
+  const guess = meant === undefined ? "" : ` did you mean ${meant}?`;
+  throw new InvalidValue(
+    `there is no moment "${text}";${guess} the moments are ${MOMENT_NAMES.join(", ")}`,
+  );
+}
+
+/** Kills or pauses nodes, at once or at the moment that `--at` names. */
+async function harm(
+  request: Pick<ControlRequest, "verb" | "signal">,
+  args: ArgumentsOf<typeof momentFlags & typeof nodePositional> & OutputArguments,
+): Promise<void> {
+  const { at: moment, detach, log, node: nodes, procfile, skip, timeout, writeOut } = args;
+  const example = `\`balsa cluster ${request.verb} any --at ${moment ?? "append.committed"}\``;
+  if (moment === undefined) {
+    if (detach || skip !== undefined || timeout !== undefined)
+      throw badUsage("--skip, --timeout and --detach need --at", `as in ${example}`);
+    return control(procfile, writeOut, { ...request, nodes, log });
+  }
+  if (nodes.length > 1 || nodes.includes("all"))
+    throw badUsage("--at takes one node", `${example} takes the first node that gets there`);
+  if ((request.signal ?? "SIGKILL") !== "SIGKILL")
+    throw badUsage("--at always sends KILL", "leave out --signal");
+  const timeoutMs = detach ? undefined : (timeout ?? MOMENT_TIMEOUT_MS);
+  const at = { moment, skip: skip ?? 0, timeoutMs };
+  // The supervisor disarms the failpoint when this process ends, too. But an answer to Ctrl-C can
+  // say whether it has fired.
+  const interruption = new AbortController();
+  process.once("SIGINT", () => interruption.abort());
+  const answer = await requireAnswer(
+    procfile,
+    { ...request, nodes, log: log && givenLog({ log }), at },
+    { signal: interruption.signal, progress: say },
+  );
+  await printObject(writeOut, answer, answer.lines.join("\n"));
+}
+
 export const kill = defineCommand({
-  details: "A killed node stays down until `balsa cluster restart`.",
+  details: `A killed node stays down until \`balsa cluster restart\`.\n${MOMENT_DETAILS}`,
   positionals: nodePositional,
   flags: {
-    ...nodeFlags,
+    ...momentFlags,
     signal: {
       default: "KILL",
       read: parseSignal,
@@ -122,9 +197,10 @@ export const kill = defineCommand({
     ["cluster kill leader --log orders", "the leader of another log"],
     ["cluster kill n1 n2", "a majority: the log stops, and loses nothing"],
     ["cluster kill n3 --signal TERM", "gracefully"],
+    ["cluster kill leader --at append.committed", "after a commit, before the answer"],
   ],
-  run: ({ procfile, node: nodes, log, signal, writeOut }) =>
-    control(procfile, writeOut, { verb: "kill", nodes, log, signal }),
+  ignores: [["timeout", "with", "detach"]],
+  run: (args) => harm({ verb: "kill", signal: args.signal }, args),
 });
 
 function parseSignal(text: string): NodeJS.Signals {
@@ -134,25 +210,30 @@ function parseSignal(text: string): NodeJS.Signals {
   throw new InvalidValue(`there is no signal "${text}"`);
 }
 
-export const pause = pauseCommand(
-  "pause",
-  "A paused leader is replaced, and steps down when it continues.",
-);
-export const resume = pauseCommand("resume", "They fetch what they missed.");
+export const pause = defineCommand({
+  details: `A paused leader is replaced, and steps down when it continues.\n${MOMENT_DETAILS}`,
+  positionals: nodePositional,
+  flags: momentFlags,
+  examples: [
+    ["cluster pause n2", "one node"],
+    ["cluster pause all", "every node"],
+    ["cluster pause any --at election.won", "the winner of the next election"],
+  ],
+  ignores: [["timeout", "with", "detach"]],
+  run: (args) => harm({ verb: "pause" }, args),
+});
 
-function pauseCommand(verb: "pause" | "resume", details: string): Command {
-  return defineCommand({
-    details,
-    positionals: nodePositional,
-    flags: nodeFlags,
-    examples: [
-      [`cluster ${verb} n2`, "one node"],
-      [`cluster ${verb} all`, "every node"],
-    ],
-    run: ({ procfile, node: nodes, log, writeOut }) =>
-      control(procfile, writeOut, { verb, nodes, log }),
-  });
-}
+export const resume = defineCommand({
+  details: "They fetch what they missed.",
+  positionals: nodePositional,
+  flags: nodeFlags,
+  examples: [
+    ["cluster resume n2", "one node"],
+    ["cluster resume all", "every node"],
+  ],
+  run: ({ procfile, node: nodes, log, writeOut }) =>
+    control(procfile, writeOut, { verb: "resume", nodes, log }),
+});
 
 export const isolate = defineCommand({
   details:

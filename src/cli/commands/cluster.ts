@@ -22,6 +22,7 @@ import {
   readLocalCluster,
   requireFreePorts,
 } from "../supervisor/local-cluster.ts";
+import { LocalFailpoints } from "../supervisor/local-failpoints.ts";
 import { LocalNetwork } from "../supervisor/local-network.ts";
 import { setupCommands } from "../supervisor/messages.ts";
 import { requireNoOtherTool } from "../supervisor/other-tool.ts";
@@ -52,14 +53,19 @@ export const up = defineCommand({
       type: "boolean",
       describe: "Connect the nodes through proxies, which `balsa cluster isolate` can cut",
     },
+    failpoints: {
+      type: "boolean",
+      describe: "Allow `balsa cluster kill --at`, which kills a node at a chosen moment",
+    },
   },
   examples: [
     ["cluster up", "in the foreground"],
     ["cluster up --detach && balsa append hello", "in a script"],
     ["cluster up --fresh", "with an empty log"],
     ["cluster up --proxies", "to partition it by hand"],
+    ["cluster up --failpoints", "to kill a node at the worst moment"],
   ],
-  async run({ procfile, detach, fresh, proxies, writeOut }) {
+  async run({ procfile, detach, fresh, proxies, failpoints, writeOut }) {
     const cluster = await readLocalCluster(procfile);
     await requireNoOther(procfile);
     await requireFreePorts(cluster.processes);
@@ -75,17 +81,15 @@ export const up = defineCommand({
       requireNamedOrKnown(cluster);
       await removeData(cluster);
     }
-    if (detach) return startDetached(cluster, procfile, proxies, writeOut);
+    const flags = [...(proxies ? ["--proxies"] : []), ...(failpoints ? ["--failpoints"] : [])];
+    if (detach) return startDetached(cluster, procfile, flags, writeOut);
     const [first] = cluster.processes;
     const connection =
       first?.tls === undefined ? new ClusterConnection() : ClusterConnection.forCommand(first.tls);
-    const network = proxies ? new LocalNetwork(cluster.directory) : undefined;
-    const supervisor = new Supervisor(
-      cluster,
-      connection,
-      () => readLocalCluster(procfile),
-      network,
-    );
+    const supervisor = new Supervisor(cluster, connection, () => readLocalCluster(procfile), {
+      network: proxies ? new LocalNetwork(cluster.directory) : undefined,
+      failpoints: failpoints ? new LocalFailpoints(cluster.directory) : undefined,
+    });
     process.on("SIGINT", () => supervisor.stop(EXIT.interrupted));
     process.on("SIGTERM", () => supervisor.stop(EXIT.terminated));
     process.on("SIGHUP", () => supervisor.stop(EXIT.terminated));
@@ -125,7 +129,7 @@ async function cleanUpAfter({ nodes }: ClusterFile, path: string): Promise<void>
 async function startDetached(
   { processes }: LocalCluster,
   procfile: string,
-  proxies: boolean,
+  faultFlags: readonly string[],
   format: OutputFormat,
 ): Promise<void> {
   const directory = dirname(resolve(procfile));
@@ -134,7 +138,7 @@ async function startDetached(
   // The log contains the secret address of the page, so it is created again with a private mode.
   rmSync(path, { force: true });
   const log = openSync(path, "w", 0o600);
-  const flags = ["--procfile", procfile, ...(proxies ? ["--proxies"] : [])];
+  const flags = ["--procfile", procfile, ...faultFlags];
   const child = spawn(process.execPath, [PROGRAM, "cluster", "up", ...flags], {
     detached: true,
     stdio: ["ignore", log, log],

@@ -36,6 +36,8 @@ export interface ClusterFile {
   readonly control: { readonly port: number; readonly token: string };
   /** Whether the supervisor has proxies between its nodes. Earlier releases omit this field. */
   readonly proxies?: boolean;
+  /** Whether the nodes have failpoints. Earlier releases omit this field. */
+  readonly failpoints?: boolean;
   readonly startedAtMs: number;
   /** Client addresses of all nodes. */
   readonly endpoints: readonly string[];

@@ -2,6 +2,7 @@ import { timingSafeEqual } from "node:crypto";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { dirname, resolve } from "node:path";
 import { createInterface } from "node:readline";
+import type { MomentName } from "../../common/moments.ts";
 import { verdictOn } from "../../storage/node-process-identity.ts";
 import { EXIT, Failure, type FailureReport, reportOf } from "../failure.ts";
 import {
@@ -38,10 +39,19 @@ export interface ControlRequest {
    */
   readonly log?: string | undefined;
   readonly signal?: NodeJS.Signals;
+  /** For `kill` and `pause`, the moment at which they happen. By default they happen at once. */
+  readonly at?: MomentRequest | undefined;
   /** For a restart, whether each node waits until the one before has caught up. */
   readonly rolling?: boolean;
   /** Whether the command reads lines of progress before the answer. Earlier releases do not. */
   readonly wantsProgress?: boolean;
+}
+
+export interface MomentRequest {
+  readonly moment: MomentName;
+  readonly skip: number;
+  /** How long the command waits for the moment. If undefined, it returns when that is armed. */
+  readonly timeoutMs: number | undefined;
 }
 
 /**
@@ -142,7 +152,9 @@ export async function askSupervisor(
     const socket = connect(file.control.port, "127.0.0.1");
     const sent = { ...request, wantsProgress: requester !== undefined, token: file.control.token };
     socket.write(`${JSON.stringify(sent)}\n`);
-    requester?.signal.addEventListener("abort", () => socket.write("interrupt\n"));
+    const interrupt = (): void => void socket.write("interrupt\n");
+    if (requester?.signal.aborted) interrupt();
+    else requester?.signal.addEventListener("abort", interrupt);
     let last: Reply | undefined;
     const lines = createInterface({ input: socket }).on("error", () => undefined);
     lines.on("line", (line) => {
@@ -223,6 +235,15 @@ export async function requireAnswer(
   requester?: Requester,
 ): Promise<ControlAnswer> {
   const file = readClusterFile(clusterFilePath(dirname(resolve(procfile))));
+  // This is checked here, because an older supervisor would ignore `at`, and kill the node at once.
+  const lacksFailpoints = request.at !== undefined && file?.failpoints !== true;
+  if (lacksFailpoints && (await findSupervisor(procfile)).kind === "running")
+    throw new Failure(
+      EXIT.invalidValue,
+      "INVALID_ARGUMENT",
+      "--at needs `balsa cluster up --failpoints`",
+      "stop the cluster, and start it that way or with `npm start -- --failpoints`; the data stays",
+    );
   // An older supervisor would ignore `log`, and so act on the leader of the wrong log.
   const isNew = request.log !== undefined || request.verb === "isolate" || request.verb === "heal";
   if (isNew && file?.proxies === undefined && (await findSupervisor(procfile)).kind === "running")

@@ -6,6 +6,7 @@ import { identify, type ProcessIdentity } from "../../storage/node-process-ident
 import { isLeaderReady, type LogLine, parseLogLine } from "../../server/log-line.ts";
 import type { ProcessReport, ProcessState } from "./cluster-file.ts";
 import type { NodeProcess } from "./local-cluster.ts";
+import type { LocalFailpoints } from "./local-failpoints.ts";
 import type { LocalNetwork } from "./local-network.ts";
 import { WriteWatch } from "./messages.ts";
 import { NodeLog, nodeLogPath } from "./node-output.ts";
@@ -21,6 +22,12 @@ interface NodeObserver {
   ended(node: ManagedNode): void;
 }
 
+/** What a supervisor has set up to inject faults. Each part exists only with its flag. */
+export interface FaultTools {
+  readonly network?: LocalNetwork | undefined;
+  readonly failpoints?: LocalFailpoints | undefined;
+}
+
 /** How a process ended: by a signal, by an orderly stop, or by itself. */
 type Ending = "killed" | "stopped" | "exited";
 
@@ -29,7 +36,7 @@ export class ManagedNode {
   readonly spec: NodeProcess;
   readonly #directory: string;
   readonly #observer: NodeObserver;
-  readonly #network: LocalNetwork | undefined;
+  readonly #tools: FaultTools;
   readonly #log: NodeLog;
   #child: ChildProcess | undefined;
   #identity: ProcessIdentity | undefined;
@@ -51,10 +58,10 @@ export class ManagedNode {
     directory: string,
     observer: NodeObserver,
     say: (text: string) => void,
-    network?: LocalNetwork,
+    tools: FaultTools = {},
   ) {
     this.spec = spec;
-    this.#network = network;
+    this.#tools = tools;
     this.#directory = directory;
     this.#observer = observer;
     const watch = new WriteWatch(nodeLogPath(spec.dataDirectory), say);
@@ -70,7 +77,7 @@ export class ManagedNode {
   }
 
   get isIsolated(): boolean {
-    return this.#network?.isIsolated(this.spec.nodeId) === true;
+    return this.#tools.network?.isIsolated(this.spec.nodeId) === true;
   }
 
   /** Whether the node ended by itself. */
@@ -88,13 +95,14 @@ export class ManagedNode {
   identified: Promise<void> = Promise.resolve();
 
   start(): void {
+    const { failpoints, network } = this.#tools;
     const child = spawn("/bin/sh", ["-c", this.spec.command], {
       cwd: this.#directory,
       // The node has its own process group, so that Ctrl-C reaches it only through the supervisor.
       detached: true,
       // The node stops when its stdin closes, so it does not outlive a killed supervisor.
       stdio: ["pipe", "pipe", "pipe"],
-      env: { ...shellEnvironment(), ...this.#network?.environment },
+      env: { ...shellEnvironment(), ...network?.environment, ...failpoints?.environment },
     });
     this.#child = child;
     this.identified = this.#identify(child);
@@ -125,11 +133,11 @@ export class ManagedNode {
   }
 
   /** Sends `signal` to the group; resolves when the process has ended. */
-  async kill(signal: NodeJS.Signals): Promise<void> {
+  async kill(signal: NodeJS.Signals, reason = `killed by ${signal}`): Promise<void> {
     const pid = this.#child?.pid;
     if (pid === undefined) return;
     this.#expected = true;
-    this.#reason = `killed by ${signal}`;
+    this.#reason = reason;
     this.#ending = "killed";
     signalGroup(pid, signal);
     if (signal !== "SIGKILL") signalGroup(pid, "SIGCONT");
@@ -219,6 +227,8 @@ export class ManagedNode {
     });
     // Somebody may delete the data directory now. The next start makes a new file.
     await this.#log.close();
+    // If a failpoint has ended the process, this calls `kill` with the reason.
+    this.#tools.failpoints?.update();
     const { exitCode, signalCode } = child;
     this.exitCode = exitCode ?? undefined;
     this.#child = undefined;

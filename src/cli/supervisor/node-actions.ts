@@ -1,17 +1,20 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { messageAbout } from "../../common/log-hints.ts";
-import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
+import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
+import { type FailpointRule, type Moment, placeText } from "../../common/moments.ts";
+import { storedName } from "../../common/partition-name.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import type { ClusterConnection } from "../connection/cluster-connection.ts";
 import { askLog } from "../connection/cluster-logs.ts";
 import { connectError } from "../connection/reachability.ts";
-import { EXIT, Failure } from "../failure.ts";
+import { EXIT, Failure, reportOf } from "../failure.ts";
 import { logsText } from "../health/named-logs.ts";
 import { askLogsOnNodes, type LogOnNodes } from "../connection/log-statuses.ts";
 import type { ProcessReport } from "./cluster-file.ts";
-import type { Requester } from "./control.ts";
+import type { ControlRequest, MomentRequest, Requester } from "./control.ts";
+import { armedText } from "./local-failpoints.ts";
 import type { LocalNetwork } from "./local-network.ts";
-import type { ManagedNode } from "./managed-node.ts";
+import type { FaultTools, ManagedNode } from "./managed-node.ts";
 import { whyMembersChange } from "./member-changes.ts";
 import type { Narrator } from "./messages.ts";
 
@@ -80,9 +83,8 @@ function interrupted(all: readonly ManagedNode[], done: number): Failure {
 }
 
 /** What the actions need of their supervisor. */
-interface Supervision {
+interface Supervision extends FaultTools {
   readonly connection: ClusterConnection;
-  readonly network: LocalNetwork | undefined;
   isStopping(): boolean;
   endpoints(): readonly string[];
   nodeOf(nodeId: string): ManagedNode | undefined;
@@ -127,6 +129,47 @@ export class NodeActions {
     node.resume();
     this.#narrator.sayOf(node.name, "continues");
     return `${node.name} continues`;
+  }
+
+  /** Kills or pauses a node when it reaches a moment. The selector `any` means every node. */
+  async atMoment(
+    { verb, nodes, log }: ControlRequest,
+    { moment, skip, timeoutMs }: MomentRequest,
+    { progress, signal }: Requester,
+  ): Promise<string> {
+    const { failpoints } = this.#supervisor;
+    if (failpoints === undefined || this.#supervisor.isStopping())
+      throw refusal("the cluster takes no failpoints now");
+    const named = log === undefined || log === DEFAULT_LOG_NAME ? undefined : storedName(log);
+    // Without a majority the log cannot be looked up, but a failpoint may wait for the election.
+    if (named !== undefined)
+      await this.resolve(named).catch((thrown: unknown) => {
+        if (reportOf(thrown).code === "LOG_NOT_FOUND") throw thrown;
+      });
+    const [chosen] = nodes.includes("any") ? [] : await this.select(nodes, named);
+    const action = verb === "pause" ? "pause" : "kill";
+    const rule: FailpointRule = { moment, node: chosen?.spec.nodeId, log, skip, action };
+    const wait = timeoutMs === undefined ? undefined : { timeoutMs, signal };
+    const done = failpoints.arm(rule, (reached) => this.#fire(action, reached), wait);
+    this.#narrator.say(armedText(rule));
+    if (wait === undefined) return armedText(rule);
+    progress(`${armedText(rule)}; Ctrl-C disarms it`);
+    return done;
+  }
+
+  async #fire(action: "kill" | "pause", { facts, log, name, node: id }: Moment): Promise<string> {
+    const node = this.#supervisor.nodeOf(id);
+    const known = Object.entries(facts).map((fact) => fact.join(" "));
+    const place = `${placeText({ moment: name, log })} (${known.join(", ")})`;
+    const again = `\`balsa cluster ${action === "kill" ? "restart" : "resume"} ${node?.name}\``;
+    if (action === "kill") await node?.kill("SIGKILL", `killed at ${place}`);
+    else {
+      node?.pause();
+      this.#narrator.sayOf(node?.name ?? id, `is paused at ${place} until ${again}`);
+    }
+    await this.#supervisor.publish();
+    const [what, state] = action === "kill" ? ["killed", "down"] : ["paused", "paused"];
+    return `${node?.name} was ${what} at ${place}, and stays ${state} until ${again}`;
   }
 
   /** Cuts each of the nodes off from all others. */

@@ -24,8 +24,7 @@ import {
   serveControl,
 } from "./control.ts";
 import { type LocalCluster, type NodeProcess, requireFreePorts } from "./local-cluster.ts";
-import type { LocalNetwork } from "./local-network.ts";
-import { ManagedNode } from "./managed-node.ts";
+import { type FaultTools, ManagedNode } from "./managed-node.ts";
 import { clientOf, Narrator, WriteWatch } from "./messages.ts";
 import { writeLastRun } from "./remove-data.ts";
 import { NodeActions, POLL_TIMEOUT_MS } from "./node-actions.ts";
@@ -46,7 +45,7 @@ const PAGE_VERBS: ReadonlyMap<string, ControlVerb> = new Map([
 export class Supervisor {
   readonly #cluster: LocalCluster;
   readonly #connection: ClusterConnection;
-  readonly #network: LocalNetwork | undefined;
+  readonly #tools: FaultTools;
   readonly #file: string;
   readonly #narrator: Narrator;
   readonly #fileWatch: WriteWatch;
@@ -71,10 +70,10 @@ export class Supervisor {
     cluster: LocalCluster,
     connection: ClusterConnection,
     readAgain: () => Promise<LocalCluster>,
-    network?: LocalNetwork,
+    tools: FaultTools = {},
   ) {
     this.#cluster = cluster;
-    this.#network = network;
+    this.#tools = tools;
     this.#connection = connection;
     this.#readAgain = readAgain;
     this.#file = clusterFilePath(cluster.directory);
@@ -83,7 +82,7 @@ export class Supervisor {
     this.#nodes = cluster.processes.map((spec) => this.#manage(spec));
     this.#actions = new NodeActions(this.#nodes, this.#narrator, {
       connection,
-      network,
+      ...tools,
       isStopping: () => this.#stopping,
       endpoints: () => this.#endpoints(),
       nodeOf: (nodeId) => this.#nodeOf(nodeId),
@@ -106,7 +105,7 @@ export class Supervisor {
         ended: (node) => this.#ended(node),
       },
       (text) => this.#narrator.sayOf(spec.name, text),
-      this.#network,
+      this.#tools,
     );
   }
 
@@ -124,7 +123,7 @@ export class Supervisor {
 
   /** Resolves to the exit code once everything has stopped. */
   async run(): Promise<number> {
-    for (const { spec } of this.#nodes) await this.#network?.add(spec);
+    for (const { spec } of this.#nodes) await this.#tools.network?.add(spec);
     this.#control = await serveControl(this.#token, (request, requester) =>
       this.#handle(request, requester),
     );
@@ -144,6 +143,7 @@ export class Supervisor {
 
   async #stopAll(exitCode: number): Promise<void> {
     this.#narrator.say("stopping");
+    this.#tools.failpoints?.disarmAll();
     await Promise.all(this.#nodes.map((node) => node.stop()));
     await this.#finish(exitCode);
   }
@@ -153,8 +153,9 @@ export class Supervisor {
     clearTimeout(this.#publishAgain);
     await this.#published;
     removeClusterFile(this.#file);
+    this.#tools.failpoints?.close();
     this.#control?.close();
-    await this.#network?.close();
+    await this.#tools.network?.close();
     await this.#page?.close();
     await this.#pageSource.close();
     this.#narrator.say("all nodes are down; their data stays");
@@ -198,7 +199,8 @@ export class Supervisor {
 
   async #handle(request: ControlRequest, requester: Requester): Promise<ControlAnswer> {
     const { verb, log } = request;
-    if (verb === "ping" || verb === "status") return this.#answer([]);
+    if (verb === "ping") return this.#answer([]);
+    if (verb === "status") return this.#answer(this.#tools.failpoints?.armedTexts ?? []);
     if (verb === "page") return { ...this.#answer([]), page: this.#page?.addresses() };
     if (verb === "down") {
       const gone = this.#nodes.filter(({ isUp }) => isUp).map(({ name }) => name);
@@ -209,6 +211,8 @@ export class Supervisor {
       const { name, term } = await this.#actions.leader();
       return this.#answer([`${name} leads term ${term}`]);
     }
+    if (request.at !== undefined)
+      return this.#answer([await this.#actions.atMoment(request, request.at, requester)]);
     if (log === undefined) return this.#act(request, requester);
     const { partitions = 1 } = await this.#actions.resolve(log);
     const which = partitions > 1 ? `${exactName(log)}, one of ${partitions} partitions` : log;
@@ -312,7 +316,7 @@ export class Supervisor {
     const spec = specs.find(({ name }) => name === old.name) ?? old.spec;
     // The node's proxies are started or updated, because the node may be new, or its config file
     // may give it another address.
-    if (specs.includes(spec)) await this.#network?.add(spec);
+    if (specs.includes(spec)) await this.#tools.network?.add(spec);
     if (old.spec.command === spec.command && old.spec.dataDirectory === spec.dataDirectory)
       return old;
     await requireFreePorts([spec], old.spec);
@@ -349,7 +353,8 @@ export class Supervisor {
         version: 1,
         supervisor: await this.#identity,
         control: { port: this.#control.port, token: this.#token },
-        proxies: this.#network !== undefined,
+        proxies: this.#tools.network !== undefined,
+        failpoints: this.#tools.failpoints !== undefined,
         startedAtMs: this.#startedAtMs,
         endpoints: this.#endpoints(),
         nodes: this.#reports(),

@@ -1,0 +1,19 @@
+import { setMomentHook } from "../server/moment-hook.ts";
+import { FailpointJournal, JOURNAL_VARIABLE } from "./failpoint-journal.ts";
+
+/**
+ * Carries out failpoints in a node. The node's parent loads this module with `node --import`, as it
+ * does `disk-shim.ts`. Production code does not import it.
+ */
+
+const path = process.env[JOURNAL_VARIABLE];
+/** It is opened late, because worker threads and wrappers such as `npx` load this module too. */
+let journal: FailpointJournal | undefined;
+
+if (path !== undefined)
+  setMomentHook((moment, disconnect) => {
+    journal ??= new FailpointJournal(path);
+    const action = journal.pass(moment)?.action;
+    if (action === "kill") process.kill(process.pid, "SIGKILL");
+    if (action === "disconnect") disconnect();
+  });

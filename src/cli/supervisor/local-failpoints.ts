@@ -1,0 +1,109 @@
+import { mkdirSync, rmSync } from "node:fs";
+import { dirname, join } from "node:path";
+import {
+  FAILPOINT_SHIM_FLAG,
+  FailpointJournal,
+  JOURNAL_FILE,
+  JOURNAL_VARIABLE,
+} from "../../chaos/failpoint-journal.ts";
+import {
+  FailpointCounter,
+  type FailpointRule,
+  type Moment,
+  placeText,
+} from "../../common/moments.ts";
+import { deferred } from "../../common/promises.ts";
+import { systemScheduler } from "../../common/system-ports.ts";
+import { formatDuration } from "../../runtime/config/quantity.ts";
+import { EXIT, Failure } from "../failure.ts";
+
+/** How a command waits for its failpoint. */
+interface Wait {
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
+export function armedText({ action, node = "a node", skip, ...place }: FailpointRule): string {
+  const later = skip === 0 ? "" : `, after it has skipped ${skip}`;
+  return `a failpoint waits to ${action} ${node} at ${placeText(place)}${later}`;
+}
+
+/** The failpoints of `cluster up --failpoints`. */
+export class LocalFailpoints {
+  readonly #journal: FailpointJournal;
+  readonly #stopped = new AbortController();
+
+  constructor(directory: string) {
+    const path = join(directory, "data", JOURNAL_FILE);
+    mkdirSync(dirname(path), { recursive: true });
+    // The failpoints of a supervisor that was killed must not fire now.
+    rmSync(path, { force: true });
+    this.#journal = new FailpointJournal(path);
+  }
+
+  /** The environment variables that make a node preload the shim. */
+  get environment(): NodeJS.ProcessEnv {
+    const options = `${process.env["NODE_OPTIONS"] ?? ""} ${FAILPOINT_SHIM_FLAG}`;
+    return { NODE_OPTIONS: options.trim(), [JOURNAL_VARIABLE]: this.#journal.path };
+  }
+
+  /** A sentence for each failpoint that is armed. */
+  get armedTexts(): readonly string[] {
+    return this.#journal.rules.map(armedText);
+  }
+
+  /** Takes note of the failpoints that have fired. */
+  update(): void {
+    this.#journal.update();
+  }
+
+  /**
+   * Arms a failpoint, and resolves with the result of `fire`. Without `wait`, the failpoint stays
+   * armed until the cluster stops.
+   * @throws Failure if it has not fired, and is now disarmed
+   */
+  async arm<T>(rule: FailpointRule, fire: (moment: Moment) => Promise<T>, wait?: Wait): Promise<T> {
+    const counter = new FailpointCounter(rule);
+    const result = deferred<T>();
+    let hasFired = false;
+    this.#journal.arm(counter, (moment) => {
+      hasFired = true;
+      fire(moment).then(result.resolve, result.reject);
+    });
+    if (wait === undefined) return result.promise;
+    const giveUp = (exitCode: number, code: Failure["code"], when: string): void => {
+      this.#journal.disarm(counter);
+      const message = `${placeText(rule)} was not reached ${when}: ${counter.seen}`;
+      if (!hasFired)
+        result.reject(new Failure(exitCode, code, message, "the failpoint is disarmed"));
+    };
+    const done = new AbortController();
+    const onAbort = (signal: AbortSignal, run: () => void): void => {
+      if (signal.aborted) run();
+      else signal.addEventListener("abort", run, { signal: done.signal });
+    };
+    onAbort(wait.signal, () => giveUp(EXIT.interrupted, "ABORTED", "before the interruption"));
+    onAbort(this.#stopped.signal, () => giveUp(EXIT.error, "CLOSED", "before the cluster stopped"));
+    const cancel = systemScheduler.after(wait.timeoutMs, () =>
+      giveUp(EXIT.timeout, "TIMEOUT", `within ${formatDuration(wait.timeoutMs)}`),
+    );
+    try {
+      return await result.promise;
+    } finally {
+      cancel();
+      done.abort();
+    }
+  }
+
+  /** Disarms all failpoints, so that none disturbs the orderly stop of the nodes. */
+  disarmAll(): void {
+    this.#stopped.abort();
+    this.#journal.disarmAll();
+  }
+
+  close(): void {
+    this.disarmAll();
+    this.#journal.close();
+    rmSync(this.#journal.path, { force: true });
+  }
+}

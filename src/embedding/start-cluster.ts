@@ -114,7 +114,7 @@ async function checkTimers(): Promise<void> {
   if (!doRun)
     throw invalid(
       "startCluster() needs real timers, but the test has fake ones",
-      "call vi.useRealTimers() or jest.useRealTimers() first; createTestCluster() has simulated time",
+      "call useRealTimers() of vi or jest first; createTestCluster() has simulated time",
     );
 }
 

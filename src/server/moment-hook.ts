@@ -5,7 +5,7 @@ export type MomentHook = (moment: Moment, disconnect: () => void) => void;
 
 /**
  * Only a module that Node.js has preloaded can set the hook, so no setting, file or call turns
- * failpoints on. The hook is global, because the program is a bundle with its own copy of this file.
+ * failpoints on. The hook is global, because the bundled program has its own copy of this file.
  */
 const HOOK = Symbol.for("balsa.momentHook");
 

@@ -69,10 +69,8 @@ export async function runNode(
     ...time,
   });
   const encryption = config.encryption && (await readEncryptionKeys(config.encryption));
-  const compactionWorkers = new SystemCompactionWorkers(
-    config.node.cleanerThreads ?? 1,
-    encryption?.keys,
-  );
+  const { cleanerThreads = 1 } = config.node;
+  const compactionWorkers = new SystemCompactionWorkers(cleanerThreads, encryption?.keys);
   const version = packageVersion();
   const metrics = processMetrics(version, access);
   const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles };

@@ -122,6 +122,8 @@ describe("the links between peers", () => {
     await until(() => call.heard === "pong");
     await turns(LONG_ENOUGH);
     expect(peer.heard).toBe("");
+    network.setDelay("n1", "n2", 0);
+    await until(() => peer.heard === "ping");
   });
 
   it("are reset at both ends", async () => {

@@ -1,7 +1,8 @@
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect as connectSocket, createServer } from "node:net";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { releasePorts, reservePorts } from "../../src/chaos/free-ports.ts";
@@ -227,10 +228,30 @@ describe("the start of real nodes", () => {
     await expect(startCluster(undefined as never)).rejects.toThrow("number of nodes is missing");
   });
 
-  it("refuses fake timers", async () => {
-    vi.useFakeTimers();
-    onTestFinished(() => void vi.useRealTimers());
-    await expect(startCluster(1)).rejects.toThrow("needs real timers");
+  it("refuses fake timers that were there before the library was loaded", async () => {
+    const program = `
+      import { mock } from "node:test";
+      mock.timers.enable();
+      const { startCluster } = await import("balsa/testing");
+      await startCluster(1).catch(({ message }) => console.log(message));`;
+    const words = ["--no-warnings", "--input-type=module", "--eval", program];
+    expect(String(execFileSync(process.execPath, words))).toContain("needs real timers");
+  });
+
+  it("replaces an earlier cluster in a directory, but no other file", async () => {
+    const directory = mkdtempSync(join(tmpdir(), "balsa-kept-"));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    {
+      await using first = await startCluster(1, { directory });
+      await (await first.connect({ retry: PATIENT })).producer().append({ value: "old" });
+      await expect(startCluster(1, { directory })).rejects.toThrow("is in use by process");
+    }
+    writeFileSync(join(directory, "n2.yaml"), "mine");
+    await expect(startCluster(2, { directory })).rejects.toThrow("n2.yaml is not a file of");
+    await using second = await startCluster(1, { directory });
+    const producer = (await second.connect({ retry: PATIENT })).producer();
+    expect(await producer.append({ value: "new" })).toMatchObject({ offset: 0 });
+    expect(readFileSync(join(directory, "n2.yaml"), "utf8")).toBe("mine");
   });
 
   it("keeps the runner's NODE_OPTIONS from the nodes and the proxies", async () => {

@@ -1,5 +1,5 @@
 import { isRefused } from "../common/address.ts";
-import { type ErrorCode, FatalError, LogError, type Outcome } from "../common/errors.ts";
+import { type ErrorCode, FatalError, LogError, type Outcome, withoutHint } from "../common/errors.ts";
 
 /** The error codes of a command: those of the cluster, and its own. */
 export type FailureCode =
@@ -62,9 +62,9 @@ export function reportOf(thrown: unknown): FailureReport {
   if (thrown instanceof ReportedFailure) return thrown.report;
   if (thrown instanceof Failure) return { ...pick(thrown), retryable: false, outcome: "failed" };
   if (thrown instanceof LogError) {
-    const { code, message, retryable, outcome } = thrown;
+    const { code, retryable, outcome } = thrown;
     const exitCode = outcome === "unknown" ? EXIT.outcomeUnknown : EXIT_OF_CODE[code];
-    return { exitCode, code, message, hint: hintOf(thrown), retryable, outcome };
+    return { exitCode, code, message: withoutHint(thrown), hint: hintOf(thrown), retryable, outcome };
   }
   if (thrown instanceof FatalError) {
     const code = thrown.kind === "invariant" ? "INVARIANT" : FATAL_CODES[thrown.kind];
@@ -95,8 +95,9 @@ export function unknownVerdict(unchecked: readonly string[], hint?: string): Fai
   return new Failure(EXIT.outcomeUnknown, "UNCHECKED", message, hint);
 }
 
-function pick({ exitCode, code, message, hint }: Failure) {
-  return { exitCode, code, message, hint };
+function pick(failure: Failure) {
+  const { exitCode, code, hint } = failure;
+  return { exitCode, code, message: withoutHint(failure), hint };
 }
 
 function plain(exitCode: number, code: FailureCode, message: string): FailureReport {

@@ -35,14 +35,15 @@ const CLIENT_OPTIONS: Names<ClientOptions> = { endpoints: true, ...IDENTITY, ...
  *   or a TLS file is unusable, CLUSTER_MISMATCH if only a cluster other than `clusterId` answers
  */
 export async function connect(
-  options: ClientOptions | string,
+  options: ClientOptions | ClientOptions["endpoints"],
   call: CallOptions = {},
 ): Promise<Client> {
-  const given: ClientOptions = typeof options === "string" ? { endpoints: options } : options;
-  if (typeof given !== "object" || given === null || Array.isArray(given))
+  const isAddresses = typeof options === "string" || Array.isArray(options);
+  const given = (isAddresses ? { endpoints: options } : options) as ClientOptions;
+  if (typeof given !== "object" || given === null)
     throw invalid(
       `the first argument of connect() is ${kindOf(given)}`,
-      'give the addresses of members, as "127.0.0.1:7101" or { endpoints: ["127.0.0.1:7101"] }',
+      'give the addresses of members, as "127.0.0.1:7101" or ["127.0.0.1:7101"]',
     );
   processMistakes.checkOptions("connect()", given, CLIENT_OPTIONS);
   processMistakes.checkOptions("connect(…, options)", call, { ...CALL_OPTIONS, ...IDENTITY });

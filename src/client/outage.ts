@@ -49,7 +49,7 @@ export class Outage implements Disposable {
       this.#cancel = this.#reportAfter(NEXT_NOTICE_MS);
       const { hint = "`balsa check` says what is wrong", message } = this.cause;
       const state = `has reached no leader for ${this.#seconds} s, and waits for the cluster`;
-      this.#notify(`${state}: ${message}; ${hint}`);
+      this.#notify(`${state}: ${withHint({ message, hint })}`);
     });
   }
 }

@@ -61,7 +61,7 @@ export interface LogErrorDetails {
   readonly actualOffset?: number | null | undefined;
   /** If omitted, a retryable error gets the usual delay for its code. */
   readonly retryAfterMs?: number | undefined;
-  /** The next step for the user, in one line. */
+  /** The next step for the user, in one line. With `INVALID_ARGUMENT`, it also ends the message. */
   readonly hint?: string | undefined;
   readonly cause?: unknown;
 }
@@ -81,7 +81,9 @@ export class LogError extends Error {
   readonly hint: string | undefined;
 
   constructor(code: ErrorCode, message: string, details: LogErrorDetails = {}) {
-    super(message, details.cause === undefined ? undefined : { cause: details.cause });
+    // A wrong argument usually ends a test or a program, and a test runner prints only the message.
+    const whole = code === "INVALID_ARGUMENT" ? withHint({ message, hint: details.hint }) : message;
+    super(whole, details.cause === undefined ? undefined : { cause: details.cause });
     this.code = code;
     this.outcome = details.outcome ?? "failed";
     this.retryable = RETRYABLE.has(code) && this.outcome === "failed";
@@ -106,6 +108,27 @@ export class LogError extends Error {
     const error = new LogError("UNAVAILABLE", message, { cause: thrown });
     return withReason(reasonOf(thrown) ?? "unexpected", error);
   }
+}
+
+interface Advised {
+  readonly message: string;
+  readonly hint?: string | undefined;
+}
+
+/** Returns the message followed by the hint, for a place that shows only one text. */
+export function withHint({ message, hint }: Advised): string {
+  return hint === undefined || message.includes(hint) ? message : message + endingOf(hint);
+}
+
+/** Returns the message as it was given, for a place that shows or sends the hint beside it. */
+export function withoutHint({ code, message, hint }: Advised & { readonly code: string }): string {
+  if (code !== "INVALID_ARGUMENT" || hint === undefined) return message;
+  return message.endsWith(endingOf(hint)) ? message.slice(0, -endingOf(hint).length) : message;
+}
+
+/** A few hints are sentences of their own. */
+function endingOf(hint: string): string {
+  return `${/^[A-Z][a-z]/.test(hint) ? "." : ";"} ${hint}`;
 }
 
 const OPTIONAL_FIELDS = [
@@ -153,7 +176,8 @@ export function copyError(
     hint: error.hint,
     cause: error,
   };
-  return new LogError(error.code, message, { ...same, ...changes });
+  const { code, hint } = error;
+  return new LogError(code, withoutHint({ code, message, hint }), { ...same, ...changes });
 }
 
 /** A part of the message for a failed TLS handshake, unless the connection was just closed. */

@@ -1,5 +1,5 @@
 import { reasonOf, withReason } from "./error-reasons.ts";
-import { copyError, type LogError } from "./errors.ts";
+import { copyError, type LogError, withoutHint } from "./errors.ts";
 import { DEFAULT_LOG_NAME } from "./log-id.ts";
 import { partitionOf } from "./partition-name.ts";
 
@@ -72,10 +72,11 @@ export function messageAbout(log: string | undefined, message: string): string {
 export function errorAbout(log: string | undefined, error: LogError): LogError {
   if (log === undefined || log === DEFAULT_LOG_NAME) return error;
   const { cause, code } = error;
+  const plain = withoutHint(error);
   // This message already names the missing log, which may be the source of a group.
-  const message = code === "LOG_NOT_FOUND" ? error.message : messageAbout(log, error.message);
+  const message = code === "LOG_NOT_FOUND" ? plain : messageAbout(log, plain);
   const hint = error.hint && namingLog(error.hint, log);
-  if (message === error.message && hint === error.hint) return error;
+  if (message === plain && hint === error.hint) return error;
   return withReason(reasonOf(error), copyError(error, { message, hint, cause }));
 }
 

@@ -1,5 +1,5 @@
 /** Helpers for the requests that administer topics: time limits, access checks and results. */
-import { LogError } from "../common/errors.ts";
+import { LogError, withHint } from "../common/errors.ts";
 import { MAX_LOGS, MAX_MEMBERS } from "../common/limits.ts";
 import { deferred } from "../common/promises.ts";
 import { Scope, within } from "../common/scope.ts";
@@ -120,6 +120,5 @@ export function outcomeOf({ node }: KafkaContext, thrown: unknown, elsewhere: Ka
 
 export function textOf(thrown: unknown): string {
   if (thrown instanceof KafkaError) return thrown.message;
-  const { hint, message } = visibleError(thrown);
-  return hint === undefined ? message : `${message}; ${hint}`;
+  return withHint(visibleError(thrown));
 }

@@ -80,7 +80,7 @@ export class Notices {
   get #cause(): string {
     const failure = this.#failure();
     const message = failure?.message ?? "no acknowledgement has come";
-    return `${message}; ${failure?.hint ?? "`balsa check` says what is wrong"}`;
+    return withHint({ message, hint: failure?.hint ?? "`balsa check` says what is wrong" });
   }
 
   #endWait(): void {

@@ -2,7 +2,7 @@
 import { write } from "node:fs";
 import type { Writable } from "node:stream";
 import { parentPort } from "node:worker_threads";
-import { copyError, LogError } from "../common/errors.ts";
+import { copyError, LogError, withoutHint } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
 import { sleep } from "../common/scope.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";
@@ -30,7 +30,7 @@ export default async function transport(options: TransportOptions): Promise<Writ
     });
   } catch (thrown) {
     const error = LogError.from(thrown);
-    const text = error.hint === undefined ? error.message : `${error.message} (${error.hint})`;
+    const text = error.hint === undefined ? error.message : `${withoutHint(error)} (${error.hint})`;
     // The error is printed as well as thrown, because an exiting program never receives it.
     stderr.say(text);
     await stderr.allSaid();

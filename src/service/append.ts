@@ -1,5 +1,5 @@
 import type { Offset, Term } from "../common/brand.ts";
-import { copyError, LogError } from "../common/errors.ts";
+import { copyError, LogError, withoutHint } from "../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../common/limits.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import type {
@@ -387,7 +387,8 @@ class AppendAcks {
   }
 
   fail(sequence: number, error: LogError): void {
-    const { actualOffset, code, message, leader = "" } = error;
+    const { actualOffset, code, leader = "" } = error;
+    const message = withoutHint(error);
     const unknown = error.outcome === "unknown";
     const actual = typeof actualOffset === "number" ? { actualOffset } : {};
     this.#failures.push({ sequence, code, message, unknown, leader, ...actual });

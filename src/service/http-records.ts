@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { isIP } from "node:net";
 import { foreignSite, hostOf } from "../common/address.ts";
-import { type ErrorCode, LogError, type Outcome } from "../common/errors.ts";
+import { type ErrorCode, LogError, type Outcome, withoutHint } from "../common/errors.ts";
 import { deletedLog } from "../common/log-errors.ts";
 import { errorAbout, namingLog } from "../common/log-hints.ts";
 import {
@@ -339,7 +339,9 @@ export class HttpRecords {
     // If the response has begun, destroying it shows the client that it is incomplete.
     if (response.headersSent || response.destroyed) return void response.destroy();
     const named = log !== DEFAULT_LOG_NAME && isLogName(log) ? log : undefined;
-    const { code, message, outcome, retryable, hint = HINTS[code] } = errorAbout(named, error);
+    const shown = errorAbout(named, error);
+    const { code, outcome, retryable, hint = HINTS[code] } = shown;
+    const message = withoutHint(shown);
     const written = upload?.written ?? (request.method === "POST" ? { records: 0 } : {});
     const facts = { outcome, actualOffset: error.actualOffset, ...written };
     const answer = { code, message, hint: hint && namingLog(hint, named), ...facts };

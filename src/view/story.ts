@@ -7,6 +7,7 @@ import {
   readsText,
   text as factText,
 } from "../common/event-text.ts";
+import { offsetsText } from "../common/moment-text.ts";
 import type { EventRecord } from "../common/scene.ts";
 import type { SceneHistory } from "./history.ts";
 import { Moment } from "./moment.ts";
@@ -77,6 +78,8 @@ const TEXTS: Readonly<Record<string, (facts: Facts) => string>> = {
   "window.full": ({ to, window, nextIndex }) =>
     `has ${String(window)} messages in flight to ${String(to)}: the window is full, ` +
     `so entry ${String(nextIndex)} waits`,
+  "append.committed": ({ offset, records }) =>
+    `commits ${offsetsText({ offset: Number(offset), records: Number(records) })}`,
   "world.wiped": () => "lost its disk, and has an empty one",
 };
 
@@ -160,17 +163,21 @@ const TROUBLE: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The styles of the events from a test run of a student's own Raft implementation. These events
- * carry their own text, and are never merged, because the student needs to see each one.
+ * The styles of the events of a test: that of a user's program, or of a student's own Raft. These
+ * events carry their own text, and are never merged, because the reader needs to see each one.
  */
-const LAB_TONES: Readonly<Record<string, StoryItem["tone"]>> = {
+const TEST_TONES: Readonly<Record<string, StoryItem["tone"]>> = {
   "lab.step": "plain",
   "lab.fault": "trouble",
   "lab.printed": "printed",
+  "test.step": "plain",
+  "test.fault": "trouble",
+  "test.failpoint": "trouble",
+  "test.failure": "trouble",
 };
 
-function labItemOf({ event, timeMs, node, facts }: EventRecord): StoryItem | undefined {
-  const tone = LAB_TONES[event];
+function testItemOf({ event, timeMs, node, facts }: EventRecord): StoryItem | undefined {
+  const tone = TEST_TONES[event];
   if (tone === undefined) return undefined;
   const text = `${tone === "printed" ? "prints: " : ""}${String(facts["text"])}`;
   return { timeMs, nodes: node === undefined ? [] : [{ node, timeMs }], text, tone };
@@ -201,9 +208,9 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
   };
   for (const event of history.events) {
     const { timeMs, node } = event;
-    const ofLab = labItemOf(event);
-    if (ofLab !== undefined) {
-      items.push(ofLab);
+    const ofTest = testItemOf(event);
+    if (ofTest !== undefined) {
+      items.push(ofTest);
       latest.clear();
       continue;
     }

@@ -6,8 +6,7 @@ import {
   isErrorCode,
   LogError,
   NO_TLS,
-  type Outcome,
-} from "../common/errors.ts";
+  type Outcome, withoutHint } from "../common/errors.ts";
 import { DELETED_LOG_ID } from "../common/log-errors.ts";
 import { isOwnError, noOffset, visibleError } from "./call-network.ts";
 import { DETAILS_KEY, encodeErrorInfo } from "./codecs/error-info.ts";
@@ -79,7 +78,7 @@ export function toStatus(thrown: unknown): CallStatus {
   if (retryAfterMs !== undefined) metadata.set("balsa-retry-after-ms", String(retryAfterMs));
   if (thrown.hint !== undefined) metadata.set("balsa-hint", encodeText(thrown.hint));
   const code = STATUS_OF_CODE[thrown.code];
-  const message = clean(thrown.message);
+  const message = clean(withoutHint(thrown));
   const { outcome, leader, term, logStartOffset } = thrown;
   const facts = { outcome, leader, term, logStartOffset, actualOffset };
   metadata.set(DETAILS_KEY, encodeErrorInfo({ code, message, retryAfterMs }, thrown.code, facts));

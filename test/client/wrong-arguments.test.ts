@@ -16,7 +16,7 @@ describe("A program in plain JavaScript", () => {
     [undefined, "the first argument of connect() is undefined"],
     [null, "the first argument of connect() is null"],
     [7101, "the first argument of connect() is 7101"],
-    [[endpoints], "the first argument of connect() is an Array"],
+    [[], "no endpoint was given"],
     [{ endpoints: 7101 }, "an endpoint is 7101"],
     [{ endpoints: [endpoints, undefined] }, "an endpoint is undefined"],
     [{ endpoints, tls: true }, "tls is a boolean"],

@@ -21,9 +21,10 @@ export const view = defineCommand({
     "`balsa cluster up` serves it already: then this only prints its address. For another\n" +
     "cluster it serves a read-only page until Ctrl-C. A file is a recording: the output of\n" +
     "`balsa trace --out`, the trace of a simulation, or the scene.ndjson of a chaos run.\n" +
+    "A directory is that of a chaos run or of a test, such as cluster.explain() names.\n" +
     "A menu on the page chooses among several logs.\n" +
     "Only this machine can reach the page, and only with the whole address.",
-  positionals: { file: { read: parsePath, describe: "A recording; default: the running nodes" } },
+  positionals: { file: { read: parsePath, describe: "A recording, or its directory; default: the running nodes" } },
   flags: {
     open: { type: "boolean", describe: "Open the page in a browser" },
     listen: {

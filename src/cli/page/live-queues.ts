@@ -1,5 +1,5 @@
 import type { Admin, Client, OpenJob, QueueDetails } from "../../client/index.ts";
-import { copyError, LogError } from "../../common/errors.ts";
+import { copyError, LogError, withHint } from "../../common/errors.ts";
 import { printable } from "../../common/printable.ts";
 import type {
   JobRow,
@@ -65,8 +65,7 @@ export class LiveQueues implements QueueSource {
       // The web page shows only an error's message, so the hint is appended to it. The hint
       // matters, because it may say that the request's outcome is unknown.
       const error = LogError.from(thrown);
-      const message = error.hint === undefined ? error.message : `${error.message}; ${error.hint}`;
-      throw requestErrorOf(copyError(error, { message }));
+      throw requestErrorOf(copyError(error, { message: withHint(error) }));
     }
   }
 }

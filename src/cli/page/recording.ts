@@ -1,8 +1,13 @@
 import { createReadStream, createWriteStream, type WriteStream } from "node:fs";
+import { readdir, stat } from "node:fs/promises";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import { finished } from "node:stream/promises";
+import { NodeTrace } from "../../chaos/node-trace.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { SceneHead, SceneRecord } from "../../common/scene.ts";
+import { type RunEvent, runEventOf, TEST_RECORDING_FILE, type TestRecordingHead } from "../../common/test-recording.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import type { Fault } from "../../sim/observations/history.ts";
 import type { RunOptions } from "../../sim/options.ts";
@@ -11,7 +16,8 @@ import { addressOf } from "../../view/page/address.ts";
 import type { Access } from "../../wire/tls/identity.ts";
 import { LiveCluster, type LiveNode } from "../../view/live-cluster.ts";
 import { recordsOfFaults, sceneOfTrace } from "../../view/trace-scene.ts";
-import type { ViewSource } from "../../view/server.ts";
+import { RequestError, type ViewSource } from "../../view/server.ts";
+import { mainLogOf, type RecordedRun, sceneOfTest } from "../../view/test-scene.ts";
 import { invalidValue } from "../failure.ts";
 
 /** What a page needs to show a recording. */
@@ -26,10 +32,13 @@ export function openSimulation(options: RunOptions): OpenedRecording {
   return { source: sceneSource([]), shown };
 }
 
-/** @throws Failure if the file is not a recording */
+/** @throws Failure if the path is not a recording, or a directory with one */
 export async function openRecording(file: string): Promise<OpenedRecording> {
-  const first = await firstLineOf(file);
-  const { balsaScene, balsaTrace, options, origin } = parseObject(first) ?? {};
+  if ((await stat(file).catch(() => undefined))?.isDirectory() === true) return openDirectory(file);
+  const head = parseObject(await firstLineOf(file)) ?? {};
+  const { balsaScene, balsaTest, balsaTrace, options, origin } = head;
+  if (balsaTest === 1 && Array.isArray(head["nodes"]))
+    return openTest(head as unknown as TestRecordingHead, await linesOf<RunEvent>(file, isRunEvent));
   if (options !== undefined) return openSimulation(options as RunOptions);
   const shown = "recording";
   if (balsaScene !== undefined)
@@ -43,6 +52,56 @@ export async function openRecording(file: string): Promise<OpenedRecording> {
     "is not a recording",
     "make one: balsa trace --out FILE, balsa sim run --trace FILE, balsa chaos run --keep FOLDER",
   );
+}
+
+/** Opens the directory of a test cluster or of a chaos run. */
+async function openDirectory(directory: string): Promise<OpenedRecording> {
+  const names = await readdir(directory);
+  const recording = [TEST_RECORDING_FILE, "scene.ndjson"].find((name) => names.includes(name));
+  if (recording !== undefined) return openRecording(join(directory, recording));
+  // A test that was ended before it closed its cluster leaves only the output of the nodes.
+  const nodes = names.flatMap((name) => /^(n\d+)\.ndjson$/.exec(name)?.[1] ?? []);
+  const trace = new NodeTrace();
+  for (const node of nodes) {
+    const input = createReadStream(join(directory, `${node}.ndjson`));
+    for await (const line of createInterface({ input })) trace.add(node, line);
+  }
+  const { events } = trace;
+  const [first, last] = [events[0], events.at(-1)];
+  if (first === undefined || last === undefined)
+    throw invalidValue(
+      directory,
+      "is a directory without a recording",
+      "give the directory that cluster.explain() names, or that of startCluster's option " +
+        "`directory` or of `balsa chaos run --keep`; `balsa view` alone shows the running cluster",
+    );
+  const originMs = performance.timeOrigin + first.time;
+  return openTest(
+    { nodes, originMs, endMs: last.time - first.time },
+    events.map((event) => runEventOf({ ...event, time: event.time - first.time })),
+  );
+}
+
+function isRunEvent({ timeMs, event, facts }: Readonly<Record<string, unknown>>): boolean {
+  return typeof timeMs === "number" && typeof event === "string" && facts instanceof Object;
+}
+
+/** The run of a test has a scene for each log, and opens with the log that matters most. */
+function openTest(run: RecordedRun, events: readonly RunEvent[]): OpenedRecording {
+  const names = [...new Set([DEFAULT_LOG_NAME, ...events.flatMap(({ log }) => log ?? []).sort()])];
+  const sourceOf = (log: string): ViewSource => ({
+    scene: () => sceneSource(sceneOfTest(run, events, log)).scene(),
+  });
+  const source: ViewSource = {
+    ...sourceOf(DEFAULT_LOG_NAME),
+    logs: async () => names.map((name) => ({ name })),
+    ofLog: async (name) => {
+      if (names.includes(name)) return sourceOf(name);
+      throw new RequestError(404, "the recording has no such log");
+    },
+  };
+  const shown = { source: "recording", log: mainLogOf(events), atMs: undefined } as const;
+  return { source, shown: addressOf(shown, undefined).slice(1) };
 }
 
 export function sceneSource(scene: readonly (SceneHead | SceneRecord)[]): ViewSource {

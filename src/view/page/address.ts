@@ -50,7 +50,7 @@ export type Shown = Focus & {
         readonly log?: string | undefined;
         readonly queue?: number | undefined;
       }
-    | { readonly source: "recording" }
+    | { readonly source: "recording"; readonly log?: string | undefined }
   );
 
 /** @throws Error if the list of faults to skip is not a list of numbers */
@@ -79,7 +79,7 @@ export function parseAddress(hash: string): Shown {
       queue: number("queue"),
       ...common,
     };
-  if (fields.has("recording")) return { source: "recording", ...common };
+  if (fields.has("recording")) return { source: "recording", log: fields.get("log") ?? undefined, ...common };
   const seed = number("seed") ?? 1;
   if (fields.has("run")) {
     const options = {
@@ -124,7 +124,7 @@ export function addressOf(shown: Shown, atMs: number | undefined): string {
     if (variant !== undefined) fields.push(`variant=${variant}`);
     if (actions.length > 0) fields.push(`do=${actions.map(actionText).join()}`);
   } else fields.push(shown.source);
-  if (shown.source === "live" && shown.log !== undefined)
+  if ("log" in shown && shown.log !== undefined)
     fields.push(`log=${encodeURIComponent(shown.log)}`);
   if (shown.view !== undefined) fields.push(`view=${shown.view}`);
   if (shown.source === "live" && shown.queue !== undefined) fields.push(`queue=${shown.queue}`);

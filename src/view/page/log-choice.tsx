@@ -5,13 +5,13 @@ import { topicOf } from "../../common/topics.ts";
 import { addressOf, type WideViewName } from "./address.ts";
 import type { Viewer } from "./viewer.ts";
 
-/**
- * The menu of the running cluster's logs and their leaders. It is hidden if there is only one log.
- */
+/** The menu of the cluster's logs and their leaders. It is hidden if there is only one log. */
 export function LogChoice({ viewer }: { readonly viewer: Viewer }) {
   const { shown, source } = viewer;
   const logs = source?.logs ?? [];
-  if (shown.source !== "live" || (logs.length < 2 && shown.log === undefined)) return null;
+  if (shown.source !== "live" && shown.source !== "recording") return null;
+  if (logs.length < 2 && shown.log === undefined) return null;
+  const isLive = shown.source === "live";
   const { log: chosen = DEFAULT_LOG_NAME } = shown;
   // These topics have several partitions. The menu lists their partition 0 as `orders@0` and not as
   // `orders`, because the page shows one partition at a time.
@@ -20,7 +20,9 @@ export function LogChoice({ viewer }: { readonly viewer: Viewer }) {
   );
   // The overview is about all logs, so it would not show that another one was chosen.
   const show = (name: string): void =>
-    showLog(viewer, name, shown.view === "overview" ? undefined : shown.view);
+    isLive
+      ? showLog(viewer, name, shown.view === "overview" ? undefined : shown.view)
+      : viewer.go(addressOf({ source: "recording", log: name, atMs: undefined }, viewer.nowMs));
   return (
     <label class="log-choice">
       Log{" "}
@@ -28,7 +30,8 @@ export function LogChoice({ viewer }: { readonly viewer: Viewer }) {
         {!logs.some(({ name }) => name === chosen) && <option selected>{chosen}</option>}
         {logs.map((log) => (
           <option key={log.name} value={log.name} selected={log.name === chosen}>
-            {shortened(divided.has(log.name) ? exactName(log.name) : log.name)}: {stateOf(log)}
+            {shortened(divided.has(log.name) ? exactName(log.name) : log.name)}
+            {isLive && `: ${stateOf(log)}`}
           </option>
         ))}
       </select>

@@ -17,7 +17,7 @@ export interface Source {
    * Requests bytes or a table as they are at `atMs`. Running nodes answer with their current state.
    */
   ask(request: Request, atMs: number): Promise<unknown>;
-  /** The logs of running nodes, as they were last listed. */
+  /** The logs of running nodes or of a recorded test, as they were last listed. */
   readonly logs?: readonly LogSummary[];
   /** Requests the overview of running nodes. */
   overview?(): Promise<Overview>;
@@ -157,13 +157,13 @@ export class ServedSource implements Source {
   readonly #closing = new AbortController();
 
   constructor(token: string, shown: Shown, history: SceneHistory, listener: Listener) {
-    const log = shown.source === "live" ? shown.log : undefined;
+    const log = "log" in shown ? shown.log : undefined;
     this.#query = log === undefined ? "" : `?${new URLSearchParams({ log }).toString()}`;
     this.#headers = { authorization: `Bearer ${token}` };
     this.#history = history;
     this.#listener = listener;
     void this.#follow();
-    if (shown.source === "live") void this.#followLogs();
+    void this.#followLogs(shown.source === "live");
   }
 
   act({ verb, node, value }: SandboxAction): void {
@@ -208,7 +208,7 @@ export class ServedSource implements Source {
     }
   }
 
-  async #followLogs(): Promise<void> {
+  async #followLogs(isLive: boolean): Promise<void> {
     const { signal } = this.#closing;
     while (!signal.aborted) {
       try {
@@ -218,6 +218,7 @@ export class ServedSource implements Source {
       } catch {
         // The request for the scene reports the same failure.
       }
+      if (!isLive) return;
       await new Promise((resolve) => setTimeout(resolve, LIST_LOGS_EVERY_MS));
     }
   }

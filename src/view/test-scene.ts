@@ -1,0 +1,174 @@
+import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import type { NodePicture, ProcessState, SceneHead, SceneRecord } from "../common/scene.ts";
+import type { PictureChanges } from "../common/scene-changes.ts";
+import { isOfTest, type RunEvent, type TestRecordingHead } from "../common/test-recording.ts";
+import { TraceScene } from "./trace-scene.ts";
+
+/** The seed is unknown if the test has left only the output of its nodes. */
+export type RecordedRun = Omit<TestRecordingHead, "balsaTest" | "seed"> & { readonly seed?: number };
+
+/** These events name no log, because they concern the whole process. */
+const OF_PROCESS: ReadonlySet<string> = new Set(["node.started", "node.stopped", "node.halted"]);
+
+/** These events only move the positions in a node's log, and have no line in the story. */
+const SILENT: ReadonlySet<string> = new Set([
+  "entry.appended",
+  "entry.committed",
+  "disk.synced",
+  "append.stamped",
+  "append.leaderSynced",
+  "append.followerSynced",
+]);
+
+/** The story tells of the commits of one leader at most this often, unless a fault lies between. */
+const COMMITS_EVERY_MS = 1000;
+
+/**
+ * Returns the log of the last failpoint, or else the log with the most appends. The default log is
+ * returned as undefined.
+ */
+export function mainLogOf(events: readonly RunEvent[]): string | undefined {
+  const fired = events.findLast(({ event }) => event === "test.failpoint");
+  if (fired !== undefined) return fired.log;
+  const appends = new Map<string | undefined, number>();
+  for (const { event, log } of events)
+    if (event === "append.committed") appends.set(log, (appends.get(log) ?? 0) + 1);
+  return [...appends].sort(([, a], [, b]) => b - a)[0]?.[0];
+}
+
+/** Builds the scene of one log from the recording of a test. It opens at the decisive fault. */
+export function sceneOfTest(
+  { seed, nodes, originMs, endMs }: RecordedRun,
+  events: readonly RunEvent[],
+  log: string,
+): readonly (SceneHead | SceneRecord)[] {
+  const own = events.filter(
+    (each) => isOfTest(each) || OF_PROCESS.has(each.event) || (each.log ?? DEFAULT_LOG_NAME) === log,
+  );
+  const scene = new TestScene(nodes, originMs === undefined);
+  for (const event of own) scene.add(event);
+  const decisive =
+    own.findLast(({ event }) => event === "test.failpoint") ??
+    own.find(({ event }) => event === "test.fault");
+  const title = seed === undefined ? "Test" : `Test, seed ${seed}`;
+  const startMs = decisive?.timeMs ?? endMs;
+  const head = { balsaScene: 1, originMs, verbs: [], isLive: false, title, startMs } as const;
+  return [head, ...scene.records, { kind: "time", timeMs: endMs }];
+}
+
+type Picture = Partial<NodePicture>;
+
+/** Adds the test's faults, and the entries of the logs, to what `TraceScene` knows. */
+class TestScene {
+  readonly records: SceneRecord[] = [];
+  readonly #scene = new TraceScene((record) => this.records.push(record));
+  readonly #nodes: readonly string[];
+  readonly #isSimulated: boolean;
+  #cut: readonly string[] = [];
+  /** The last line of the story, if it is about commits. */
+  #commits: { readonly event: RunEvent; readonly facts: { records: number } } | undefined;
+
+  constructor(nodes: readonly string[], isSimulated: boolean) {
+    this.#nodes = nodes;
+    this.#isSimulated = isSimulated;
+    for (const node of nodes) this.#scene.pictures.change(node, 0, { process: "starting" });
+  }
+
+  add(happened: RunEvent): void {
+    const { timeMs, event, node, term = 0, facts } = happened;
+    if (isOfTest(happened)) return this.#addOfTest(happened);
+    if (node === undefined) return;
+    const { pictures } = this.#scene;
+    if (event === "append.committed") this.#tellCommit(happened);
+    else if (!SILENT.has(event)) this.#scene.add({ timeMs, node, term, event, facts });
+    pictures.change(node, timeMs, positionsAfter(happened, pictures.of(node)));
+    if (!this.#isSimulated) this.#infer(happened, node);
+  }
+
+  #addOfTest({ timeMs, event, node, facts }: RunEvent): void {
+    if (event === "test.links") {
+      this.#cut = String(facts["cut"]).split(" ").filter(Boolean);
+      return void this.records.push({ kind: "links", timeMs, cut: this.#cut });
+    }
+    this.#commits = undefined;
+    this.records.push({ kind: "event", timeMs, node, event, facts });
+    const process = facts["process"] as ProcessState | undefined;
+    if (node === undefined || process === undefined) return;
+    const { pictures } = this.#scene;
+    // The end of a pause does not revive a node that was killed meanwhile.
+    if (process === "up" && pictures.of(node).process !== "paused") return;
+    const ended = { role: undefined, ready: undefined, leaderId: undefined };
+    pictures.change(node, timeMs, { process, ...(process === "down" && ended) });
+  }
+
+  #tellCommit(event: RunEvent): void {
+    const { timeMs, node } = event;
+    const [offset, records] = [Number(event.facts["offset"]), Number(event.facts["records"])];
+    const last = this.#commits;
+    if (last && last.event.node === node && timeMs - last.event.timeMs < COMMITS_EVERY_MS) {
+      last.facts.records = offset + records - Number(last.event.facts["offset"]);
+      return;
+    }
+    const facts = { offset, records };
+    this.#commits = { event, facts };
+    this.records.push({ kind: "event", timeMs, node, event: event.event, facts });
+  }
+
+  /**
+   * Real nodes report only the entries with records. A follower is taken to have its leader's log
+   * up to such an entry, and to learn of a commit at once.
+   */
+  #infer({ timeMs, event, facts }: RunEvent, node: string): void {
+    const { pictures } = this.#scene;
+    const index = Number(facts["noopIndex"] ?? facts["index"]);
+    if (event === "leader.noopApplied" || event.startsWith("append.")) {
+      const picture = pictures.of(node);
+      const term = Number(facts["term"] ?? picture.term);
+      const isLeaders = event === "append.followerSynced" && picture.leaderId !== undefined;
+      const terms = (isLeaders && pictures.of(picture.leaderId).terms) || picture.terms;
+      pictures.change(node, timeMs, {
+        terms: withRun(terms, index, term),
+        lastIndex: Math.max(index, picture.lastIndex ?? 0),
+        ...(event !== "append.stamped" && { durableIndex: Math.max(index, picture.durableIndex ?? 0) }),
+      });
+    }
+    if (event !== "leader.noopApplied" && event !== "append.committed") return;
+    const { terms } = pictures.of(node);
+    for (const other of this.#nodes) {
+      const { process, leaderId, lastIndex = 0, durableIndex = 0 } = pictures.of(other);
+      const hears = process === "up" && leaderId === node && !this.#cut.includes(`${node}>${other}`);
+      if (other !== node && !hears) continue;
+      const noop = { terms, lastIndex: Math.max(index, lastIndex), durableIndex: Math.max(index, durableIndex) };
+      pictures.change(other, timeMs, { commitIndex: index, ...(event === "leader.noopApplied" && noop) });
+    }
+  }
+}
+
+/** Returns the runs of terms of a log whose entry `index` has the term `term`. */
+function withRun(terms: Picture["terms"] = [], index: number, term: number): NodePicture["terms"] {
+  const isKnown = terms.findLast(([first]) => first <= index)?.[1] === term;
+  return isKnown ? terms : [...terms.filter(([first]) => first < index), [index, term]];
+}
+
+/** Returns how a trace event changes the positions in the log of its node. */
+function positionsAfter({ event, facts }: RunEvent, picture: Picture): PictureChanges {
+  const { terms = [], durableIndex = 0 } = picture;
+  const fact = (name: string): number => Number(facts[name]);
+  switch (event) {
+    case "entry.appended":
+      return { terms: withRun(terms, fact("first"), fact("ofTerm")), lastIndex: fact("last") };
+    case "disk.synced":
+      return { durableIndex: fact("index") };
+    case "entry.committed":
+      return { commitIndex: fact("index") };
+    case "node.ready":
+      return { durableIndex: fact("lastIndex") };
+    case "log.truncated": {
+      const lastIndex = fact("from") - 1;
+      const kept = terms.filter(([first]) => first <= lastIndex);
+      return { terms: kept, lastIndex, durableIndex: Math.min(durableIndex, lastIndex) };
+    }
+    default:
+      return {};
+  }
+}

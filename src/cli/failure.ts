@@ -1,5 +1,11 @@
 import { isRefused } from "../common/address.ts";
-import { type ErrorCode, FatalError, LogError, type Outcome, withoutHint } from "../common/errors.ts";
+import {
+  type ErrorCode,
+  FatalError,
+  LogError,
+  type Outcome,
+  withoutHint,
+} from "../common/errors.ts";
 
 /** The error codes of a command: those of the cluster, and its own. */
 export type FailureCode =
@@ -64,7 +70,14 @@ export function reportOf(thrown: unknown): FailureReport {
   if (thrown instanceof LogError) {
     const { code, retryable, outcome } = thrown;
     const exitCode = outcome === "unknown" ? EXIT.outcomeUnknown : EXIT_OF_CODE[code];
-    return { exitCode, code, message: withoutHint(thrown), hint: hintOf(thrown), retryable, outcome };
+    return {
+      exitCode,
+      code,
+      message: withoutHint(thrown),
+      hint: hintOf(thrown),
+      retryable,
+      outcome,
+    };
   }
   if (thrown instanceof FatalError) {
     const code = thrown.kind === "invariant" ? "INVARIANT" : FATAL_CODES[thrown.kind];

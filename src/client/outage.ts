@@ -1,4 +1,4 @@
-import type { LogError } from "../common/errors.ts";
+import { type LogError, withHint } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
 import type { ClientContext } from "./calls.ts";
 

@@ -20,7 +20,7 @@ import {
 import { failpointsOfProcesses, requireLog } from "./real-failpoints.ts";
 import { DEFAULT_FAULTS, REAL_FAULTS, type RealFault, RealFaults } from "./real-faults.ts";
 import { RealLinks } from "./real-links.ts";
-import { recorderOfProcesses } from "./real-run.ts";
+import { recorderOfProcesses, withFailuresNoted } from "./real-run.ts";
 import type { StateCallOptions } from "./replicated-state.ts";
 import {
   checkFaultsStopped,
@@ -192,7 +192,7 @@ export class RealCluster implements AsyncDisposable {
           endpoints: this.endpoints,
         });
         this.#clients.push(client);
-        return client;
+        return withFailuresNoted(client, this.#recorder);
       } catch (thrown) {
         if (timeout.aborted || !LogError.from(thrown).retryable) throw thrown;
         await sleep(RETRY_MS);

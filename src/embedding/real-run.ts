@@ -1,8 +1,24 @@
 import { driverMs } from "../chaos/cluster.ts";
 import { NodeTrace } from "../chaos/node-trace.ts";
 import type { OwnCluster } from "../chaos/own-cluster.ts";
+import type { Client } from "../client/log-client.ts";
 import { runEventOf } from "../common/test-recording.ts";
+import { watchRequests } from "./real-requests.ts";
+import { withTime } from "./test-client.ts";
 import { TestRecorder } from "./test-recorder.ts";
+
+/** Wraps a client, so that the recorder learns of its failed calls. */
+export function withFailuresNoted(client: Client, recorder: TestRecorder): Client {
+  const wait = <T>(what: string, call: Promise<T>): Promise<T> => {
+    // Nobody may await the promise of a property, and a new promise would then reject unhandled.
+    if (!what.endsWith("()")) return call;
+    return call.catch((thrown: unknown) => {
+      recorder.threw(what, thrown);
+      throw thrown;
+    });
+  };
+  return withTime({ hasEnded: false, wait }, "client", client);
+}
 
 /** @param output returns what a node has printed, also after the cluster is closed */
 export function recorderOfProcesses(
@@ -24,6 +40,10 @@ export function recorderOfProcesses(
     nowMs: driverMs,
     events,
     output,
+    closed: () => stopWatching(),
   };
-  return new TestRecorder(cluster, own.createdMs);
+  const recorder = new TestRecorder(cluster, own.createdMs);
+  const nodeAt = new Map(own.nodes.map(({ http, nodeId }) => [http, nodeId]));
+  const stopWatching = watchRequests(nodeAt, recorder);
+  return recorder;
 }

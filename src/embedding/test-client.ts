@@ -1,4 +1,8 @@
-import type { TestTime } from "./test-time.ts";
+/** Learns of the promises of a client. `wait` returns the promise that the caller gets. */
+export interface CallWatcher {
+  readonly hasEnded: boolean;
+  wait<T>(what: string, call: Promise<T>): Promise<T>;
+}
 
 /**
  * The cleanup methods. They do nothing after a run has ended, so that they cannot hide its error.
@@ -10,7 +14,7 @@ const CLOSING: ReadonlySet<PropertyKey> = new Set(["close", "return", Symbol.asy
  * from it are wrapped too, such as a client's producers, groups, tails, views and their iterators.
  * @param path how the test obtained the object, such as `client.tail()`
  */
-export function withTime<T extends object>(time: TestTime, path: string, object: T): T {
+export function withTime<T extends object>(time: CallWatcher, path: string, object: T): T {
   const follow = (value: unknown, what: string): unknown => {
     if (value === object) return proxy;
     if (value instanceof Promise) return time.wait(what, followHandle(value, what));

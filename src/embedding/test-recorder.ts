@@ -27,6 +27,7 @@ export interface RecordedCluster {
   events(): readonly RunEvent[];
   /** What a real node has printed. */
   output?(node: string): string;
+  closed?(): void;
 }
 
 /** A program that retries in a loop must not fill the memory. The newest failures are kept. */
@@ -75,7 +76,9 @@ export class TestRecorder {
     // These are the usual ends of tails and workers.
     if ((code === "ABORTED" || code === "CLOSED") && outcome === "failed") return;
     const unknown = outcome === "unknown" ? ", outcome unknown" : "";
-    this.failed(`${call} fails with ${code}${unknown}`, message);
+    // `cluster.append()` works through a producer that the test does not see.
+    const name = call.startsWith("cluster.log()") ? "cluster.append()" : call;
+    this.failed(`${name} fails with ${code}${unknown}`, message);
   }
 
   /** Notes a failed call. Failures with the same `what` may become one line of the timeline. */
@@ -89,6 +92,7 @@ export class TestRecorder {
   /** Ends the run. A kept directory gets the recording, so that `balsa view` can open it. */
   close(): void {
     this.#endMs ??= this.#cluster.nowMs();
+    this.#cluster.closed?.();
     if (this.#directory !== undefined) this.#save(this.#events());
   }
 

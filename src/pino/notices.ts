@@ -1,4 +1,4 @@
-import type { LogError } from "../common/errors.ts";
+import { type LogError, withHint } from "../common/errors.ts";
 import type { Cancel, Clock, Scheduler } from "../common/ports.ts";
 import type { LineBuffer } from "./line-buffer.ts";
 import { lines } from "./losses.ts";

@@ -5,7 +5,9 @@ import { isOfTest, type RunEvent, type TestRecordingHead } from "../common/test-
 import { TraceScene } from "./trace-scene.ts";
 
 /** The seed is unknown if the test has left only the output of its nodes. */
-export type RecordedRun = Omit<TestRecordingHead, "balsaTest" | "seed"> & { readonly seed?: number };
+export type RecordedRun = Omit<TestRecordingHead, "balsaTest" | "seed"> & {
+  readonly seed?: number;
+};
 
 /** These events name no log, because they concern the whole process. */
 const OF_PROCESS: ReadonlySet<string> = new Set(["node.started", "node.stopped", "node.halted"]);
@@ -43,7 +45,8 @@ export function sceneOfTest(
   log: string,
 ): readonly (SceneHead | SceneRecord)[] {
   const own = events.filter(
-    (each) => isOfTest(each) || OF_PROCESS.has(each.event) || (each.log ?? DEFAULT_LOG_NAME) === log,
+    (each) =>
+      isOfTest(each) || OF_PROCESS.has(each.event) || (each.log ?? DEFAULT_LOG_NAME) === log,
   );
   const scene = new TestScene(nodes, originMs === undefined);
   for (const event of own) scene.add(event);
@@ -129,17 +132,27 @@ class TestScene {
       pictures.change(node, timeMs, {
         terms: withRun(terms, index, term),
         lastIndex: Math.max(index, picture.lastIndex ?? 0),
-        ...(event !== "append.stamped" && { durableIndex: Math.max(index, picture.durableIndex ?? 0) }),
+        ...(event !== "append.stamped" && {
+          durableIndex: Math.max(index, picture.durableIndex ?? 0),
+        }),
       });
     }
     if (event !== "leader.noopApplied" && event !== "append.committed") return;
     const { terms } = pictures.of(node);
     for (const other of this.#nodes) {
       const { process, leaderId, lastIndex = 0, durableIndex = 0 } = pictures.of(other);
-      const hears = process === "up" && leaderId === node && !this.#cut.includes(`${node}>${other}`);
+      const hears =
+        process === "up" && leaderId === node && !this.#cut.includes(`${node}>${other}`);
       if (other !== node && !hears) continue;
-      const noop = { terms, lastIndex: Math.max(index, lastIndex), durableIndex: Math.max(index, durableIndex) };
-      pictures.change(other, timeMs, { commitIndex: index, ...(event === "leader.noopApplied" && noop) });
+      const noop = {
+        terms,
+        lastIndex: Math.max(index, lastIndex),
+        durableIndex: Math.max(index, durableIndex),
+      };
+      pictures.change(other, timeMs, {
+        commitIndex: index,
+        ...(event === "leader.noopApplied" && noop),
+      });
     }
   }
 }

@@ -6,7 +6,9 @@ import {
   isErrorCode,
   LogError,
   NO_TLS,
-  type Outcome, withoutHint } from "../common/errors.ts";
+  type Outcome,
+  withoutHint,
+} from "../common/errors.ts";
 import { DELETED_LOG_ID } from "../common/log-errors.ts";
 import { isOwnError, noOffset, visibleError } from "./call-network.ts";
 import { DETAILS_KEY, encodeErrorInfo } from "./codecs/error-info.ts";

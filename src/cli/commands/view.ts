@@ -24,7 +24,12 @@ export const view = defineCommand({
     "A directory is that of a chaos run or of a test, such as cluster.explain() names.\n" +
     "A menu on the page chooses among several logs.\n" +
     "Only this machine can reach the page, and only with the whole address.",
-  positionals: { file: { read: parsePath, describe: "A recording, or its directory; default: the running nodes" } },
+  positionals: {
+    file: {
+      read: parsePath,
+      describe: "A recording, or its directory; default: the running nodes",
+    },
+  },
   flags: {
     open: { type: "boolean", describe: "Open the page in a browser" },
     listen: {

@@ -7,7 +7,12 @@ import { finished } from "node:stream/promises";
 import { NodeTrace } from "../../chaos/node-trace.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { SceneHead, SceneRecord } from "../../common/scene.ts";
-import { type RunEvent, runEventOf, TEST_RECORDING_FILE, type TestRecordingHead } from "../../common/test-recording.ts";
+import {
+  type RunEvent,
+  runEventOf,
+  TEST_RECORDING_FILE,
+  type TestRecordingHead,
+} from "../../common/test-recording.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import type { Fault } from "../../sim/observations/history.ts";
 import type { RunOptions } from "../../sim/options.ts";
@@ -38,7 +43,10 @@ export async function openRecording(file: string): Promise<OpenedRecording> {
   const head = parseObject(await firstLineOf(file)) ?? {};
   const { balsaScene, balsaTest, balsaTrace, options, origin } = head;
   if (balsaTest === 1 && Array.isArray(head["nodes"]))
-    return openTest(head as unknown as TestRecordingHead, await linesOf<RunEvent>(file, isRunEvent));
+    return openTest(
+      head as unknown as TestRecordingHead,
+      await linesOf<RunEvent>(file, isRunEvent),
+    );
   if (options !== undefined) return openSimulation(options as RunOptions);
   const shown = "recording";
   if (balsaScene !== undefined)

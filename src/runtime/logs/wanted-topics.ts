@@ -1,7 +1,7 @@
 // This file creates topics on first use. A Kafka client may use a new topic at any node, but only
 // the leader of the default log creates logs. A node sends that leader its request on the peer
 // port, because nodes do not have the right to create logs on the client port.
-import { LogError, withHint } from "../../common/errors.ts";
+import { LogError } from "../../common/errors.ts";
 import type { Handshake, WantedTopic } from "../../transport/peer-transport.ts";
 import type { LocalLog } from "../local-log.ts";
 import type { CatalogueApi } from "../node-api.ts";
@@ -52,7 +52,6 @@ async function tryToCreate(
   } catch (thrown) {
     defaultLog.unexpected(thrown);
     const error = LogError.from(thrown);
-    if (code !== "INVALID_ARGUMENT") return undefined;
-    return withHint(error);
+    return error.code === "INVALID_ARGUMENT" ? error.message : undefined;
   }
 }

@@ -79,7 +79,8 @@ export function parseAddress(hash: string): Shown {
       queue: number("queue"),
       ...common,
     };
-  if (fields.has("recording")) return { source: "recording", log: fields.get("log") ?? undefined, ...common };
+  if (fields.has("recording"))
+    return { source: "recording", log: fields.get("log") ?? undefined, ...common };
   const seed = number("seed") ?? 1;
   if (fields.has("run")) {
     const options = {

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { stat } from "node:fs/promises";
-import { LogError } from "../common/errors.ts";
+import { LogError, withoutHint } from "../common/errors.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";
 import { isPipe } from "../common/system-text-file.ts";
 import type { AccessRules } from "../runtime/config/access-file.ts";
@@ -183,7 +183,7 @@ async function problemOf(read: () => Promise<void>): Promise<string | undefined>
     await read();
     return undefined;
   } catch (thrown) {
-    return `${LogError.from(thrown).message}; the earlier content stays in force`;
+    return `${withoutHint(LogError.from(thrown))}; the earlier content stays in force`;
   }
 }
 

@@ -1,5 +1,5 @@
 import { brokerCollision } from "../common/broker-id.ts";
-import { LogError } from "../common/errors.ts";
+import { LogError, withoutHint } from "../common/errors.ts";
 import { MAX_MEMBERS } from "../common/limits.ts";
 import { isDefaultLog } from "../common/log-id.ts";
 import {
@@ -424,7 +424,7 @@ export function effectOf(
   );
   const refusal = stopped(wanted.voters, down) ?? stopped(after.voters, new Set(missing));
   const spare = after.voters.length - missing.length - after.majority;
-  if (refusal !== undefined) warnings.push(`this will be refused: ${refusal.message}`);
+  if (refusal !== undefined) warnings.push(`this will be refused: ${withoutHint(refusal)}`);
   else if (missing.length > 0 && spare === 0)
     warnings.push(`${missing.join(", ")} is down: the log will stop if one more voter fails`);
   return { before, after, warnings, refusal };

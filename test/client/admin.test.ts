@@ -79,7 +79,7 @@ describe("settings", () => {
     await using cluster = await startFakeCluster(1);
     await using client = await connect(cluster.addressOf("n1"));
     const changing = client.admin.changeSettings(changes as Partial<LogSettings>);
-    await expect(changing).rejects.toMatchObject({ code: "INVALID_ARGUMENT", message });
+    await expect(changing).rejects.toMatchObject({ code: "INVALID_ARGUMENT", message: expect.stringContaining(message) });
     expect(cluster.node("n1").maintenance.calls).toEqual([]);
   });
 });
@@ -209,7 +209,7 @@ describe("a call to one member", () => {
     await using client = await connect(cluster.addressOf("n1"));
     await expect(client.admin.segments({ member: "n9" })).rejects.toMatchObject({
       code: "INVALID_ARGUMENT",
-      message: "there is no member n9",
+      message: expect.stringContaining("there is no member n9; members:"),
       hint: "members: n1, n2",
     });
     await cluster.services[1]?.close();

@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { describe, expect, it, vi } from "vitest";
+import { withoutHint } from "../../src/common/errors.ts";
 import { MAX_RECORD_BYTES } from "../../src/common/limits.ts";
 import { codecs, type Job } from "../../src/index.ts";
 import { bill, never, numbered, startRig } from "./queue-rig.ts";
@@ -518,7 +519,7 @@ describe("A wrong argument", () => {
     const refusal = (call: () => unknown) =>
       Promise.resolve()
         .then(call)
-        .catch(({ code, hint, message }) => `${code} ${message}: ${hint}`.replace(/^INV\w+ /, "!"));
+        .catch((error) => `${error.code} ${withoutHint(error)}: ${error.hint}`.replace(/^INV\w+ /, "!"));
     const refusals = [];
     for (const [name, options] of queueMistakes)
       refusals.push(await refusal(() => orders.queue(name as never, options as never).name));

@@ -1,6 +1,6 @@
 import { Offset } from "../../../common/brand.ts";
 import type { Holder } from "../../../common/budget.ts";
-import { LogError } from "../../../common/errors.ts";
+import { LogError, withoutHint } from "../../../common/errors.ts";
 import {
   FRAME_HEADER_BYTES,
   frameLengthAt,
@@ -89,7 +89,7 @@ export class CompactedKeys implements CompactedKeysApi {
 
   /** An error message if the log has too many keys for reads by key, and otherwise undefined. */
   get overflow(): string | undefined {
-    return this.#full && tooManyKeys(this.#full.limit, this.#budgets.keys.limit).message;
+    return this.#full && withoutHint(tooManyKeys(this.#full.limit, this.#budgets.keys.limit));
   }
 
   /** Updates the index after more entries were applied, which may hold records or new settings. */

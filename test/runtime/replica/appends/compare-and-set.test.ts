@@ -169,7 +169,7 @@ describe("compare and set", () => {
     const leader = await cluster.leader();
     expect(await cluster.result(put(leader, "a", "1", null))).toMatchObject({
       code: "INVALID_ARGUMENT",
-      message: "the log is not compacted by key, and has no key.index",
+      message: expect.stringContaining("the log is not compacted by key, and has no key.index"),
     });
   });
 });

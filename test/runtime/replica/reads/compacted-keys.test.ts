@@ -251,7 +251,7 @@ describe("the key index", () => {
     log.index.applied();
     const refusal = {
       code: "INVALID_ARGUMENT",
-      message: "the log is not compacted by key, and has no key.index",
+      message: expect.stringContaining("the log is not compacted by key, and has no key.index"),
     };
     await expect(waiting).rejects.toMatchObject(refusal);
     await expect(log.newest("a")).rejects.toMatchObject(refusal);

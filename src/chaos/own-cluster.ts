@@ -19,6 +19,7 @@ import {
 } from "./failpoint-journal.ts";
 import { releasePorts, reservePorts } from "./free-ports.ts";
 import { LinkThread } from "./link-thread.ts";
+import { MOMENTS_FILE, MOMENTS_VARIABLE } from "./moment-log.ts";
 import { type NodeCommand, type NodeExit, NodeProcess } from "./node-process.ts";
 import { NodeTrace } from "./node-trace.ts";
 import {
@@ -365,6 +366,7 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
         ...Object.fromEntries(inherited),
         [SWITCH_VARIABLE]: this.disks?.pathOf(nodeId),
         [JOURNAL_VARIABLE]: this.failpoints?.path,
+        [MOMENTS_VARIABLE]: this.failpoints && join(this.directory, MOMENTS_FILE),
         [PROXIES_VARIABLE]: faults ? join(this.directory, PROXIES_FILE) : undefined,
         BALSA_SUPERVISED: "1",
       },

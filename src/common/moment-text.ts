@@ -35,7 +35,7 @@ const STATES: { readonly [Name in MomentName]: (facts: MomentFacts[Name]) => str
     `it has committed the outcome of job ${offset} of the queue ${queue}`,
 };
 
-interface FiredFailpoint {
+export interface FiredFailpoint {
   readonly moment: MomentName;
   readonly action: FailpointAction;
   readonly log: string;

@@ -37,12 +37,13 @@ export function runEventOf({ time, event, node, log, term, facts }: TraceEvent):
   return { timeMs: time, event, node, log, term, facts };
 }
 
-/** Returns the event for a moment, or undefined if the node's trace already tells of it. */
+/** Returns the event for a moment, or undefined if a recording does not need it. */
 export function eventOfMoment(
   { name, node, log, facts }: Moment,
   timeMs: number,
 ): RunEvent | undefined {
-  if (!name.startsWith("append.") && name !== "job.dealt") return undefined;
+  const isJobAgain = name === "job.dealt" && Number(facts["attempt"]) > 1;
+  if (!name.startsWith("append.") && !isJobAgain) return undefined;
   return { timeMs, event: name, node, log: log === DEFAULT_LOG_NAME ? undefined : log, facts };
 }
 

@@ -2,6 +2,7 @@ import { existsSync } from "node:fs";
 import { lstat, mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { JOURNAL_FILE } from "../chaos/failpoint-journal.ts";
+import { MOMENTS_FILE } from "../chaos/moment-log.ts";
 import { invalid } from "../client/append-arguments.ts";
 import { FatalError, LogError } from "../common/errors.ts";
 import { TEST_RECORDING_FILE } from "../common/test-recording.ts";
@@ -11,7 +12,7 @@ import { lockDirectory } from "../storage/node-lock.ts";
 
 /** This file marks a directory as that of `startCluster`, and has the number of its nodes. */
 const MARKER = "balsa-cluster.json";
-const FILES_OF_CLUSTER = ["proxies.json", JOURNAL_FILE, TEST_RECORDING_FILE];
+const FILES_OF_CLUSTER = ["proxies.json", JOURNAL_FILE, MOMENTS_FILE, TEST_RECORDING_FILE];
 const SUFFIXES_OF_NODE = ["", ".yaml", ".ndjson", ".disk.json", ".disk.json.partial"];
 
 /**

@@ -1,4 +1,6 @@
+import { join } from "node:path";
 import { driverMs } from "../chaos/cluster.ts";
+import { MOMENTS_FILE, parseMomentLog, readMomentLog } from "../chaos/moment-log.ts";
 import { NodeTrace } from "../chaos/node-trace.ts";
 import type { OwnCluster } from "../chaos/own-cluster.ts";
 import type { Client } from "../client/log-client.ts";
@@ -26,11 +28,14 @@ export function recorderOfProcesses(
   seed: number,
   output: (node: string) => string,
 ): TestRecorder {
+  const readMoments = (): string => readMomentLog(join(own.directory, MOMENTS_FILE));
+  /** The moments are kept, because `close` may delete the directory. */
+  let lastMoments: string | undefined;
   const events = () => {
     const trace = new NodeTrace();
     for (const node of own.nodeIds)
       for (const line of output(node).split("\n")) trace.add(node, line);
-    return trace.events.map(runEventOf);
+    return [...trace.events.map(runEventOf), ...parseMomentLog(lastMoments ?? readMoments())];
   };
   const cluster = {
     seed,
@@ -40,7 +45,10 @@ export function recorderOfProcesses(
     nowMs: driverMs,
     events,
     output,
-    closed: () => stopWatching(),
+    closed: () => {
+      stopWatching();
+      lastMoments ??= readMoments();
+    },
   };
   const recorder = new TestRecorder(cluster, own.createdMs);
   const nodeAt = new Map(own.nodes.map(({ http, nodeId }) => [http, nodeId]));

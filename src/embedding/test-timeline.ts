@@ -64,7 +64,6 @@ export function timelineOf(events: readonly RunEvent[]): readonly string[] {
 }
 
 function isShown(event: RunEvent): boolean {
-  if (event.event === "job.dealt") return Number(event.facts["attempt"]) > 1;
   if (!isOfTest(event)) return Object.hasOwn(SHOWN, event.event);
   return event.facts["text"] !== undefined && event.facts["isMinor"] !== true;
 }

@@ -7,7 +7,7 @@ import {
   readsText,
   text as factText,
 } from "../common/event-text.ts";
-import { offsetsText } from "../common/moment-text.ts";
+import { failpointText, type FiredFailpoint, offsetsText } from "../common/moment-text.ts";
 import type { EventRecord } from "../common/scene.ts";
 import type { SceneHistory } from "./history.ts";
 import { Moment } from "./moment.ts";
@@ -80,6 +80,11 @@ const TEXTS: Readonly<Record<string, (facts: Facts) => string>> = {
     `so entry ${String(nextIndex)} waits`,
   "append.committed": ({ offset, records }) =>
     `commits ${offsetsText({ offset: Number(offset), records: Number(records) })}`,
+  "job.dealt": ({ queue, offset }) =>
+    `deals job ${String(offset)} of the queue ${String(queue)} again`,
+  "world.failpoint armed": ({ moment, action, node = "a node" }) =>
+    `A failpoint waits to ${String(action)} ${String(node)} at ${String(moment)}`,
+  "world.failpoint": (facts) => failpointText({ ...facts, facts } as FiredFailpoint),
   "world.wiped": () => "lost its disk, and has an empty one",
 };
 
@@ -139,6 +144,7 @@ const REPORTS: ReadonlySet<string> = new Set([
 
 const TROUBLE: ReadonlySet<string> = new Set([
   "world.kill",
+  "world.failpoint",
   "world.power loss",
   "world.unreachable",
   "world.process halted",
@@ -183,6 +189,8 @@ function testItemOf({ event, timeMs, node, facts }: EventRecord): StoryItem | un
   return { timeMs, nodes: node === undefined ? [] : [{ node, timeMs }], text, tone };
 }
 
+const EFFECTS: ReadonlySet<string> = new Set(["world.kill", "world.paused"]);
+
 /** Returns the items of the story, oldest first. */
 export function storyOf(history: SceneHistory): readonly StoryItem[] {
   const items: StoryItem[] = [];
@@ -206,6 +214,7 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
     latest.set(key, item);
     return item;
   };
+  let fired: EventRecord | undefined;
   for (const event of history.events) {
     const { timeMs, node } = event;
     const ofTest = testItemOf(event);
@@ -218,7 +227,10 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
     const isTurn = event.event === "election.won";
     if (isTurn) ledTerms.set(node, event.term);
     if (event.event === "leader.steppedDown") ledTerms.delete(node);
-    if (text === "" || isOutdatedSnapshot(history, event)) continue;
+    if (event.event === "world.failpoint") fired = event;
+    // The text of a failpoint already tells of its kill or pause.
+    const isTold = EFFECTS.has(event.event) && fired?.timeMs === timeMs && fired.node === node;
+    if (text === "" || isTold || isOutdatedSnapshot(history, event)) continue;
     const isTrouble = TROUBLE.has(event.event) && event.facts["kind"] !== "removed";
     const tone = isTurn ? "turn" : isTrouble ? "trouble" : "plain";
     const term = isTurn ? event.term : undefined;

@@ -104,8 +104,10 @@ describe("a lesson", () => {
 
 const CLICKS_MAX = 4;
 const PAUSES_MS = [10, 100, 400, 1200];
+/** A failpoint only kills or pauses a node later, as other buttons do at once. */
+const BUTTONS = SANDBOX_VERBS.filter((verb) => verb !== "fail-at");
 /** The buttons in the rows are clicked most. */
-const VERBS = [...SANDBOX_VERBS, "kill", "start", "start", "isolate", "reconnect"] as const;
+const VERBS = [...BUTTONS, "kill", "start", "start", "isolate", "reconnect"] as const;
 const SETTINGS = ["segmentBytes:600", "segmentBytes:90000", "retentionBytes:2000"];
 
 function clickOf(pick: <T>(from: readonly T[]) => T, nodes: readonly string[]): Action {

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import { finished } from "node:stream/promises";
+import { MOMENTS_FILE, parseMomentLog, readMomentLog } from "../../chaos/moment-log.ts";
 import { NodeTrace } from "../../chaos/node-trace.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { SceneHead, SceneRecord } from "../../common/scene.ts";
@@ -74,7 +75,8 @@ async function openDirectory(directory: string): Promise<OpenedRecording> {
     const input = createReadStream(join(directory, `${node}.ndjson`));
     for await (const line of createInterface({ input })) trace.add(node, line);
   }
-  const { events } = trace;
+  const moments = parseMomentLog(readMomentLog(join(directory, MOMENTS_FILE)));
+  const events = [...trace.events.map(runEventOf), ...moments].sort((a, b) => a.timeMs - b.timeMs);
   const [first, last] = [events[0], events.at(-1)];
   if (first === undefined || last === undefined)
     throw invalidValue(
@@ -83,10 +85,10 @@ async function openDirectory(directory: string): Promise<OpenedRecording> {
       "give the directory that cluster.explain() names, or that of startCluster's option " +
         "`directory` or of `balsa chaos run --keep`; `balsa view` alone shows the running cluster",
     );
-  const originMs = performance.timeOrigin + first.time;
+  const originMs = performance.timeOrigin + first.timeMs;
   return openTest(
-    { nodes, originMs, endMs: last.time - first.time },
-    events.map((event) => runEventOf({ ...event, time: event.time - first.time })),
+    { nodes, originMs, endMs: last.timeMs - first.timeMs },
+    events.map((event) => ({ ...event, timeMs: event.timeMs - first.timeMs })),
   );
 }
 

@@ -1,3 +1,5 @@
+import { FAILPOINT_ACTIONS, type FailpointRule, MOMENT_NAMES, type MomentName } from "../../common/moments.ts";
+
 /** The actions that the user can take in a sandbox. */
 export const SANDBOX_VERBS = [
   "append",
@@ -21,6 +23,7 @@ export const SANDBOX_VERBS = [
   "find",
   "set",
   "consume",
+  "fail-at",
 ] as const;
 export type SandboxVerb = (typeof SANDBOX_VERBS)[number];
 
@@ -76,8 +79,21 @@ export interface SandboxAction {
    * - For `set`, a setting such as `segmentBytes:900`.
    * - For `drop`, the name of a message to `node`. If omitted, the next message with entries is
    *   dropped.
+   * - For `fail-at`, an action and a moment, such as `kill:append.committed`. Without `node`, the
+   *   failpoint fires on the first node that reaches the moment.
    */
   readonly value?: string | undefined;
+}
+
+/** The sandbox has no queues. */
+export const SANDBOX_MOMENTS: readonly MomentName[] = MOMENT_NAMES.filter((name) => !name.startsWith("job."));
+
+/** Returns the failpoint of a `fail-at` action, or undefined if its link was mistyped. */
+export function failpointOf({ node, value = "" }: SandboxAction): FailpointRule | undefined {
+  const [actionName, momentName] = value.split(":");
+  const action = FAILPOINT_ACTIONS.find((known) => known === actionName);
+  const moment = SANDBOX_MOMENTS.find((known) => known === momentName);
+  return action && moment && { action, moment, node, skip: 0 };
 }
 
 export interface Scenario {

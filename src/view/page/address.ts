@@ -100,7 +100,9 @@ export function parseAddress(hash: string): Shown {
 
 /** Parses an action such as `5000.kill.n3`, `5100.cut.n1.n2` or `5200.find.n1..17`, or drops it. */
 function parseAction(text: string): readonly SandboxAction[] {
-  const [time = "", name, node, to, value] = text.split(".");
+  const [time = "", name, node, to, ...rest] = text.split(".");
+  // The name of a moment has a dot of its own.
+  const value = rest.length === 0 ? undefined : rest.join(".");
   const verb = SANDBOX_VERBS.find((known) => known === name);
   if (verb === undefined || !/^\d{1,9}$/.test(time)) return [];
   return [{ atMs: Number(time), verb, node: node || undefined, to: to || undefined, value }];

@@ -17,6 +17,7 @@ import { snapshotText } from "../snapshots.ts";
 import { visible } from "../value-formats.ts";
 import { type Question, why } from "../why.ts";
 import { MoreActions } from "./actions.tsx";
+import { FailpointForm } from "./failpoint-form.tsx";
 import type { Answer } from "./answers.ts";
 import { stateText, termOf } from "./layout.ts";
 import { messageText } from "./message-drawing.ts";
@@ -108,6 +109,7 @@ function NodeDetails({ viewer, node, view }: NodeProps) {
       source="src/raft/raft.ts"
     >
       <MoreActions viewer={viewer} node={node} />
+      <FailpointForm viewer={viewer} node={node} />
       {snapshot !== "" && <p>{snapshot}</p>}
       <Why
         viewer={viewer}

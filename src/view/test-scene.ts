@@ -83,7 +83,8 @@ class TestScene {
     if (node === undefined) return;
     const { pictures } = this.#scene;
     if (event === "append.committed") this.#tellCommit(happened);
-    else if (event === "job.dealt") this.records.push({ kind: "event", timeMs, node, event, facts });
+    else if (event === "job.dealt")
+      this.records.push({ kind: "event", timeMs, node, event, facts });
     else if (!SILENT.has(event)) this.#scene.add({ timeMs, node, term, event, facts });
     pictures.change(node, timeMs, positionsAfter(happened, pictures.of(node)));
     if (!this.#isSimulated) this.#infer(happened, node);

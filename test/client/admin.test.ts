@@ -79,7 +79,10 @@ describe("settings", () => {
     await using cluster = await startFakeCluster(1);
     await using client = await connect(cluster.addressOf("n1"));
     const changing = client.admin.changeSettings(changes as Partial<LogSettings>);
-    await expect(changing).rejects.toMatchObject({ code: "INVALID_ARGUMENT", message: expect.stringContaining(message) });
+    await expect(changing).rejects.toMatchObject({
+      code: "INVALID_ARGUMENT",
+      message: expect.stringContaining(message),
+    });
     expect(cluster.node("n1").maintenance.calls).toEqual([]);
   });
 });

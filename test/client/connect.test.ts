@@ -82,7 +82,10 @@ describe("connect", () => {
     ["127.0.0.1", '"127.0.0.1" is not a valid endpoint'],
     ["127.0.0.1:99999", '"127.0.0.1:99999" is not a valid endpoint'],
   ])("refuses %j", async (endpoints, message) => {
-    await expect(connect(endpoints)).rejects.toMatchObject({ code: "INVALID_ARGUMENT", message: expect.stringContaining(`${message}; `) });
+    await expect(connect(endpoints)).rejects.toMatchObject({
+      code: "INVALID_ARGUMENT",
+      message: expect.stringContaining(`${message}; `),
+    });
   });
 
   it("refuses a negative duration for a retry option", async () => {

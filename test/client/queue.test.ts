@@ -519,7 +519,9 @@ describe("A wrong argument", () => {
     const refusal = (call: () => unknown) =>
       Promise.resolve()
         .then(call)
-        .catch((error) => `${error.code} ${withoutHint(error)}: ${error.hint}`.replace(/^INV\w+ /, "!"));
+        .catch((error) =>
+          `${error.code} ${withoutHint(error)}: ${error.hint}`.replace(/^INV\w+ /, "!"),
+        );
     const refusals = [];
     for (const [name, options] of queueMistakes)
       refusals.push(await refusal(() => orders.queue(name as never, options as never).name));

@@ -131,7 +131,10 @@ describe("a view", () => {
     const services = client.view({ codec: codecs.text, prefix: "svc/" });
     await append("svc/a=1", "other=1");
     expect(await entries(services)).toEqual(["0 svc/a=1"]);
-    const refusal = { code: "INVALID_ARGUMENT", message: expect.stringContaining('"other" does not begin with "svc/"') };
+    const refusal = {
+      code: "INVALID_ARGUMENT",
+      message: expect.stringContaining('"other" does not begin with "svc/"'),
+    };
     await expect(services.get("other")).rejects.toMatchObject(refusal);
     await expect(services.put("other", "2")).rejects.toMatchObject(refusal);
     await expect(entries(services, "other")).rejects.toMatchObject(refusal);

@@ -1,4 +1,9 @@
-import { FAILPOINT_ACTIONS, type FailpointRule, MOMENT_NAMES, type MomentName } from "../../common/moments.ts";
+import {
+  FAILPOINT_ACTIONS,
+  type FailpointRule,
+  MOMENT_NAMES,
+  type MomentName,
+} from "../../common/moments.ts";
 
 /** The actions that the user can take in a sandbox. */
 export const SANDBOX_VERBS = [
@@ -86,7 +91,9 @@ export interface SandboxAction {
 }
 
 /** The sandbox has no queues. */
-export const SANDBOX_MOMENTS: readonly MomentName[] = MOMENT_NAMES.filter((name) => !name.startsWith("job."));
+export const SANDBOX_MOMENTS: readonly MomentName[] = MOMENT_NAMES.filter(
+  (name) => !name.startsWith("job."),
+);
 
 /** Returns the failpoint of a `fail-at` action, or undefined if its link was mistyped. */
 export function failpointOf({ node, value = "" }: SandboxAction): FailpointRule | undefined {

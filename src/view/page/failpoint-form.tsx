@@ -2,8 +2,14 @@ import { FAILPOINT_ACTIONS } from "../../common/moments.ts";
 import { SANDBOX_MOMENTS } from "../../sim/sandbox/scenario.ts";
 import type { Viewer } from "./viewer.ts";
 
-/** Arms a failpoint in the sandbox. The form reads like a sentence: "kill n1 at append.committed". */
-export function FailpointForm({ viewer, node }: { readonly viewer: Viewer; readonly node: string }) {
+/** Arms a failpoint in the sandbox. The form reads like "kill n1 at append.committed". */
+export function FailpointForm({
+  viewer,
+  node,
+}: {
+  readonly viewer: Viewer;
+  readonly node: string;
+}) {
   if (!viewer.can("fail-at")) return null;
   const arm = (form: HTMLFormElement): void => {
     const fields = new FormData(form);

@@ -19,9 +19,9 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
       },
       {
         file: "storage/log/segment-files.ts",
-        find: `(stem) => [this.logPath(stem), this.indexPath(stem)]));
+        find: `this.#remove(paths, halfway);
 `,
-        replace: `(stem) => [this.logPath(stem), this.indexPath(stem)]));
+        replace: `this.#remove(paths, halfway);
     await save();
 `,
       },

@@ -61,6 +61,7 @@ export class Pipe {
   }
 
   send(bytes: number, deliver: () => void): void {
+    if (this.#sender.isFrozen) return this.#sender.whenThawed(() => this.send(bytes, deliver));
     this.sent++;
     this.#sender.spend("send");
     this.#freeMs = Math.max(this.#freeMs, this.#sender.nowMs) + bytes / this.#route.bytesPerMs();

@@ -77,11 +77,16 @@ export class SimCallNetwork {
   divert(address: string, other: () => Listener | undefined): () => void {
     const change = (others: (() => Listener | undefined)[]): void => {
       this.#diverted.set(address, others);
-      for (const caller of this.#callers) caller.reset(address);
+      this.disconnect(address);
     };
     const entry = (): Listener | undefined => other();
     change([...(this.#diverted.get(address) ?? []), entry]);
     return () => change((this.#diverted.get(address) ?? []).filter((one) => one !== entry));
+  }
+
+  /** Resets all connections to one address. Nothing that the node sends afterwards arrives. */
+  disconnect(address: string): void {
+    for (const caller of this.#callers) caller.reset(address);
   }
 
   /** Resets all connections on one link. */

@@ -38,6 +38,8 @@ export interface SimHost {
    * The share of a CPU core that the host's processes get. If undefined, their work takes no time.
    */
   processorShare: number | undefined;
+  /** True while a user's test keeps the node down or paused. Random faults then leave it alone. */
+  isHeld?: boolean;
 }
 
 /**
@@ -72,6 +74,8 @@ export class SimProcess {
   readonly #waiting = new WaitingCalls();
   #isNextPlanned = false;
   #pauses = 0;
+  /** What the process has tried to send since `freeze`. Undefined unless it is frozen. */
+  #unsent: (() => void)[] | undefined;
   #busyUntilMs = 0;
 
   constructor(time: VirtualTime, alive = true) {
@@ -143,6 +147,32 @@ export class SimProcess {
   resume(): void {
     if (this.#pauses > 0) this.#pauses--;
     this.#planNext();
+  }
+
+  get isFrozen(): boolean {
+    return this.#unsent !== undefined;
+  }
+
+  /**
+   * Pauses the process in the middle of a call. The call runs to its end, but whatever it sends
+   * waits for `thaw`.
+   */
+  freeze(): void {
+    this.pause();
+    this.#unsent = [];
+  }
+
+  thaw(): void {
+    const unsent = this.#unsent ?? [];
+    this.#unsent = undefined;
+    this.resume();
+    for (const send of unsent) if (this.alive) this.whenThawed(send);
+  }
+
+  /** Calls `send` at once, unless the process is frozen. */
+  whenThawed(send: () => void): void {
+    if (this.#unsent === undefined) send();
+    else this.#unsent.push(send);
   }
 
   get #isFree(): boolean {

@@ -2,6 +2,7 @@ import type { NodeId } from "../../common/brand.ts";
 import type { FatalError } from "../../common/errors.ts";
 import { DEFAULT_LOG, type LogId, type LogRef } from "../../common/log-id.ts";
 import { type Membership, membersOf } from "../../common/membership.ts";
+import type { Moment } from "../../common/moments.ts";
 import { type Random, randomInteger, seededRandom } from "../../common/ports.ts";
 import type { TraceEvent, TraceFacts } from "../../common/trace.ts";
 import { InvariantChecker } from "../../raft/index.ts";
@@ -87,6 +88,8 @@ export class Simulation {
   readonly encryption: SimulatedEncryption | undefined;
   /** Wraps every crash policy, so that an observer sees the fate of unsynced writes. */
   wrapPolicy: (policy: CrashPolicy) => CrashPolicy = (policy) => policy;
+  /** The hook for failpoints. Only processes that start after it is set call it. */
+  atMoment: ((host: SimHost, moment: Moment) => void) | undefined;
   readonly #hosts: SimHost[];
   readonly #randoms = new Map<NodeId, Random>();
   #clusterId: string | undefined;
@@ -258,6 +261,26 @@ export class Simulation {
     host.disk.crash(this.wrapPolicy(policy));
   }
 
+  /**
+   * Pauses the process as SIGSTOP does, even in the middle of a call. Nothing reaches the network or
+   * the disk until `thaw`.
+   */
+  freeze(host: SimHost): void {
+    const { disk, process } = host;
+    if (process.isFrozen) return;
+    process.freeze();
+    const release = disk.hold();
+    process.whenThawed(release);
+    process.onEnd.add(release);
+    this.record("paused", host);
+  }
+
+  thaw(host: SimHost): void {
+    if (!host.process.isFrozen) return;
+    this.record("resumed", host);
+    host.process.thaw();
+  }
+
   /** Limits the host to a share of a CPU core. If `share` is undefined, its work takes no time. */
   throttle(host: SimHost, share: number | undefined): void {
     host.processorShare = host.process.processorShare = share;
@@ -403,6 +426,7 @@ export class Simulation {
     const random = this.#randoms.get(nodeId) ?? this.random;
     const mount = disk.mount();
     const clock = this.time.clock(() => host.wallSkewMs);
+    const { atMoment } = this;
     const ports: NodePorts = {
       clock,
       scheduler: process.scheduler,
@@ -426,6 +450,8 @@ export class Simulation {
       observeEntries: (frames, log) => {
         for (const watcher of this.#logOf(log).watchers) watcher.created?.(frames);
       },
+      atMoment:
+        atMoment && ((moment) => process.whenThawed(() => process.alive && atMoment(host, moment))),
       halt,
     };
     return this.options.ports?.(nodeId, ports) ?? ports;

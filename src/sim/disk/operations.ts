@@ -119,6 +119,8 @@ export class Operations {
   readonly #records: OperationRecord[] = [];
   #stop: Stop | undefined;
   #frozen = false;
+  /** Changes do not begin until all of these have resolved. */
+  readonly #holds = new Set<Promise<void>>();
 
   /** @param count The number of earlier operations on this disk. */
   constructor(timing: Timing | undefined, count: number) {
@@ -153,6 +155,16 @@ export class Operations {
     this.#stop = undefined;
   }
 
+  /** Makes all changes wait until the returned function is called. */
+  hold(): () => void {
+    const { promise, resolve } = deferred<void>();
+    this.#holds.add(promise);
+    return () => {
+      this.#holds.delete(promise);
+      resolve();
+    };
+  }
+
   async read<T>(by: Incarnation, operation: Operation<T>): Promise<T> {
     if (!by.alive || this.#frozen) return never();
     const fault = this.faults.take(operation.kind, operation.path);
@@ -163,6 +175,7 @@ export class Operations {
   }
 
   async change<T>(by: Incarnation, operation: Operation<T>): Promise<T> {
+    while (this.#holds.size > 0) await Promise.all(this.#holds);
     if (!by.alive || this.#frozen) return never();
     const record = this.#record(operation);
     if (this.#stopsHere(record, "before")) return never();

@@ -112,6 +112,11 @@ export class SimDisk {
     return () => this.#operations.faults.remove(fault);
   }
 
+  /** Makes all changes wait, and returns the function that lets them continue. */
+  hold(): () => void {
+    return this.#operations.hold();
+  }
+
   clearFaults(): void {
     this.#operations.faults.clear();
   }

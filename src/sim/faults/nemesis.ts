@@ -178,7 +178,7 @@ export class Nemesis {
   }
 
   restart(host: SimHost): void {
-    if (this.keptDown.has(host) && !this.stopped) return;
+    if (host.isHeld === true || (this.keptDown.has(host) && !this.stopped)) return;
     const { members } = this.simulation;
     if (host.retired && !members.includes(host)) return;
     // Disk errors are temporary, but corruption and broken invariants are not.
@@ -339,9 +339,14 @@ export class FaultInjection {
     watchers.push(watcher);
   }
 
+  /** The running hosts that a fault may hit. */
+  victims(): readonly SimHost[] {
+    return this.simulation.running.filter(({ isHeld }) => isHeld !== true);
+  }
+
   /** Picks a running host. Half the time it picks the leader, which has the most to lose. */
   victim(): SimHost | undefined {
-    const { running } = this.simulation;
+    const running = this.victims();
     const leader = running.find(isLeader);
     return leader !== undefined && this.random.next() < 0.5 ? leader : pick(this.random, running);
   }
@@ -384,7 +389,7 @@ export class FaultInjection {
   }
 
   isKeptDown(host: SimHost): boolean {
-    return this.#nemesis.keptDown.has(host);
+    return host.isHeld === true || this.#nemesis.keptDown.has(host);
   }
 
   /**

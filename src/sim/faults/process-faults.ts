@@ -30,7 +30,7 @@ function stopOne(injection: FaultInjection, how: "power loss" | "kill"): void {
 }
 
 function stopAll(injection: FaultInjection, how: "power loss" | "kill"): void {
-  const hosts = injection.simulation.running;
+  const hosts = injection.victims();
   if (hosts.length === 0) return injection.skip();
   for (const host of hosts) {
     injection.endProcess(host, how);

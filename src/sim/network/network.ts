@@ -359,11 +359,12 @@ export class SimNetwork {
   }
 
   #ship(from: Endpoint, to: NodeId, shipment: Shipment): void {
+    if (from.process.isFrozen) return from.process.whenThawed(() => this.#ship(from, to, shipment));
     const { bytes, inOrder, arrived, troubled, gone } = shipment;
     const { nowMs } = this.time;
     const link = this.links.of(from.nodeId, to);
     from.process.spend("send");
-    let atMs = nowMs + (shipment.delayMs ?? this.#delayMs());
+    let atMs = nowMs + (shipment.delayMs ?? this.#delayMs()) + (link.extraMs ?? 0);
     if (inOrder) {
       atMs = Math.max(link.lastArrivalMs, atMs);
       link.lastArrivalMs = atMs;
@@ -395,6 +396,8 @@ const MAX_UNREAD_BYTES = 16 << 10;
 interface Link {
   /** The number of faults that currently cut the link. */
   cuts: number;
+  /** The delay that a user's test has added to every message. Only that test removes it. */
+  extraMs?: number;
   /** The speed at which the receiver reads. Undefined if it reads at once. */
   bytesPerMs: number | undefined;
   /** The messages that a slow receiver has not read yet, in order. */

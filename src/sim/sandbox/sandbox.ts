@@ -152,17 +152,10 @@ export class Sandbox {
 
   #doToProcess({ verb }: SandboxAction, host: SimHost): void {
     const { simulation } = this;
-    const { process } = host;
     if (verb === "kill") simulation.kill(host);
     if (verb === "power-loss") simulation.crash(host, ALL_LOST);
-    if (verb === "pause" && !process.paused) {
-      process.pause();
-      simulation.record("paused", host);
-    }
-    if (verb === "resume" && process.paused) {
-      process.resume();
-      simulation.record("resumed", host);
-    }
+    if (verb === "pause") simulation.freeze(host);
+    if (verb === "resume") simulation.thaw(host);
     if (verb === "slow-disk") slowDisk(simulation, host);
     if (verb === "fast-disk") fastDisk(simulation, host);
     if (verb === "time-out") this.#timeOut(host);

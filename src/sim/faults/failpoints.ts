@@ -1,0 +1,38 @@
+import { unreachable } from "../../common/assert.ts";
+import { ArmedFailpoints, type FailpointAction, type Moment } from "../../common/moments.ts";
+import type { SimHost } from "../cluster/host.ts";
+import type { Simulation } from "../cluster/simulation.ts";
+
+/** Fires failpoints in the nodes of a simulation. It must exist before their processes start. */
+export class SimFailpoints {
+  readonly armed = new ArmedFailpoints();
+  readonly #simulation: Simulation;
+
+  /** @param counts sees every moment first, and returns false if failpoints must ignore it */
+  constructor(simulation: Simulation, counts: (moment: Moment) => boolean = () => true) {
+    this.#simulation = simulation;
+    simulation.atMoment = (host, moment) => {
+      const fired = counts(moment) ? this.armed.pass(moment) : undefined;
+      if (fired !== undefined) this.#act(host, moment, fired.action);
+    };
+  }
+
+  /**
+   * The node's code runs on to the end of its turn, because a call cannot be interrupted. That has
+   * no effect outside the node: its network and its disk are already dead or frozen.
+   */
+  #act(host: SimHost, { facts, log, name }: Moment, action: FailpointAction): void {
+    const simulation = this.#simulation;
+    simulation.record("failpoint", host, { moment: name, action, log, ...facts });
+    switch (action) {
+      case "kill":
+        return simulation.kill(host);
+      case "pause":
+        return simulation.freeze(host);
+      case "disconnect":
+        return simulation.calls.disconnect(host.nodeId);
+      default:
+        return unreachable(action);
+    }
+  }
+}

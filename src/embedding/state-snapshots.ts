@@ -1,4 +1,5 @@
 import type { LogRecord } from "../client/record.ts";
+import { decodeRecordBatch } from "../wire/records/record-batch.ts";
 
 /** Marks the records that are parts of a snapshot: `<covered offset> <id> <piece>/<pieces>`. */
 const SNAPSHOT_HEADER = "balsa.state";
@@ -44,6 +45,12 @@ export class SnapshotReader {
     const isComplete = isNext && this.#pieces === pieces && covered <= record.offset;
     return { covered, bytes: this.#bytes, content: this.#content, isComplete };
   }
+}
+
+/** Whether a batch holds a piece of a snapshot. */
+export function isSnapshotPiece(batch: Uint8Array): boolean {
+  const [first] = decodeRecordBatch(batch);
+  return first?.headers.some(({ name }) => name === SNAPSHOT_HEADER) === true;
 }
 
 /** Returns the header that marks a record as piece number `piece` of the snapshot `id`. */

@@ -29,11 +29,26 @@ export function withTime<T extends object>(time: CallWatcher, path: string, obje
       const value: unknown = Reflect.get(object, key);
       const what = typeof key === "string" ? `${path}.${key}` : path;
       if (typeof value !== "function" || key === "constructor") return follow(value, what);
-      return (...args: unknown[]) =>
-        time.hasEnded && CLOSING.has(key)
-          ? Promise.resolve({ done: true })
-          : follow(Reflect.apply(value, object, args), what === path ? path : `${what}()`);
+      return (...args: unknown[]) => {
+        if (time.hasEnded && CLOSING.has(key)) return Promise.resolve({ done: true });
+        if (key === "work") args[0] = withCrashes(time, `the handler of ${what}()`, args[0]);
+        return follow(Reflect.apply(value, object, args), what === path ? path : `${what}()`);
+      };
     },
   });
   return proxy;
+}
+
+/**
+ * Lets `exploreCrashes` crash a worker before and after its handler. A worker makes only one call,
+ * however many jobs it runs.
+ */
+function withCrashes(time: TestTime, what: string, handler: unknown): unknown {
+  const { atCall, program } = time;
+  if (atCall === undefined || program === undefined || typeof handler !== "function") return handler;
+  return async (job: unknown): Promise<unknown> => {
+    if (!time.survives(program, `before ${what}`)) return new Promise(() => undefined);
+    const result: unknown = await handler(job);
+    return time.survives(program, `after ${what}`) ? result : new Promise(() => undefined);
+  };
 }

@@ -8,6 +8,7 @@ import { CONSISTENCIES, type ReadOptions } from "../client/read-options.ts";
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import type { MomentName } from "../common/moments.ts";
 import type { Cancel, Random } from "../common/ports.ts";
 import type { LogSettings } from "../client/admin.ts";
 import { type Client, CLIENT_SETTINGS, type ClientSettings } from "../client/log-client.ts";
@@ -15,10 +16,10 @@ import type { Producer } from "../client/producer.ts";
 import { type AppendInput, codecs, type LogRecord } from "../client/record.ts";
 import type { EmbeddedState } from "../runtime/replica/embedded-state.ts";
 import { ClientProcess } from "../sim/calls/client-process.ts";
-import { ALL_LOST } from "../sim/disk/index.ts";
 import type { SimHost } from "../sim/cluster/host.ts";
 import { Simulation } from "../sim/cluster/simulation.ts";
 import { shownOption } from "../client/append-arguments.ts";
+import { type Failpoint, type FailpointOptions, failpointRule, needingAwait } from "./failpoints.ts";
 import {
   ReplicatedState,
   STATE_CALL_OPTIONS,
@@ -29,19 +30,25 @@ import {
 import {
   checkFaultsStopped,
   checkCondition,
+  checkDelay,
   checkDown,
   checkDuration,
-  checkNode,
-  checkShare,
+  checkKillOptions,
+  checkNodeOptions,
   checkSize,
-  checkUp,
   DEFAULT_TIMEOUT_MS,
-  groupNumbers,
+  type DiskFaultKind,
+  diskFaultOf,
+  type DiskFaultOptions,
+  type KillOptions,
+  type NodeOptions,
   type TestLogOptions,
   withLog,
 } from "./test-arguments.ts";
 import { withTime } from "./test-client.ts";
+import { type CrashCoverage, type CrashesAt, type CrashOptions, explore } from "./test-crashes.ts";
 import { faultKinds, injectInRounds, type TestFault } from "./test-faults.ts";
+import { TestNodes } from "./test-nodes.ts";
 import { connectWhenUp, Program, type ProgramCode, type TestProgram } from "./test-program.ts";
 import type { TestRecorder } from "./test-recorder.ts";
 import { recorderOfSimulation } from "./test-simulated-run.ts";
@@ -49,11 +56,14 @@ import { TestTime } from "./test-time.ts";
 
 export type { AppendInput, LogRecord } from "../client/record.ts";
 export { LogError } from "../common/errors.ts";
+export type { FailpointAction, MomentName } from "../common/moments.ts";
+export type { Failpoint, FailpointOptions, Reached } from "./failpoints.ts";
 export type { StateMachine, StateNode } from "./replicated-state.ts";
 export type { NodeAddresses, RealCluster, RealDiskFault } from "./real-cluster.ts";
 export type { RealFault } from "./real-faults.ts";
 export { type RealClusterOptions, startCluster } from "./start-cluster.ts";
 export type { TestLogOptions } from "./test-arguments.ts";
+export type { CrashCoverage } from "./test-crashes.ts";
 export type { TestFault } from "./test-faults.ts";
 export type { TestProgram } from "./test-program.ts";
 
@@ -148,6 +158,36 @@ export async function createTestCluster<Machine extends StateMachine>(
   options: TestClusterOptions<Machine>,
 ): Promise<TestCluster<Machine>> {
   processMistakes.checkOptions("createTestCluster()", options, CLUSTER_OPTIONS);
+  return startTestCluster(nodes, options);
+}
+
+/** The options of the exploration, and of the cluster that each run gets. */
+export interface ExploreOptions<Machine extends StateMachine = StateMachine>
+  extends CrashOptions,
+    Omit<TestClusterOptions<Machine>, "seed"> {}
+
+/**
+ * Runs a test on a simulated cluster once, and then again with one crash at each place that it has
+ * passed: at the moments in the nodes, and around each call of its programs. Whatever has crashed
+ * is restarted. Rejects at the first failure, with the option that repeats it.
+ */
+export function exploreCrashes<Machine extends StateMachine>(
+  options: ExploreOptions<Machine>,
+  test: (cluster: TestCluster<Machine>) => unknown,
+): Promise<CrashCoverage> {
+  return explore({
+    options,
+    clusterOptions: CLUSTER_OPTIONS,
+    create: (nodes, seed, crashesAt) => startTestCluster(nodes, { ...options, seed }, crashesAt),
+    test,
+  });
+}
+
+async function startTestCluster<Machine extends StateMachine>(
+  nodes: number,
+  options: TestClusterOptions<Machine>,
+  crashesAt?: CrashesAt,
+): Promise<TestCluster<Machine>> {
   const { maxSimulatedMs, seed, settings } = { ...options };
   checkSize(nodes);
   if (!Number.isSafeInteger(seed))
@@ -155,7 +195,7 @@ export async function createTestCluster<Machine extends StateMachine>(
       hint: "give an integer, as in createTestCluster(3, { seed: 1 })",
     });
   if (maxSimulatedMs !== undefined) checkDuration("maxSimulatedMs", maxSimulatedMs);
-  const cluster = new TestCluster(nodes, options);
+  const cluster = new TestCluster(nodes, options, crashesAt);
   await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
   await cluster.leader();
   if (settings !== undefined) {
@@ -173,6 +213,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   readonly #simulation: Simulation;
   readonly #time: TestTime;
   readonly #recorder: TestRecorder;
+  readonly #nodes: TestNodes;
   /** The simulated process of the test itself. */
   readonly #own: ClientProcess;
   readonly #random: Random;
@@ -188,7 +229,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   readonly #producers = new Map<string, Producer>();
   #stopFaults: Cancel | undefined;
 
-  constructor(nodes: number, options: TestClusterOptions<Machine>) {
+  constructor(nodes: number, options: TestClusterOptions<Machine>, crashesAt?: CrashesAt) {
     this.#options = options;
     const simulation = new Simulation(options.seed, {
       nodes,
@@ -204,10 +245,18 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     this.#recorder = recorderOfSimulation(simulation);
     this.#time = new TestTime({
       time: simulation.time,
-      check: () => this.#checkNodes(),
+      check: () => this.#nodes.checkHalts(),
       describe: () => this.#describe(),
       threw: (call, thrown) => this.#recorder.threw(call, thrown),
     });
+    this.#nodes = new TestNodes(simulation, this.#time, this.#recorder, crashesAt);
+    if (options.stateMachine !== undefined) this.#nodes.ignoreStateSnapshots();
+    if (crashesAt !== undefined)
+      this.#time.atCall = (caller, when) => {
+        const program = this.#programs.find(({ current }) => current === caller);
+        if (program && crashesAt({ process: program.name, isNode: false, when }))
+          program.crashAndRestart();
+      };
     simulation.watchers.push({
       started: (host) => void this.#addState(host).catch((thrown) => this.#time.fail(thrown)),
     });
@@ -215,7 +264,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
 
   /** The names of the nodes: `n1`, `n2` … */
   get nodes(): readonly string[] {
-    return this.#simulation.hosts.map(({ nodeId }) => nodeId);
+    return this.#nodes.names;
   }
 
   get seed(): number {
@@ -293,9 +342,11 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
    * fault has crashed. Resolves when the nodes have a leader.
    */
   async stopFaults(): Promise<void> {
+    if (this.#stopFaults !== undefined) this.#nodes.heal();
     this.#stopFaults?.();
     this.#stopFaults = undefined;
-    await Promise.all(this.#simulation.hosts.map((host) => this.#started(host)));
+    const free = this.#simulation.hosts.filter(({ isHeld }) => isHeld !== true);
+    await Promise.all(free.map((host) => this.#started(host)));
     await this.leader();
   }
 
@@ -324,7 +375,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   async read(options: TestReadOptions = {}): Promise<LogRecord<string>[]> {
     const { node, timeoutMs } = withLog(options);
     processMistakes.checkOptions("cluster.read()", options, READ_OPTIONS);
-    const hosts = node === undefined ? this.#simulation.hosts : [this.#host(node)];
+    const hosts = node === undefined ? this.#simulation.hosts : [this.#nodes.resolve(node, options.log)];
     return this.#time.wait(
       "cluster.read()",
       this.#askAny(hosts, timeoutMs, (host) =>
@@ -357,7 +408,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
 
   /** Returns a running node with its state machine. */
   node(node: string): TestNode<Machine> {
-    const found = this.#states.get(this.#host(node));
+    const found = this.#states.get(this.#nodes.resolve(node));
     if (found !== undefined) return found;
     const isPlain = this.#options.stateMachine === undefined;
     throw new LogError("INVALID_ARGUMENT", `${node} has no state machine`, {
@@ -395,11 +446,60 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     }
   }
 
-  /** Ends the node's process like a power failure, so its disk loses all unsynced writes. */
-  kill(node: string): void {
-    const host = this.#host(node);
-    checkUp(node, host.process.alive);
-    this.#simulation.crash(host, ALL_LOST);
+  /**
+   * Arms a failpoint: a fault that hits a node at a named moment, such as between the commit of an
+   * append and its acknowledgement. It fires once.
+   */
+  failAt<Name extends MomentName>(moment: Name, options?: FailpointOptions): Promise<Failpoint<Name>> {
+    const arm = async (): Promise<Failpoint<Name>> => {
+      const { timeoutMs, ...rule } = failpointRule(moment, options);
+      if (this.#time.hasEnded) await this.sleep(0);
+      return this.#nodes.failAt(rule, timeoutMs);
+    };
+    return needingAwait(arm());
+  }
+
+  /**
+   * Ends the node's process like a power failure, so its disk loses all unsynced writes. Returns the
+   * node's name. With the signal SIGTERM, it does what `stop` does.
+   */
+  kill(node: string, options?: KillOptions & { readonly signal?: "SIGKILL" | undefined }): string;
+  kill(node: string, options: KillOptions): string | Promise<string>;
+  kill(node: string, options: KillOptions = {}): string | Promise<string> {
+    checkKillOptions(options);
+    const { log, signal } = options;
+    return signal === "SIGTERM" ? this.#nodes.stop(node, log) : this.#nodes.kill(node, log);
+  }
+
+  /** Stops the node gracefully, so a leader hands over first. Resolves with the node's name. */
+  stop(node: string, options: NodeOptions = {}): Promise<string> {
+    checkNodeOptions("cluster.stop()", options);
+    return this.#nodes.stop(node, options.log);
+  }
+
+  /** Freezes the node as SIGSTOP does, and returns its name. Its connections stay open. */
+  pause(node: string, options: NodeOptions = {}): string {
+    checkNodeOptions("cluster.pause()", options);
+    return this.#nodes.pause(node, options.log);
+  }
+
+  resume(node: string): void {
+    this.#nodes.resume(node);
+  }
+
+  /** Returns whether the node's process exists. A node halts when a write or a sync fails. */
+  isRunning(node: string): boolean {
+    return this.#nodes.resolve(node).process.alive;
+  }
+
+  /** Gives the node's disk a fault, which replaces any earlier one. */
+  failDisk(node: string, kind: DiskFaultKind, options?: DiskFaultOptions): void {
+    this.#nodes.failDisk(node, diskFaultOf(node, kind, options));
+  }
+
+  /** Ends the fault of the node's disk. A node that has halted because of it stays down. */
+  healDisk(node: string): void {
+    this.#nodes.healDisk(node);
   }
 
   /**
@@ -407,19 +507,21 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
    * does not vote, because it has forgotten its earlier votes and acknowledgements.
    */
   wipe(node: string): void {
-    const host = this.#host(node);
+    const host = this.#nodes.host(node);
     checkDown(node, host.process.alive);
+    this.#recorder.did({ verb: "wipe", node });
     host.disk.wipe();
     this.#empty.add(host);
   }
 
   /** Starts a node that is down. Resolves when it is listening for the other nodes. */
   async restart(node: string): Promise<void> {
-    const host = this.#host(node);
-    checkDown(node, host.process.alive);
+    const host = this.#nodes.host(node);
     const isNewCluster = this.#empty.size === this.nodes.length;
+    this.#nodes.start(host);
+    // The first start of the cluster is not worth a line in the timeline.
+    if (this.#client !== undefined) this.#recorder.did({ verb: "restart", node });
     this.#empty.delete(host);
-    this.#simulation.start(host);
     await this.#started(host);
     // A client is bound to the first cluster that it reached, so a new cluster needs a new client.
     if (isNewCluster) await this.#openClient();
@@ -430,9 +532,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
    * the throttle lasts through restarts. A share of 1 removes it.
    */
   throttle(node: string, share: number): void {
-    const host = this.#host(node);
-    checkShare(share);
-    this.#simulation.throttle(host, share < 1 ? share : undefined);
+    this.#nodes.throttle(node, share);
   }
 
   /**
@@ -440,16 +540,24 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
    * group, so `partition(["n1"])` isolates n1. The test itself can still reach all nodes.
    */
   partition(...groups: readonly (readonly string[])[]): void {
-    const groupOf = groupNumbers(groups, this.nodes);
-    this.heal();
-    for (const from of this.nodes)
-      for (const to of this.nodes)
-        if (groupOf.get(from) !== groupOf.get(to)) this.#simulation.network.cut(from, to);
+    this.#nodes.partition(groups);
   }
 
-  /** Restores all links. */
+  /** Loses all messages from one node to another. The other direction still works. */
+  cut(from: string, to: string): void {
+    this.#nodes.cut(from, to);
+  }
+
+  /** Makes all messages from one node to another arrive `ms` later. 0 ends the delay. */
+  delay(from: string, to: string, ms: number): void {
+    checkDelay(ms);
+    this.#nodes.delay(from, to, ms);
+  }
+
+  /** Ends all cuts and delays. */
   heal(): void {
-    this.#simulation.network.restoreAll();
+    this.#recorder.did({ verb: "heal" });
+    this.#nodes.heal();
   }
 
   /**
@@ -457,6 +565,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
    * would otherwise keep running.
    */
   async close(): Promise<void> {
+    this.#nodes.close();
     this.#recorder.close();
     this.#time.stop(new LogError("CLOSED", "the cluster is closed"));
   }
@@ -487,11 +596,6 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
 
   #limitTime(): void {
     this.#time.limit(this.#options.maxSimulatedMs ?? MAX_SIMULATED_MS);
-  }
-
-  #host(node: string): SimHost {
-    checkNode(node, this.nodes);
-    return this.#simulation.hosts.find(({ nodeId }) => nodeId === node) as SimHost;
   }
 
   /**
@@ -572,13 +676,6 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     const caller = new ClientProcess(this.#simulation, this.#simulation.fork(), this.#own.process);
     await using client = await caller.connect({ endpoints: [nodeId], retry: false }, ONE_ATTEMPT);
     return await use(client);
-  }
-
-  /** Throws if a node has halted. Unless the test removed the node, only a bug can cause that. */
-  #checkNodes(): void {
-    for (const { nodeId, halted } of this.#simulation.hosts)
-      if (halted !== undefined && halted.kind !== "removed")
-        throw new Error(`${nodeId} ended: ${halted.message}`);
   }
 
   /** Describes the run and its state, for error messages. */

@@ -78,6 +78,15 @@ export class Program<Result = unknown> implements TestProgram<Result> {
     this.current = this.#start();
   }
 
+  /** Crashes the program, and restarts it at once, as a supervisor would. */
+  crashAndRestart(): void {
+    const crashed = this.current;
+    this.crash();
+    this.#simulation.time.plan(0, () => {
+      if (this.current === crashed) this.restart();
+    });
+  }
+
   #expect(state: Program["state"], action: string): void {
     if (this.state === state) return;
     const message = `the program ${this.name} cannot ${action}: it is ${this.state}`;

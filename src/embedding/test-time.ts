@@ -36,6 +36,11 @@ interface TestTimeOptions {
  */
 export class TestTime {
   readonly realIo = new RealIoWatch();
+  /**
+   * Called when a program begins a call, and before it learns the result. The program may crash in
+   * this function. Undefined unless crashes are explored.
+   */
+  atCall: ((program: ClientProcess, when: string) => void) | undefined;
   readonly #options: TestTimeOptions;
   readonly #waits = new Set<Wait>();
   #isRunning = false;
@@ -71,7 +76,8 @@ export class TestTime {
     const { program } = this;
     return new Promise((resolve, reject) => {
       const wait = { what, reject };
-      const isHeard = () => program?.process.alive ?? this.#endWait(wait);
+      const isHeard = () =>
+        program === undefined ? this.#endWait(wait) : this.survives(program, `after ${what}`);
       call.then(
         (result) => isHeard() && resolve(result),
         (thrown: unknown) => {
@@ -80,11 +86,17 @@ export class TestTime {
           reject(thrown);
         },
       );
-      if (program !== undefined) return;
+      if (program !== undefined) return void this.survives(program, `at the start of ${what}`);
       if (this.#ended !== undefined) return this.#refuse(wait, this.#ended);
       this.#waits.add(wait);
       if (!this.#isRunning) void this.#run();
     });
+  }
+
+  /** Lets a program pass a place at which it may crash, and returns whether it is still alive. */
+  survives(program: ClientProcess, when: string): boolean {
+    if (program.process.alive) this.atCall?.(program, when);
+    return program.process.alive;
   }
 
   /** Fails the run after `ms` more milliseconds. Only the first limit takes effect. */

@@ -112,6 +112,7 @@ export class SimProcess {
 
   end(): void {
     this.alive = false;
+    this.#unsent = undefined;
     for (const ended of [...this.onEnd]) ended();
     this.onEnd.clear();
   }

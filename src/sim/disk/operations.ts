@@ -278,11 +278,13 @@ export interface Fault {
   readonly delayMs?: number;
   /** The number of operations that the fault affects. The default is 1. */
   readonly times?: number;
+  /** True if a user's test has chosen the fault. `clear` does not remove it. */
+  readonly isHeld?: boolean;
 }
 
 /** Faults that wait for an operation, oldest first. */
 class Faults {
-  readonly #waiting: { readonly fault: Fault; left: number }[] = [];
+  #waiting: { readonly fault: Fault; left: number }[] = [];
 
   add(fault: Fault): void {
     this.#waiting.push({ fault, left: fault.times ?? 1 });
@@ -305,6 +307,6 @@ class Faults {
   }
 
   clear(): void {
-    this.#waiting.length = 0;
+    this.#waiting = this.#waiting.filter(({ fault }) => fault.isHeld === true);
   }
 }

@@ -172,7 +172,7 @@ export class SimNetwork {
   /** Ends one cut of the link. */
   restore(from: NodeId, to: NodeId): void {
     const link = this.links.of(from, to);
-    link.cuts = Math.max(0, link.cuts - 1);
+    link.cuts = Math.max(link.isHeldCut === true ? 1 : 0, link.cuts - 1);
   }
 
   /** Ends all network faults. */
@@ -398,6 +398,8 @@ interface Link {
   cuts: number;
   /** The delay that a user's test has added to every message. Only that test removes it. */
   extraMs?: number;
+  /** True if a user's test has cut the link. The end of random faults does not restore it. */
+  isHeldCut?: boolean;
   /** The speed at which the receiver reads. Undefined if it reads at once. */
   bytesPerMs: number | undefined;
   /** The messages that a slow receiver has not read yet, in order. */
@@ -421,12 +423,15 @@ class Links {
     return link;
   }
 
+  all(): readonly Link[] {
+    return [...this.#links.values()].flatMap((outgoing) => [...outgoing.values()]);
+  }
+
   restoreAll(): void {
-    for (const outgoing of this.#links.values())
-      for (const link of outgoing.values()) {
-        link.cuts = 0;
-        link.bytesPerMs = undefined;
-      }
+    for (const link of this.all()) {
+      link.cuts = link.isHeldCut === true ? 1 : 0;
+      link.bytesPerMs = undefined;
+    }
   }
 }
 

@@ -1,0 +1,306 @@
+import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import type { FailpointRule, Moment, MomentName } from "../common/moments.ts";
+import { storedName } from "../common/partition-name.ts";
+import type { DiskFault } from "../chaos/disk-switch.ts";
+import { type SimHost, SimProcess } from "../sim/cluster/host.ts";
+import type { Simulation } from "../sim/cluster/simulation.ts";
+import { ALL_LOST, type Fault } from "../sim/disk/index.ts";
+import { leaveFree } from "../sim/faults/disk-faults.ts";
+import { SimFailpoints } from "../sim/faults/failpoints.ts";
+import { lowBytes } from "../sim/options.ts";
+import { checkLogExists, type Failpoint, Failpoints } from "./failpoints.ts";
+import { isSnapshotPiece } from "./state-snapshots.ts";
+import {
+  checkDown,
+  checkLink,
+  checkNode,
+  checkShare,
+  checkUp,
+  groupNumbers,
+  LEADER,
+  noLeader,
+} from "./test-arguments.ts";
+import type { CrashesAt } from "./test-crashes.ts";
+import type { TestRecorder } from "./test-recorder.ts";
+import type { TestTime } from "./test-time.ts";
+
+/** A node that has not stopped after this time is killed, for example if its disk hangs. */
+const STOP_MS = 10_000;
+/** A node that `exploreCrashes` has crashed stays down for long enough to be replaced as leader. */
+const CRASHED_MS = 1000;
+
+/** The faults that a test chooses for the nodes, disks and links of a simulated cluster. */
+export class TestNodes {
+  readonly #simulation: Simulation;
+  readonly #time: TestTime;
+  readonly #recorder: TestRecorder;
+  readonly #failpoints: Failpoints;
+  /** For each disk with a fault, the function that ends the fault. */
+  readonly #diskFaults = new Map<SimHost, () => void>();
+  /** The processes whose disk the test has failed, and which may halt for that reason. */
+  readonly #mayHalt = new WeakSet<SimProcess>();
+  /** The entries that hold snapshots of the state machines, each as `term index`. */
+  readonly #ownEntries = new Set<string>();
+
+  constructor(
+    simulation: Simulation,
+    time: TestTime,
+    recorder: TestRecorder,
+    crashesAt: CrashesAt | undefined,
+  ) {
+    this.#simulation = simulation;
+    this.#time = time;
+    this.#recorder = recorder;
+    const { armed } = new SimFailpoints(simulation, (moment) => this.#passed(moment, crashesAt));
+    const { scheduler } = new SimProcess(simulation.time);
+    this.#failpoints = new Failpoints({
+      armed,
+      after: (ms, run) => scheduler.after(ms, run),
+      wait: (what, reached) => {
+        const waiting = time.wait(what, reached);
+        // `close` ends the test's waits without an answer, but `reached` must then reject.
+        return time.program === undefined ? Promise.race([waiting, reached]) : waiting;
+      },
+      fired: ({ facts, log, name: moment, node }, { action }) => {
+        if (action !== "disconnect") this.host(node).isHeld = true;
+        recorder.did({ verb: "reached", moment, action, node, log, facts });
+      },
+    });
+  }
+
+  get names(): readonly string[] {
+    return this.#simulation.hosts.map(({ nodeId }) => nodeId);
+  }
+
+  host(node: string): SimHost {
+    checkNode(node, this.names);
+    return this.#simulation.hosts.find(({ nodeId }) => nodeId === node) as SimHost;
+  }
+
+  /** Like `host`, but `"leader"` means the node that now leads the log in the highest term. */
+  resolve(node: string, log = DEFAULT_LOG_NAME): SimHost {
+    if (node !== LEADER) return this.host(node);
+    this.#checkLog(log);
+    const termOf = (host: SimHost): number => {
+      const copy = host.node?.logs().find(({ name }) => name === storedName(log));
+      const { raft } = copy?.status() ?? {};
+      return raft?.role === "leader" ? raft.currentTerm : 0;
+    };
+    const [leader] = this.#simulation.hosts.toSorted((one, other) => termOf(other) - termOf(one));
+    if (leader === undefined || termOf(leader) === 0) throw noLeader(log);
+    return leader;
+  }
+
+  /** Keeps failpoints from firing at the snapshots of state machines, which are not users' records. */
+  ignoreStateSnapshots(): void {
+    this.#simulation.watchers.push({
+      created: (frames) => {
+        for (const { header, payload } of frames.frames())
+          if (header.recordCount === 1 && header.producer === undefined && isSnapshotPiece(payload))
+            this.#ownEntries.add(`${header.term} ${header.index}`);
+      },
+    });
+  }
+
+  failAt<Name extends MomentName>(given: FailpointRule, timeoutMs: number): Failpoint<Name> {
+    const { action, log, moment, skip } = given;
+    if (log !== undefined) this.#checkLog(log);
+    const node = given.node === undefined ? undefined : this.resolve(given.node, log).nodeId;
+    const rule = { moment, node, log, skip, action };
+    this.#recorder.did({ verb: "failAt", ...rule });
+    return this.#failpoints.arm(rule, timeoutMs);
+  }
+
+  kill(node: string, log?: string): string {
+    const host = this.#hold("kill", node, log);
+    this.#simulation.crash(host, ALL_LOST);
+    return host.nodeId;
+  }
+
+  /** Takes the steps that a real node takes at SIGTERM. */
+  stop(name: string, log?: string): Promise<string> {
+    const host = this.#hold("stop", name, log);
+    const { node, nodeId, process, service } = host;
+    const ended = new Promise<string>((resolve) => process.onEnd.add(() => resolve(nodeId)));
+    const end = (): void => {
+      if (process.alive) this.#simulation.kill(host);
+    };
+    const shutDown = async (): Promise<void> => {
+      await node?.resign();
+      service?.close();
+      await node?.close();
+      end();
+    };
+    this.#simulation.thaw(host);
+    this.#simulation.time.plan(STOP_MS, end);
+    process.scheduler.defer(() => void shutDown().catch((thrown) => this.#time.fail(thrown)));
+    return this.#time.wait("cluster.stop()", ended);
+  }
+
+  /** Starts a node that is down, with a disk that works. */
+  start(host: SimHost): void {
+    checkDown(host.nodeId, host.process.alive);
+    this.#endDiskFault(host);
+    host.isHeld = false;
+    this.#simulation.start(host);
+  }
+
+  pause(node: string, log?: string): string {
+    const host = this.#hold("pause", node, log);
+    this.#simulation.freeze(host);
+    return host.nodeId;
+  }
+
+  resume(node: string): void {
+    const host = this.#running(node);
+    this.#recorder.did({ verb: "resume", node: host.nodeId });
+    host.isHeld = false;
+    this.#simulation.thaw(host);
+  }
+
+  throttle(node: string, share: number): void {
+    const host = this.resolve(node);
+    checkShare(share);
+    this.#recorder.did({ verb: "throttle", node: host.nodeId, share });
+    this.#simulation.throttle(host, share < 1 ? share : undefined);
+  }
+
+  failDisk(node: string, fault: DiskFault): void {
+    const host = this.#running(node);
+    this.#recorder.did({ verb: "failDisk", node: host.nodeId, kind: fault.kind });
+    this.#endDiskFault(host);
+    this.#mayHalt.add(host.process);
+    this.#diskFaults.set(host, this.#beginDiskFault(host, fault));
+  }
+
+  healDisk(node: string): void {
+    const host = this.resolve(node);
+    this.#recorder.did({ verb: "healDisk", node: host.nodeId });
+    this.#endDiskFault(host);
+  }
+
+  partition(groups: readonly (readonly string[])[]): void {
+    const { names } = this;
+    const groupOf = groupNumbers(groups, names, (node) => this.resolve(node).nodeId);
+    this.#recorder.did({ verb: "partition", groupOf });
+    this.#endCuts();
+    for (const from of names)
+      for (const to of names) if (groupOf.get(from) !== groupOf.get(to)) this.#cut(from, to);
+  }
+
+  cut(sender: string, receiver: string): void {
+    const { from, to } = this.#link(sender, receiver);
+    this.#recorder.did({ verb: "cut", from, to });
+    this.#cut(from, to);
+  }
+
+  delay(sender: string, receiver: string, ms: number): void {
+    const { from, to } = this.#link(sender, receiver);
+    this.#recorder.did({ verb: "delay", from, to, ms });
+    this.#simulation.network.links.of(from, to).extraMs = ms;
+  }
+
+  heal(): void {
+    for (const link of this.#simulation.network.links.all()) link.extraMs = 0;
+    this.#endCuts();
+  }
+
+  /** Throws if a node has halted. Unless the test has caused that, only a bug can. */
+  checkHalts(): void {
+    for (const host of this.#simulation.hosts) {
+      const { halted, nodeId, process } = host;
+      if (halted === undefined || halted.kind === "removed") continue;
+      if (halted.kind === "io" && this.#mayHalt.has(process)) continue;
+      throw new Error(`${nodeId} ended: ${halted.message}`);
+    }
+  }
+
+  close(): void {
+    this.#failpoints.close();
+  }
+
+  /** Returns whether the test's failpoints may fire at the moment. */
+  #passed(moment: Moment, crashesAt: CrashesAt | undefined): boolean {
+    const { facts, log, name, node } = moment;
+    const isDefault = log === DEFAULT_LOG_NAME;
+    if (isDefault && this.#ownEntries.has(`${facts["term"]} ${facts["index"]}`)) return false;
+    this.#recorder.passed(moment);
+    const when = `at ${name}${isDefault ? "" : ` in the log ${log}`}`;
+    if (crashesAt?.({ process: node, isNode: true, when }) !== true) return true;
+    this.#recorder.did({ verb: "reached", moment: name, action: "kill", node, log, facts });
+    const host = this.host(node);
+    const { process } = host;
+    this.#simulation.kill(host);
+    this.#simulation.time.plan(CRASHED_MS, () => {
+      if (host.process !== process) return;
+      this.#recorder.did({ verb: "restart", node });
+      this.start(host);
+    });
+    return false;
+  }
+
+  #checkLog(log: string): void {
+    const names = this.#simulation.logs.map(({ ref }) => ref.name);
+    checkLogExists(log, names);
+  }
+
+  #running(node: string, log?: string): SimHost {
+    const host = this.resolve(node, log);
+    checkUp(host.nodeId, host.process.alive);
+    return host;
+  }
+
+  /** Takes a running node away from the random faults, until the test restarts or resumes it. */
+  #hold(verb: "kill" | "stop" | "pause", node: string, log: string | undefined): SimHost {
+    const host = this.#running(node, log);
+    host.isHeld = true;
+    this.#recorder.did({ verb, node: host.nodeId });
+    return host;
+  }
+
+  /** Returns the function that ends the fault. */
+  #beginDiskFault(host: SimHost, fault: DiskFault): () => void {
+    const { disk } = host;
+    if (fault.kind === "hang") return disk.hold();
+    if (fault.kind === "low-space") {
+      leaveFree(host, lowBytes(this.#simulation.options) / 2);
+      return () => (disk.capacityBytes = Infinity);
+    }
+    const ends = operationFaults(fault).map((one) => disk.fault({ ...one, isHeld: true }));
+    return () => ends.forEach((end) => end());
+  }
+
+  #endDiskFault(host: SimHost): void {
+    this.#diskFaults.get(host)?.();
+    this.#diskFaults.delete(host);
+  }
+
+  #link(sender: string, receiver: string): { readonly from: string; readonly to: string } {
+    const [from, to] = [this.resolve(sender).nodeId, this.resolve(receiver).nodeId];
+    checkLink(from, to);
+    return { from, to };
+  }
+
+  #cut(from: string, to: string): void {
+    const { network } = this.#simulation;
+    network.links.of(from, to).isHeldCut = true;
+    network.cut(from, to);
+  }
+
+  #endCuts(): void {
+    const { network } = this.#simulation;
+    for (const link of network.links.all()) link.isHeldCut = false;
+    network.restoreAll();
+  }
+}
+
+function operationFaults(fault: DiskFault): readonly Fault[] {
+  if (fault.kind === "sync-error") return [{ operation: "sync", effect: "fail", code: "EIO" }];
+  if (fault.kind === "no-space") return [{ operation: "write", effect: "fail", code: "ENOSPC" }];
+  if (fault.kind !== "slow-sync") return [{ operation: "write", effect: "short", times: Infinity }];
+  const slow = { effect: "slow", delayMs: fault.byMs, times: Infinity } as const;
+  return [
+    { operation: "write", ...slow },
+    { operation: "sync", ...slow },
+  ];
+}

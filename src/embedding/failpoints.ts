@@ -182,7 +182,7 @@ export function needingAwait<T>(arming: Promise<T>): Promise<T> {
   });
 }
 
-/** A promise that notices when it is awaited. It then follows the promise that `awaited` returns. */
+/** A promise that notices when it is awaited, and then follows the result of `awaited`. */
 class WatchedPromise<T> extends Promise<T> {
   static override readonly [Symbol.species] = Promise;
   readonly #awaited: () => Promise<T>;

@@ -1,6 +1,5 @@
 import { randomInt } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { DiskFault } from "../chaos/disk-switch.ts";
 import type { OwnCluster } from "../chaos/own-cluster.ts";
 import { invalid } from "../client/append-arguments.ts";
 import { type ClientOptions, connect, IDENTITY } from "../client/client.ts";
@@ -41,6 +40,9 @@ import {
   checkDelay,
   checkKillOptions,
   checkVerbOptions,
+  type DiskFaultKind,
+  diskFaultOf,
+  type DiskFaultOptions,
   type KillOptions,
   linkNamed,
   type NamedNodes,
@@ -55,17 +57,8 @@ export interface NodeAddresses {
   readonly kafka: string;
 }
 
-export type RealDiskFault = DiskFault["kind"];
+export type RealDiskFault = DiskFaultKind;
 
-const DISK_FAULTS: readonly RealDiskFault[] = [
-  "sync-error",
-  "no-space",
-  "short-write",
-  "hang",
-  "slow-sync",
-  "low-space",
-];
-const SLOW_SYNC_MS = 200;
 const RETRY_MS = 100;
 const POLL_MS = 20;
 /** The clients get this long to finish their calls before the nodes are killed. */
@@ -370,27 +363,11 @@ export class RealCluster implements AsyncDisposable {
    * Gives the node's disk a fault, which replaces any earlier one. `byMs` is the delay for the
    * fault `slow-sync`.
    */
-  failDisk(
-    name: string,
-    kind: RealDiskFault,
-    options: NodeOptions & { readonly byMs?: number | undefined } = {},
-  ): void {
-    checkVerbOptions("failDisk", options, { byMs: true });
+  failDisk(name: string, kind: RealDiskFault, options: DiskFaultOptions = {}): void {
+    const fault = diskFaultOf(name, kind, options);
     const node = this.#running(name, options);
-    if (!DISK_FAULTS.includes(kind))
-      throw invalid(
-        `the fault is ${JSON.stringify(kind)}`,
-        `give one of ${DISK_FAULTS.join(", ")}`,
-      );
-    if (kind !== "slow-sync" && options.byMs !== undefined)
-      throw invalid(
-        `${kind} has no byMs`,
-        `leave it out; cluster.healDisk("${node}") ends a fault`,
-      );
-    const { byMs = SLOW_SYNC_MS } = options;
-    checkDuration("byMs", byMs);
     this.#recorder.did({ verb: "failDisk", node, kind });
-    this.#own.disks?.set(node, kind === "slow-sync" ? { kind, byMs } : { kind });
+    this.#own.disks?.set(node, fault);
   }
 
   /** Ends the fault of the node's disk. A node that has halted because of it stays down. */

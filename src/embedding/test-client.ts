@@ -45,7 +45,8 @@ export function withTime<T extends object>(time: CallWatcher, path: string, obje
  */
 function withCrashes(time: TestTime, what: string, handler: unknown): unknown {
   const { atCall, program } = time;
-  if (atCall === undefined || program === undefined || typeof handler !== "function") return handler;
+  if (atCall === undefined || program === undefined || typeof handler !== "function")
+    return handler;
   return async (job: unknown): Promise<unknown> => {
     if (!time.survives(program, `before ${what}`)) return new Promise(() => undefined);
     const result: unknown = await handler(job);

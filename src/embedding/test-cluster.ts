@@ -19,7 +19,12 @@ import { ClientProcess } from "../sim/calls/client-process.ts";
 import type { SimHost } from "../sim/cluster/host.ts";
 import { Simulation } from "../sim/cluster/simulation.ts";
 import { shownOption } from "../client/append-arguments.ts";
-import { type Failpoint, type FailpointOptions, failpointRule, needingAwait } from "./failpoints.ts";
+import {
+  type Failpoint,
+  type FailpointOptions,
+  failpointRule,
+  needingAwait,
+} from "./failpoints.ts";
 import {
   ReplicatedState,
   STATE_CALL_OPTIONS,
@@ -30,18 +35,10 @@ import {
 import {
   checkFaultsStopped,
   checkCondition,
-  checkDelay,
   checkDown,
   checkDuration,
-  checkKillOptions,
-  checkNodeOptions,
   checkSize,
   DEFAULT_TIMEOUT_MS,
-  type DiskFaultKind,
-  diskFaultOf,
-  type DiskFaultOptions,
-  type KillOptions,
-  type NodeOptions,
   type TestLogOptions,
   withLog,
 } from "./test-arguments.ts";
@@ -53,6 +50,15 @@ import { connectWhenUp, Program, type ProgramCode, type TestProgram } from "./te
 import type { TestRecorder } from "./test-recorder.ts";
 import { recorderOfSimulation } from "./test-simulated-run.ts";
 import { TestTime } from "./test-time.ts";
+import {
+  checkKillOptions,
+  checkVerbOptions,
+  type DiskFaultKind,
+  diskFaultOf,
+  type DiskFaultOptions,
+  type KillOptions,
+  type NodeOptions,
+} from "./test-verbs.ts";
 
 export type { AppendInput, LogRecord } from "../client/record.ts";
 export { LogError } from "../common/errors.ts";
@@ -65,6 +71,7 @@ export { type RealClusterOptions, startCluster } from "./start-cluster.ts";
 export type { TestLogOptions } from "./test-arguments.ts";
 export type { CrashCoverage } from "./test-crashes.ts";
 export type { TestFault } from "./test-faults.ts";
+export type { DiskFaultKind, DiskFaultOptions, KillOptions, NodeOptions } from "./test-verbs.ts";
 export type { TestProgram } from "./test-program.ts";
 
 /** The acknowledgement that a record is synced to disk on a majority of the nodes. */
@@ -264,7 +271,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
 
   /** The names of the nodes: `n1`, `n2` … */
   get nodes(): readonly string[] {
-    return this.#nodes.names;
+    return this.#nodes.nodes;
   }
 
   get seed(): number {
@@ -375,7 +382,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   async read(options: TestReadOptions = {}): Promise<LogRecord<string>[]> {
     const { node, timeoutMs } = withLog(options);
     processMistakes.checkOptions("cluster.read()", options, READ_OPTIONS);
-    const hosts = node === undefined ? this.#simulation.hosts : [this.#nodes.resolve(node, options.log)];
+    const hosts =
+      node === undefined ? this.#simulation.hosts : [this.#nodes.resolve(node, options.log)];
     return this.#time.wait(
       "cluster.read()",
       this.#askAny(hosts, timeoutMs, (host) =>
@@ -450,7 +458,10 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
    * Arms a failpoint: a fault that hits a node at a named moment, such as between the commit of an
    * append and its acknowledgement. It fires once.
    */
-  failAt<Name extends MomentName>(moment: Name, options?: FailpointOptions): Promise<Failpoint<Name>> {
+  failAt<Name extends MomentName>(
+    moment: Name,
+    options?: FailpointOptions,
+  ): Promise<Failpoint<Name>> {
     const arm = async (): Promise<Failpoint<Name>> => {
       const { timeoutMs, ...rule } = failpointRule(moment, options);
       if (this.#time.hasEnded) await this.sleep(0);
@@ -460,8 +471,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   }
 
   /**
-   * Ends the node's process like a power failure, so its disk loses all unsynced writes. Returns the
-   * node's name. With the signal SIGTERM, it does what `stop` does.
+   * Ends the node's process like a power failure, so its disk loses all unsynced writes. Returns
+   * the node's name. With the signal SIGTERM, it does what `stop` does.
    */
   kill(node: string, options?: KillOptions & { readonly signal?: "SIGKILL" | undefined }): string;
   kill(node: string, options: KillOptions): string | Promise<string>;
@@ -473,13 +484,13 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
 
   /** Stops the node gracefully, so a leader hands over first. Resolves with the node's name. */
   stop(node: string, options: NodeOptions = {}): Promise<string> {
-    checkNodeOptions("cluster.stop()", options);
+    checkVerbOptions("stop", options);
     return this.#nodes.stop(node, options.log);
   }
 
   /** Freezes the node as SIGSTOP does, and returns its name. Its connections stay open. */
   pause(node: string, options: NodeOptions = {}): string {
-    checkNodeOptions("cluster.pause()", options);
+    checkVerbOptions("pause", options);
     return this.#nodes.pause(node, options.log);
   }
 
@@ -493,8 +504,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   }
 
   /** Gives the node's disk a fault, which replaces any earlier one. */
-  failDisk(node: string, kind: DiskFaultKind, options?: DiskFaultOptions): void {
-    this.#nodes.failDisk(node, diskFaultOf(node, kind, options));
+  failDisk(node: string, kind: DiskFaultKind, options: DiskFaultOptions = {}): void {
+    this.#nodes.failDisk(node, diskFaultOf(node, kind, options), options.log);
   }
 
   /** Ends the fault of the node's disk. A node that has halted because of it stays down. */
@@ -550,7 +561,6 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
 
   /** Makes all messages from one node to another arrive `ms` later. 0 ends the delay. */
   delay(from: string, to: string, ms: number): void {
-    checkDelay(ms);
     this.#nodes.delay(from, to, ms);
   }
 

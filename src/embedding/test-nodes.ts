@@ -1,6 +1,5 @@
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { FailpointRule, Moment, MomentName } from "../common/moments.ts";
-import { storedName } from "../common/partition-name.ts";
 import type { DiskFault } from "../chaos/disk-switch.ts";
 import { type SimHost, SimProcess } from "../sim/cluster/host.ts";
 import type { Simulation } from "../sim/cluster/simulation.ts";
@@ -10,19 +9,11 @@ import { SimFailpoints } from "../sim/faults/failpoints.ts";
 import { lowBytes } from "../sim/options.ts";
 import { checkLogExists, type Failpoint, Failpoints } from "./failpoints.ts";
 import { isSnapshotPiece } from "./state-snapshots.ts";
-import {
-  checkDown,
-  checkLink,
-  checkNode,
-  checkShare,
-  checkUp,
-  groupNumbers,
-  LEADER,
-  noLeader,
-} from "./test-arguments.ts";
+import { checkDown, checkNode, checkShare, checkUp, groupNumbers } from "./test-arguments.ts";
 import type { CrashesAt } from "./test-crashes.ts";
 import type { TestRecorder } from "./test-recorder.ts";
 import type { TestTime } from "./test-time.ts";
+import { checkDelay, linkNamed, type NamedNodes, nodeNamed } from "./test-verbs.ts";
 
 /** A node that has not stopped after this time is killed, for example if its disk hangs. */
 const STOP_MS = 10_000;
@@ -30,7 +21,7 @@ const STOP_MS = 10_000;
 const CRASHED_MS = 1000;
 
 /** The faults that a test chooses for the nodes, disks and links of a simulated cluster. */
-export class TestNodes {
+export class TestNodes implements NamedNodes {
   readonly #simulation: Simulation;
   readonly #time: TestTime;
   readonly #recorder: TestRecorder;
@@ -68,43 +59,50 @@ export class TestNodes {
     });
   }
 
-  get names(): readonly string[] {
+  get nodes(): readonly string[] {
     return this.#simulation.hosts.map(({ nodeId }) => nodeId);
   }
 
   host(node: string): SimHost {
-    checkNode(node, this.names);
+    checkNode(node, this.nodes);
     return this.#simulation.hosts.find(({ nodeId }) => nodeId === node) as SimHost;
   }
 
-  /** Like `host`, but `"leader"` means the node that now leads the log in the highest term. */
-  resolve(node: string, log = DEFAULT_LOG_NAME): SimHost {
-    if (node !== LEADER) return this.host(node);
-    this.#checkLog(log);
-    const termOf = (host: SimHost): number => {
-      const copy = host.node?.logs().find(({ name }) => name === storedName(log));
-      const { raft } = copy?.status() ?? {};
-      return raft?.role === "leader" ? raft.currentTerm : 0;
-    };
-    const [leader] = this.#simulation.hosts.toSorted((one, other) => termOf(other) - termOf(one));
-    if (leader === undefined || termOf(leader) === 0) throw noLeader(log);
-    return leader;
+  logs(): readonly string[] {
+    return this.#simulation.logs.map(({ name }) => name);
   }
 
-  /** Keeps failpoints from firing at the snapshots of state machines, which are not users' records. */
+  leaderOf(log: string): string | undefined {
+    const termOf = ({ node, process }: SimHost): number => {
+      const copy = node?.logs().find(({ name }) => name === log);
+      const { raft } = copy?.status() ?? {};
+      return raft?.role === "leader" && !process.isFrozen ? raft.currentTerm : 0;
+    };
+    const leaders = this.#simulation.hosts.filter((host) => termOf(host) > 0);
+    return leaders.toSorted((one, other) => termOf(other) - termOf(one))[0]?.nodeId;
+  }
+
+  /** Like `host`, but `"leader"` means the present leader of the log. */
+  resolve(node: string, log?: string): SimHost {
+    return this.host(nodeNamed(this, node, log));
+  }
+
+  /** Hides the snapshots of state machines from failpoints, because they are no user's records. */
   ignoreStateSnapshots(): void {
     this.#simulation.watchers.push({
       created: (frames) => {
-        for (const { header, payload } of frames.frames())
-          if (header.recordCount === 1 && header.producer === undefined && isSnapshotPiece(payload))
+        for (const [at, { header }] of frames.frames().entries()) {
+          const mayBePiece = header.recordCount === 1 && header.producer === undefined;
+          if (mayBePiece && isSnapshotPiece(frames.payload(at)))
             this.#ownEntries.add(`${header.term} ${header.index}`);
+        }
       },
     });
   }
 
   failAt<Name extends MomentName>(given: FailpointRule, timeoutMs: number): Failpoint<Name> {
     const { action, log, moment, skip } = given;
-    if (log !== undefined) this.#checkLog(log);
+    if (log !== undefined) checkLogExists(log, this.logs());
     const node = given.node === undefined ? undefined : this.resolve(given.node, log).nodeId;
     const rule = { moment, node, log, skip, action };
     this.#recorder.did({ verb: "failAt", ...rule });
@@ -165,8 +163,8 @@ export class TestNodes {
     this.#simulation.throttle(host, share < 1 ? share : undefined);
   }
 
-  failDisk(node: string, fault: DiskFault): void {
-    const host = this.#running(node);
+  failDisk(node: string, fault: DiskFault, log?: string): void {
+    const host = this.#running(node, log);
     this.#recorder.did({ verb: "failDisk", node: host.nodeId, kind: fault.kind });
     this.#endDiskFault(host);
     this.#mayHalt.add(host.process);
@@ -180,28 +178,30 @@ export class TestNodes {
   }
 
   partition(groups: readonly (readonly string[])[]): void {
-    const { names } = this;
-    const groupOf = groupNumbers(groups, names, (node) => this.resolve(node).nodeId);
+    const { nodes } = this;
+    const groupOf = groupNumbers(groups, nodes, (node) => this.resolve(node).nodeId);
     this.#recorder.did({ verb: "partition", groupOf });
     this.#endCuts();
-    for (const from of names)
-      for (const to of names) if (groupOf.get(from) !== groupOf.get(to)) this.#cut(from, to);
+    for (const from of nodes)
+      for (const to of nodes) if (groupOf.get(from) !== groupOf.get(to)) this.#cut(from, to);
   }
 
   cut(sender: string, receiver: string): void {
-    const { from, to } = this.#link(sender, receiver);
+    const [from, to] = linkNamed(this, sender, receiver);
     this.#recorder.did({ verb: "cut", from, to });
     this.#cut(from, to);
   }
 
   delay(sender: string, receiver: string, ms: number): void {
-    const { from, to } = this.#link(sender, receiver);
+    const [from, to] = linkNamed(this, sender, receiver);
+    checkDelay(ms);
     this.#recorder.did({ verb: "delay", from, to, ms });
-    this.#simulation.network.links.of(from, to).extraMs = ms;
+    this.#simulation.network.links.delay(from, to, ms);
   }
 
   heal(): void {
-    for (const link of this.#simulation.network.links.all()) link.extraMs = 0;
+    const { links } = this.#simulation.network;
+    for (const from of this.nodes) for (const to of this.nodes) links.delay(from, to, 0);
     this.#endCuts();
   }
 
@@ -239,11 +239,6 @@ export class TestNodes {
     return false;
   }
 
-  #checkLog(log: string): void {
-    const names = this.#simulation.logs.map(({ ref }) => ref.name);
-    checkLogExists(log, names);
-  }
-
   #running(node: string, log?: string): SimHost {
     const host = this.resolve(node, log);
     checkUp(host.nodeId, host.process.alive);
@@ -273,12 +268,6 @@ export class TestNodes {
   #endDiskFault(host: SimHost): void {
     this.#diskFaults.get(host)?.();
     this.#diskFaults.delete(host);
-  }
-
-  #link(sender: string, receiver: string): { readonly from: string; readonly to: string } {
-    const [from, to] = [this.resolve(sender).nodeId, this.resolve(receiver).nodeId];
-    checkLink(from, to);
-    return { from, to };
   }
 
   #cut(from: string, to: string): void {

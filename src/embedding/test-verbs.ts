@@ -1,12 +1,13 @@
 // The arguments of the verbs that the simulated and the real test cluster share. All checks throw
 // a LogError with the code INVALID_ARGUMENT, unless they say otherwise.
+import type { DiskFault } from "../chaos/disk-switch.ts";
 import { invalid, shownOption } from "../client/append-arguments.ts";
 import { refuseMistakes } from "../client/mistakes.ts";
 import { LogError } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { storedName } from "../common/partition-name.ts";
 import { checkLogExists } from "./failpoints.ts";
-import { checkNode } from "./test-arguments.ts";
+import { checkDuration, checkNode } from "./test-arguments.ts";
 
 export interface NodeOptions {
   /** The log whose leader the name `"leader"` means. By default, that is the default log. */
@@ -17,6 +18,23 @@ export interface KillOptions extends NodeOptions {
   /** `SIGTERM` makes the call the same as `stop`. Default `SIGKILL`. */
   readonly signal?: "SIGKILL" | "SIGTERM" | undefined;
 }
+
+export type DiskFaultKind = DiskFault["kind"];
+
+export interface DiskFaultOptions extends NodeOptions {
+  /** The delay of the fault `slow-sync`. Default 200. */
+  readonly byMs?: number | undefined;
+}
+
+const DISK_FAULTS: readonly DiskFaultKind[] = [
+  "sync-error",
+  "no-space",
+  "short-write",
+  "hang",
+  "slow-sync",
+  "low-space",
+];
+const SLOW_SYNC_MS = 200;
 
 /** What a cluster knows at once about its nodes and logs. */
 export interface NamedNodes {
@@ -86,4 +104,20 @@ export function linkNamed(cluster: NamedNodes, from: string, to: string): [strin
 export function checkDelay(ms: number): void {
   if (Number.isFinite(ms) && ms >= 0) return;
   throw invalid(`the delay is ${shownOption(ms)}`, "give a number of milliseconds; 0 ends a delay");
+}
+
+/** Checks the arguments of `failDisk`, and returns the fault. */
+export function diskFaultOf(
+  node: string,
+  kind: DiskFaultKind,
+  options: DiskFaultOptions,
+): DiskFault {
+  checkVerbOptions("failDisk", options, { byMs: true });
+  if (!DISK_FAULTS.includes(kind))
+    throw invalid(`the fault is ${JSON.stringify(kind)}`, `give one of ${DISK_FAULTS.join(", ")}`);
+  if (kind !== "slow-sync" && options.byMs !== undefined)
+    throw invalid(`${kind} has no byMs`, `leave it out; cluster.healDisk("${node}") ends a fault`);
+  const { byMs = SLOW_SYNC_MS } = options;
+  checkDuration("byMs", byMs);
+  return kind === "slow-sync" ? { kind, byMs } : { kind };
 }

@@ -262,8 +262,8 @@ export class Simulation {
   }
 
   /**
-   * Pauses the process as SIGSTOP does, even in the middle of a call. Nothing reaches the network or
-   * the disk until `thaw`.
+   * Pauses the process as SIGSTOP does, even in the middle of a call. Nothing reaches the network
+   * or the disk until `thaw`.
    */
   freeze(host: SimHost): void {
     const { disk, process } = host;

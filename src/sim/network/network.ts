@@ -423,6 +423,13 @@ class Links {
     return link;
   }
 
+  /** Sets the extra delay of a link. New messages do not wait for those that had a longer one. */
+  delay(from: NodeId, to: NodeId, ms: number): void {
+    const link = this.of(from, to);
+    link.lastArrivalMs -= Math.max(0, (link.extraMs ?? 0) - ms);
+    link.extraMs = ms;
+  }
+
   all(): readonly Link[] {
     return [...this.#links.values()].flatMap((outgoing) => [...outgoing.values()]);
   }

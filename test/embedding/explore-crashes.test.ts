@@ -1,0 +1,81 @@
+import assert from "node:assert/strict";
+import { rmSync } from "node:fs";
+import { describe, expect, it } from "vitest";
+import { exploreCrashes, type TestCluster } from "../../src/embedding/test-cluster.ts";
+import { codecs } from "../../src/index.ts";
+
+/** A worker whose work is correct only if no job runs twice, unless it remembers the offsets. */
+function billing(isIdempotent: boolean) {
+  return async (cluster: TestCluster): Promise<void> => {
+    const charged: number[] = [];
+    await cluster.append({ value: "order" });
+    cluster.start("billing", (client) =>
+      client.queue("bills", { codec: codecs.text }).work(
+        ({ offset }) => {
+          if (!isIdempotent || !charged.includes(offset)) charged.push(offset);
+        },
+        { leaseMs: 1000 },
+      ),
+    );
+    await cluster.sleep(5000);
+    assert.deepEqual(charged, [0]);
+  };
+}
+
+async function appendTwice(cluster: TestCluster): Promise<void> {
+  for (const value of ["a", "b"]) await cluster.append({ value });
+  assert.equal((await cluster.read()).length, 2);
+}
+
+describe("exploreCrashes", () => {
+  it("finds a handler that must not run twice, and prints the option that repeats it", async () => {
+    const found = await exploreCrashes({ nodes: 1 }, billing(false)).catch(String);
+    const only = "billing after the handler of client.queue().work() #1";
+    expect(found).toContain(`seed: 1, only: "${only}"`);
+    const again = await exploreCrashes({ nodes: 1, only }, billing(false)).catch(String);
+    const [, directory = ""] = /balsa view --open (\S+)/.exec(again as string) ?? [];
+    rmSync(directory, { recursive: true });
+    expect(again).toContain("The program billing crashes");
+  });
+
+  it("passes the corrected handler with a crash at every place", async () => {
+    const { found, summary, tried } = await exploreCrashes({ nodes: 1 }, billing(true));
+    expect(summary).toBe(`survived all ${found} possible crashes`);
+    expect(tried).toEqual(expect.arrayContaining(["n1 at job.dealt #1", "n1 at job.finished #1"]));
+  });
+
+  it("finds a blind retry after a crash of the leader", async () => {
+    const exploring = exploreCrashes({}, async (cluster) => {
+      const client = await cluster.connect({ retry: false });
+      const append = () => client.producer().append({ value: "order" });
+      await cluster.until(() => append().catch(() => false));
+      assert.equal((await cluster.read()).length, 1);
+    });
+    await expect(exploring).rejects.toThrow(/crash of n\d at append\.\w+ #1/);
+  });
+
+  it("tries each kind of place before it repeats one, and says what the limit left out", async () => {
+    const { summary, tried } = await exploreCrashes({ nodes: 1, maxCrashes: 4 }, appendTwice);
+    expect(tried).toEqual([
+      "n1 at append.stamped #1",
+      "n1 at append.leaderSynced #1",
+      "n1 at append.committed #1",
+      "n1 at append.stamped #2",
+    ]);
+    expect(summary).toContain("survived 4 of 6 possible crashes, which cover 3 of 3 kinds");
+  });
+
+  it("refuses a test that would prove nothing", async () => {
+    const explore = (test: (cluster: TestCluster) => unknown, options: object = {}) =>
+      expect(exploreCrashes({ nodes: 1, ...options }, test)).rejects;
+    let runs = 0;
+    await explore(() => assert.fail("broken")).toThrow("fails even without a crash:\nbroken");
+    await explore(() => undefined).toThrow("no place for a crash");
+    await explore((cluster) => runs++ === 0 && appendTwice(cluster)).toThrow("not repeat itself");
+    await explore(appendTwice, { only: "n1 at job.dealt #1" }).toThrow("never came to the crash");
+    await explore(appendTwice, { maxCrash: 1 }).toThrow('no option "maxCrash"');
+    await expect(exploreCrashes(appendTwice as never, undefined as never)).rejects.toThrow(
+      "needs options and a function",
+    );
+  });
+});

@@ -2,6 +2,8 @@
 export interface CallWatcher {
   readonly hasEnded: boolean;
   wait<T>(what: string, call: Promise<T>): Promise<T>;
+  /** Returns the function that a worker calls in place of the user's `handler`. */
+  wrapHandler?(what: string, handler: unknown): unknown;
 }
 
 /**
@@ -31,25 +33,11 @@ export function withTime<T extends object>(time: CallWatcher, path: string, obje
       if (typeof value !== "function" || key === "constructor") return follow(value, what);
       return (...args: unknown[]) => {
         if (time.hasEnded && CLOSING.has(key)) return Promise.resolve({ done: true });
-        if (key === "work") args[0] = withCrashes(time, `the handler of ${what}()`, args[0]);
+        if (key === "work" && time.wrapHandler !== undefined)
+          args[0] = time.wrapHandler(`the handler of ${what}()`, args[0]);
         return follow(Reflect.apply(value, object, args), what === path ? path : `${what}()`);
       };
     },
   });
   return proxy;
-}
-
-/**
- * Lets `exploreCrashes` crash a worker before and after its handler. A worker makes only one call,
- * however many jobs it runs.
- */
-function withCrashes(time: TestTime, what: string, handler: unknown): unknown {
-  const { atCall, program } = time;
-  if (atCall === undefined || program === undefined || typeof handler !== "function")
-    return handler;
-  return async (job: unknown): Promise<unknown> => {
-    if (!time.survives(program, `before ${what}`)) return new Promise(() => undefined);
-    const result: unknown = await handler(job);
-    return time.survives(program, `after ${what}`) ? result : new Promise(() => undefined);
-  };
 }

@@ -77,7 +77,7 @@ export class TestTime {
     return new Promise((resolve, reject) => {
       const wait = { what, reject };
       const isHeard = () =>
-        program === undefined ? this.#endWait(wait) : this.survives(program, `after ${what}`);
+        program === undefined ? this.#endWait(wait) : this.#survives(program, `after ${what}`);
       call.then(
         (result) => isHeard() && resolve(result),
         (thrown: unknown) => {
@@ -86,15 +86,31 @@ export class TestTime {
           reject(thrown);
         },
       );
-      if (program !== undefined) return void this.survives(program, `at the start of ${what}`);
+      if (program !== undefined) return void this.#survives(program, `at the start of ${what}`);
       if (this.#ended !== undefined) return this.#refuse(wait, this.#ended);
       this.#waits.add(wait);
       if (!this.#isRunning) void this.#run();
     });
   }
 
+  /**
+   * Lets a worker crash before and after its handler. A worker makes only one call, however many
+   * jobs it runs, so `wait` sees none of those places.
+   */
+  wrapHandler(what: string, handler: unknown): unknown {
+    const { atCall, program } = this;
+    if (atCall === undefined || program === undefined || typeof handler !== "function")
+      return handler;
+    const never = new Promise(() => undefined);
+    return async (job: unknown): Promise<unknown> => {
+      if (!this.#survives(program, `before ${what}`)) return never;
+      const result: unknown = await handler(job);
+      return this.#survives(program, `after ${what}`) ? result : never;
+    };
+  }
+
   /** Lets a program pass a place at which it may crash, and returns whether it is still alive. */
-  survives(program: ClientProcess, when: string): boolean {
+  #survives(program: ClientProcess, when: string): boolean {
     if (program.process.alive) this.atCall?.(program, when);
     return program.process.alive;
   }

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { MOMENT_NAMES } from "../../src/common/moments.ts";
 import { createTestCluster, type TestCluster } from "../../src/embedding/test-cluster.ts";
-import { MOMENT_PROOFS } from "./support/moments.ts";
+import { appendOnce, MOMENT_PROOFS } from "./support/moments.ts";
 
 async function valuesOf(cluster: TestCluster, log?: string): Promise<unknown[]> {
   return (await cluster.read({ log })).map(({ value }) => value);
@@ -65,13 +65,10 @@ describe("A failpoint", () => {
 
   it("loses an acknowledgement without an election if it disconnects", async () => {
     const cluster = await createTestCluster(3, { seed: 1 });
-    const client = await cluster.connect({ retry: false });
-    const { term } = await client.admin.status();
+    const { term } = await cluster.append({ value: "a" });
     await cluster.failAt("append.committed", { action: "disconnect" });
-    await expect(client.producer().append({ value: "a" })).rejects.toMatchObject({
-      outcome: "unknown",
-    });
-    expect(await cluster.append({ value: "b" })).toEqual({ offset: 1, term });
+    expect(await appendOnce(cluster)).toBe("unknown");
+    expect(await cluster.append({ value: "b" })).toEqual({ offset: 2, term });
   });
 
   it("holds back the acknowledgement until the node resumes if it pauses", async () => {
@@ -101,11 +98,12 @@ describe("A failpoint", () => {
 
   it("covers all partitions of a topic, or the one that it names", async () => {
     const cluster = await createTestCluster(3, { seed: 1 });
-    await (await cluster.connect()).logs.create("orders", { partitions: 3 });
+    await (await cluster.connect()).logs.create("orders", {}, { partitions: 3 });
     const action = "disconnect";
     const first = await cluster.failAt("append.stamped", { log: "orders@0", action });
     const any = await cluster.failAt("append.stamped", { log: "orders", action });
-    for (const log of ["default", "orders@2", "orders"]) await cluster.append({ value: "a" }, { log });
+    for (const log of ["default", "orders@2", "orders"])
+      await cluster.append({ value: "a" }, { log });
     expect([(await any.reached).log, (await first.reached).log]).toEqual(["orders@2", "orders"]);
   });
 
@@ -118,7 +116,7 @@ describe("A failpoint", () => {
     const cluster = await createTestCluster(3, { seed: 1, stateMachine, snapshotEveryBytes: 100 });
     const crash = await cluster.failAt("append.committed", { skip: 1, timeoutMs: 2000 });
     await cluster.node("leader").append({ value: "x".repeat(200) });
-    await (await cluster.connect()).admin.changeSettings({ retentionMs: 100_000 });
+    await (await cluster.connect()).admin.changeSettings({ segmentBytes: 65_536 });
     await expect(crash.reached).rejects.toThrow("it passed once, and skip is 1");
     expect((await cluster.read()).length).toBeGreaterThan(1);
   });

@@ -4,7 +4,7 @@
 import { expect } from "vitest";
 import type { MemberStatus } from "../../../src/client/admin.ts";
 import type { MomentName, RealCluster, TestCluster } from "../../../src/embedding/test-cluster.ts";
-import { type Client, codecs } from "../../../src/index.ts";
+import { type Client, codecs, LogError } from "../../../src/index.ts";
 
 type Cluster = TestCluster | RealCluster;
 
@@ -91,9 +91,9 @@ export const MOMENT_PROOFS: Readonly<Record<MomentName, Proof>> = {
       await client.admin.roll(PATIENT);
       await client.producer().append({ value: "next" }, PATIENT);
       const { file, offset } = await crash.reached;
+      expect(file).toBe(`${String(offset).padStart(20, "0")}.log`);
       expect(offset).toBe(nextOffset);
-      const { segments } = await restartAlone(cluster, client, node);
-      expect(segments.at(-1)).toMatchObject({ file, baseOffset: offset, nextOffset: offset });
+      expect((await restartAlone(cluster, client, node)).nextOffset).toBe(offset);
     },
   },
   "snapshot.saved": {
@@ -196,13 +196,17 @@ async function valuesFrom(client: Client, offset: number): Promise<readonly unkn
 }
 
 /** Sends one append, which is not repeated. Returns its outcome. */
-async function appendOnce(cluster: Cluster): Promise<string> {
+export async function appendOnce(cluster: Cluster): Promise<string> {
   await using client = await cluster.connect({ retry: false });
-  try {
-    await client.producer().append({ value: "aimed" }, PATIENT);
-    return "acknowledged";
-  } catch (thrown) {
-    return (thrown as { outcome: string }).outcome;
+  for (;;) {
+    try {
+      await client.producer().append({ value: "aimed" }, PATIENT);
+      return "acknowledged";
+    } catch (thrown) {
+      // A follower refuses the append, and tells the client where the leader is.
+      const { code, outcome } = LogError.from(thrown);
+      if (code !== "NOT_LEADER" || outcome !== "failed") return outcome;
+    }
   }
 }
 
@@ -253,7 +257,7 @@ async function trimUntil(
 /** Runs two jobs, with a failpoint at the first. */
 async function workUntil(moment: "job.dealt" | "job.finished", cluster: Cluster, client: Client) {
   const name = moment.replace(".", "-");
-  const log = await client.logs.create(name, PATIENT);
+  const log = await client.logs.create(name, {}, PATIENT);
   // While the leader is paused, only what it has sent before the moment can reach the worker.
   const pause = await cluster.failAt(moment, { log: name, action: "pause", ...PATIENT });
   const runs: unknown[] = [];

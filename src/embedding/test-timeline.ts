@@ -51,13 +51,15 @@ export function timelineOf(events: readonly RunEvent[]): readonly string[] {
   const aimedAt = new Set(shown.filter(({ event }) => event === "test.failpoint").map(logOf));
   const lines = periodsOf(shown).flatMap((period) => linesOf(period, aimedAt));
   const kept = keptOf(lines);
+  const ofDefaultLog = shown.some(({ log }) => log !== undefined) ? "Default log: " : "";
   const width = secondsText(shown.at(-1)?.timeMs ?? 0).length + 2;
   const texts: string[] = [];
   let next = 0;
   for (const [at, line] of lines.entries()) {
     if (!kept.has(at)) continue;
     if (at > next) texts.push(`${"…".padStart(width)}  ${gapText(lines.slice(next, at))}`);
-    texts.push(`${secondsText(line[0].timeMs).padStart(width)}  ${shortened(textOf(line))}`);
+    const text = shortened(textOf(line, ofDefaultLog));
+    texts.push(`${secondsText(line[0].timeMs).padStart(width)}  ${text}`);
     next = at + 1;
   }
   return texts;
@@ -108,7 +110,7 @@ function keyOf({ event, log, node, term, facts }: RunEvent): string {
   return JSON.stringify([event, log, ...who, facts["what"], facts["queue"]]);
 }
 
-function textOf(line: Line): string {
+function textOf(line: Line, ofDefaultLog: string): string {
   const [first] = line;
   const last = line.at(-1) ?? first;
   const { event, log, node } = first;
@@ -118,7 +120,8 @@ function textOf(line: Line): string {
   }
   const logs = [...new Set(line.map(logOf))];
   if (logs.length > 1) return `${logs.length} logs ${SHOWN[event]}: ${logs[0]}, ${logs[1]} …`;
-  const place = log === undefined ? "" : `Log ${log}: `;
+  const unnamed = /^(node|disk|error)\./.test(event) ? "" : ofDefaultLog;
+  const place = log === undefined ? unnamed : `Log ${log}: `;
   if (event === "append.committed") return `${place}${node} commits ${commitsText(line)}`;
   if (event === "job.dealt") return `${place}${node} deals ${jobsText(line)}`;
   const text = eventText(event, { term: last.term, ...last.facts }) ?? event;

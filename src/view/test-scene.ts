@@ -12,6 +12,8 @@ export type RecordedRun = Omit<TestRecordingHead, "balsaTest" | "seed"> & {
 /** These events name no log, because they concern the whole process. */
 const OF_PROCESS: ReadonlySet<string> = new Set(["node.started", "node.stopped", "node.halted"]);
 
+const UP = "process.up";
+
 /** These events only move the positions in a node's log, and have no line in the story. */
 const SILENT: ReadonlySet<string> = new Set([
   "entry.appended",
@@ -44,10 +46,13 @@ export function sceneOfTest(
   events: readonly RunEvent[],
   log: string,
 ): readonly (SceneHead | SceneRecord)[] {
-  const own = events.filter(
-    (each) =>
-      isOfTest(each) || OF_PROCESS.has(each.event) || (each.log ?? DEFAULT_LOG_NAME) === log,
-  );
+  const own = events.flatMap((each): readonly RunEvent[] => {
+    if (isOfTest(each) || (each.log ?? DEFAULT_LOG_NAME) === log) return [each];
+    if (OF_PROCESS.has(each.event)) return [{ ...each, term: undefined }];
+    // A node is up even if it does not have this log yet.
+    const isUp = each.event === "node.ready" && each.log === undefined;
+    return isUp ? [{ ...each, event: UP, term: undefined }] : [];
+  });
   const scene = new TestScene(nodes, originMs === undefined);
   for (const event of own) scene.add(event);
   const decisive =
@@ -55,7 +60,8 @@ export function sceneOfTest(
     own.find(({ event }) => event === "test.fault");
   const title = seed === undefined ? "Test" : `Test, seed ${seed}`;
   const startMs = decisive?.timeMs ?? endMs;
-  const head = { balsaScene: 1, originMs, verbs: [], isLive: false, title, startMs } as const;
+  // The head has no `originMs`, so that the page shows the same times as the test's timeline.
+  const head = { balsaScene: 1, verbs: [], isLive: false, title, startMs } as const;
   return [head, ...scene.records, { kind: "time", timeMs: endMs }];
 }
 
@@ -82,6 +88,7 @@ class TestScene {
     if (isOfTest(happened)) return this.#addOfTest(happened);
     if (node === undefined) return;
     const { pictures } = this.#scene;
+    if (event === UP) return pictures.change(node, timeMs, { process: "up" });
     if (event === "append.committed") this.#tellCommit(happened);
     else if (event === "job.dealt")
       this.records.push({ kind: "event", timeMs, node, event, facts });

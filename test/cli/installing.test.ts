@@ -13,7 +13,7 @@ import { writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
+import { inspect, promisify } from "node:util";
 import { build } from "esbuild";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
@@ -160,7 +160,7 @@ describe("a project with the package of a checkout that was not built", () => {
 
   describe("and the tests of the guide", () => {
     const blocks = blocksOf("docs/guide/testing-your-program.md").map(({ text }) => text);
-    const typed = ["orders.test.ts", "containers.test.ts"];
+    const typed = ["orders.test.ts", "explained.ts", "shop.test.ts", "containers.test.ts"];
     const vitest = (file: string) =>
       run(project, "node", "node_modules/vitest/vitest.mjs", "run", "--no-color", file);
 
@@ -174,12 +174,22 @@ describe("a project with the package of a checkout that was not built", () => {
     });
 
     it("has the types that they need", async () => {
-      const flags = "--noEmit --strict --skipLibCheck --target esnext --types node".split(" ");
+      const flags = "--noEmit --allowImportingTsExtensions --strict --skipLibCheck --target esnext --types node".split(" ");
       expect(await run(project, join(ROOT, "node_modules/.bin/tsc"), ...flags, ...typed)).toBe("");
     });
 
     it("passes the test on real processes", async () => {
       expect(await vitest("orders.test.ts")).toMatch(/Tests +1 passed/);
+    });
+
+    it("explains why the test of the careless shop fails", async () => {
+      const failure = await vitest("shop.test.ts").then(() => "it has passed", (thrown) => inspect(thrown, { maxStringLength: null }));
+      const [, replay] = /balsa view --open (\S+balsa-replay-\w+)/.exec(failure) ?? [];
+      if (replay !== undefined) rmSync(replay, { recursive: true });
+      expect(failure).toContain("expected 2 to be 1");
+      expect(failure).toMatch(/is killed at append.committed in the log orders: it has committed offset 0/);
+      expect(failure).toMatch(/POST \/logs\/orders\/records to n\d gets no answer/);
+      expect(failure).toMatch(/Log orders: n\d commits a record at offset 1/);
     });
 
     it.runIf(hasEngine)("builds the image, and passes the test in containers", async () => {

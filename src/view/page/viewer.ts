@@ -419,8 +419,11 @@ export class Viewer {
       opened: (head) => {
         this.head = head;
         this.failure = undefined;
-        if (this.shown.atMs === undefined && head.startMs !== undefined) this.seek(head.startMs);
-        else if (head.isLive) this.play(true);
+        if (this.shown.atMs === undefined && head.startMs !== undefined) {
+          // `seek` would stop at the end of the records, which a server sends only after the head.
+          this.nowMs = head.startMs;
+          this.play(false);
+        } else if (head.isLive) this.play(true);
         this.isDirty = true;
       },
       failed: (message) => this.fail(message),

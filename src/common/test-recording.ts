@@ -19,7 +19,8 @@ export interface TestRecordingHead {
  * A trace event or a moment of a node, or an event of the test. The events of the test are:
  * - `test.fault`, `test.step`, `test.failpoint` and `test.failure`. Their fact `text` follows the
  *   name of the node, or is a whole sentence if there is no node. The fact `process` is the new
- *   state of the node's process. With the fact `isMinor`, only the page shows the event.
+ *   state of the node's process, and `isWiped` says that its disk is empty now. With the fact
+ *   `isMinor`, only the page shows the event.
  * - `test.links`, whose fact `cut` lists the links that are cut from now on, as in `n1>n2 n2>n1`.
  */
 export interface RunEvent {

@@ -74,7 +74,11 @@ function eventOf(action: TestAction, nodes: readonly string[]): Untimed {
     case "restart":
       return step(action.node, "starts again", "starting");
     case "wipe":
-      return fault(action.node, "loses all data on its disk");
+      return {
+        event: "test.fault",
+        node: action.node,
+        facts: { text: "loses all data on its disk", isWiped: true },
+      };
     case "pause":
       return fault(action.node, "is paused", "paused");
     case "resume":
@@ -194,7 +198,7 @@ function linkEvents(
   let open: { readonly kind: string; atMs: number; untilMs?: number; cut: Link[] }[] = [];
   for (const action of actions) {
     const { verb, timeMs } = action;
-    if (verb === "heal" || verb === "partition" || verb === "stopFaults") {
+    if (verb === "heal" || verb === "partition") {
       for (const period of open) period.untilMs = timeMs;
       open = [];
     }

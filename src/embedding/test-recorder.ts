@@ -118,8 +118,8 @@ export class TestRecorder {
   #events(): readonly RunEvent[] {
     const { nodes } = this.#cluster;
     const faults = eventsOfFaults(this.#actions, this.#randomFaults.flat(), nodes);
-    // At equal times, a fault follows the step of a node that has triggered it.
-    return [...this.#cluster.events(), ...this.#moments, ...faults, ...this.#failures]
+    // At equal times, a fault comes last, because it reacts to a node's step or to a failed call.
+    return [...this.#cluster.events(), ...this.#moments, ...this.#failures, ...faults]
       .map((event) => ({ ...event, timeMs: Math.max(0, event.timeMs - this.#startMs) }))
       .sort((a, b) => a.timeMs - b.timeMs);
   }

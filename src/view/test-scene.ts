@@ -65,6 +65,8 @@ export function sceneOfTest(
   return [head, ...scene.records, { kind: "time", timeMs: endMs }];
 }
 
+const EMPTY_LOG = { terms: [], firstIndex: 1, lastIndex: 0, durableIndex: 0, commitIndex: 0 };
+
 type Picture = Partial<NodePicture>;
 
 /** Adds the test's faults, and the entries of the logs, to what `TraceScene` knows. */
@@ -105,8 +107,9 @@ class TestScene {
     this.#commits = undefined;
     this.records.push({ kind: "event", timeMs, node, event, facts });
     const process = facts["process"] as ProcessState | undefined;
-    if (node === undefined || process === undefined) return;
     const { pictures } = this.#scene;
+    if (node !== undefined && facts["isWiped"] === true) pictures.change(node, timeMs, EMPTY_LOG);
+    if (node === undefined || process === undefined) return;
     // The end of a pause does not revive a node that was killed meanwhile.
     if (process === "up" && pictures.of(node).process !== "paused") return;
     const ended = { role: undefined, ready: undefined, leaderId: undefined };

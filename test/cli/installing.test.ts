@@ -174,7 +174,10 @@ describe("a project with the package of a checkout that was not built", () => {
     });
 
     it("has the types that they need", async () => {
-      const flags = "--noEmit --allowImportingTsExtensions --strict --skipLibCheck --target esnext --types node".split(" ");
+      const flags =
+        "--noEmit --allowImportingTsExtensions --strict --skipLibCheck --target esnext --types node".split(
+          " ",
+        );
       expect(await run(project, join(ROOT, "node_modules/.bin/tsc"), ...flags, ...typed)).toBe("");
     });
 
@@ -183,11 +186,16 @@ describe("a project with the package of a checkout that was not built", () => {
     });
 
     it("explains why the test of the careless shop fails", async () => {
-      const failure = await vitest("shop.test.ts").then(() => "it has passed", (thrown) => inspect(thrown, { maxStringLength: null }));
+      const failure = await vitest("shop.test.ts").then(
+        () => "it has passed",
+        (thrown) => inspect(thrown, { maxStringLength: null }),
+      );
       const [, replay] = /balsa view --open (\S+balsa-replay-\w+)/.exec(failure) ?? [];
       if (replay !== undefined) rmSync(replay, { recursive: true });
       expect(failure).toContain("expected 2 to be 1");
-      expect(failure).toMatch(/is killed at append.committed in the log orders: it has committed offset 0/);
+      expect(failure).toMatch(
+        /is killed at append.committed in the log orders: it has committed offset 0/,
+      );
       expect(failure).toMatch(/POST \/logs\/orders\/records to n\d gets no answer/);
       expect(failure).toMatch(/Log orders: n\d commits a record at offset 1/);
     });

@@ -1,6 +1,8 @@
+import { FailpointCounter } from "../../common/moments.ts";
 import type { SceneRecord } from "../../common/scene.ts";
 import { ALL_LOST } from "../disk/index.ts";
 import type { SimHost } from "../cluster/host.ts";
+import { SimFailpoints } from "../faults/failpoints.ts";
 import type { DeliveredMessage } from "../network/network.ts";
 import { type AppendScene, keepReading, orderOf, PlainAppender } from "./sandbox-clients.ts";
 import { JumpingClock } from "./sandbox-clock.ts";
@@ -8,7 +10,13 @@ import { deleteIndex, fastDisk, flipBit, slowDisk, tearNextWrite } from "./sandb
 import { leaderOf, SandboxOperator } from "./sandbox-operator.ts";
 import { ObservedProducer } from "./sandbox-producer.ts";
 import { sandboxOptions } from "./sandbox-variants.ts";
-import { messageName, type SandboxAction, type Scenario, type Variant } from "./scenario.ts";
+import {
+  failpointOf,
+  messageName,
+  type SandboxAction,
+  type Scenario,
+  type Variant,
+} from "./scenario.ts";
 import { entriesIn, SceneObserver } from "./scene-observer.ts";
 import { Simulation } from "../cluster/simulation.ts";
 
@@ -48,6 +56,7 @@ export class Sandbox {
   readonly #observer: SceneObserver;
   readonly #appender: PlainAppender;
   readonly #operator: SandboxOperator;
+  readonly #failpoints: SimFailpoints;
   readonly #isStream: boolean;
   readonly #clocks = new Map<string, JumpingClock>();
   /** The `drop` actions that still wait for their message. */
@@ -76,6 +85,7 @@ export class Sandbox {
     const aheadMs = (nodeId: string): number => this.#clocks.get(nodeId)?.aheadMs ?? 0;
     this.#observer = new SceneObserver(simulation, (record) => this.emit(record), aheadMs);
     if (this.#isStream) this.#observer.showStreams();
+    this.#failpoints = new SimFailpoints(simulation);
     this.#operator = new SandboxOperator(simulation);
     for (const host of hosts) simulation.start(host);
     let orders = 0;
@@ -124,6 +134,7 @@ export class Sandbox {
     else if (verb === "set") void this.#operator.set(value);
     else if (verb === "add") void this.#operator.add();
     else if (verb === "consume") void this.#operator.consume(CONSUMED_AT_ONCE);
+    else if (verb === "fail-at") this.#arm(action);
     else if (verb === "drop") this.#drops.add(action);
     else if (verb === "reconnect" && node === undefined) {
       simulation.network.links.restoreAll();
@@ -133,6 +144,19 @@ export class Sandbox {
       const host = node === "leader" ? leaderOf(simulation) : named;
       if (host !== undefined) this.#doToHost(action, host);
     }
+  }
+
+  #arm(action: SandboxAction): void {
+    const { simulation } = this;
+    const leader = action.node === "leader" ? leaderOf(simulation)?.nodeId : undefined;
+    const rule = failpointOf({ ...action, node: leader ?? action.node });
+    if (rule === undefined) return;
+    const { moment, node } = rule;
+    simulation.record("failpoint armed", undefined, { action: rule.action, moment, node });
+    // The observer looks after the fault, which may leave no node that takes another step.
+    this.#failpoints.armed.arm(new FailpointCounter(rule), () =>
+      simulation.time.plan(0, () => this.#observer.look()),
+    );
   }
 
   #doToHost(action: SandboxAction, host: SimHost): void {

@@ -5,6 +5,7 @@ import type { SandboxAction, Variant } from "../../../src/sim/sandbox/scenario.t
 import { askNode, inspectDisk } from "../../../src/sim/sandbox/scene-probe.ts";
 import { SceneHistory } from "../../../src/view/history.ts";
 import { Moment } from "../../../src/view/moment.ts";
+import { parseAddress } from "../../../src/view/page/address.ts";
 import { storyOf } from "../../../src/view/story.ts";
 
 /** Seed 1 has elected n2 before 2 s. */
@@ -21,6 +22,27 @@ const APPENDS = [2600, 2900, 3200, 3500].map((atMs) => ({ atMs, verb: "append" }
 const find = (atMs: number, value: string) => ({ atMs, verb: "find", node: "n1", value }) as const;
 const textOf = (lookup: LookupRecord | undefined) =>
   lookup?.steps.map(({ text }) => text).join("\n") ?? "";
+
+describe("a failpoint", () => {
+  it.each([
+    ["kill", "is killed", "down"],
+    ["pause", "is paused", "paused"],
+    ["disconnect", "loses its client connections", "up"],
+  ])("can %s the leader between a commit and its answer", async (action, text, process) => {
+    // The action goes through a link, in which the dot of the moment must survive.
+    const shown = parseAddress(
+      `#seed=1&do=2500.fail-at.n2..${action}:append.committed,2600.append`,
+    );
+    const actions = shown.source === "sandbox" ? [...shown.scenario.actions] : [];
+    const { history, story, now } = await play("quiet", actions, 2900);
+    expect(story).toContain(`A failpoint waits to ${action} n2 at append.committed`);
+    expect(story.filter((line) => line.startsWith(text))).toEqual([
+      `${text} at append.committed: it has committed offset 0, but not told the client`,
+    ]);
+    expect(now.of("n2").process).toBe(process);
+    expect(history.appends.filter(({ outcome }) => outcome === "acknowledged")).toEqual([]);
+  });
+});
 
 describe("a lookup", () => {
   it("reports exactly the reads that the disk sees", async () => {

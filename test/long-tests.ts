@@ -112,6 +112,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/containers/deployed.test.ts",
   "test/deploy/monitoring.test.ts",
   "test/embedding/exact-state.test.ts",
+  "test/embedding/explain.test.ts",
   "test/embedding/real-cluster.test.ts",
   "test/embedding/real-failpoints.test.ts",
   "test/embedding/replicated-state.test.ts",

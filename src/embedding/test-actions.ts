@@ -198,7 +198,7 @@ function linkEvents(
   let open: { readonly kind: string; atMs: number; untilMs?: number; cut: Link[] }[] = [];
   for (const action of actions) {
     const { verb, timeMs } = action;
-    if (verb === "heal" || verb === "partition") {
+    if (verb === "heal" || verb === "partition" || verb === "stopFaults") {
       for (const period of open) period.untilMs = timeMs;
       open = [];
     }

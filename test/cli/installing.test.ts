@@ -174,10 +174,8 @@ describe("a project with the package of a checkout that was not built", () => {
     });
 
     it("has the types that they need", async () => {
-      const flags =
-        "--noEmit --allowImportingTsExtensions --strict --skipLibCheck --target esnext --types node".split(
-          " ",
-        );
+      const flags = "--noEmit --strict --skipLibCheck --target esnext --types node".split(" ");
+      flags.push("--allowImportingTsExtensions");
       expect(await run(project, join(ROOT, "node_modules/.bin/tsc"), ...flags, ...typed)).toBe("");
     });
 

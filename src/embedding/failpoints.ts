@@ -81,12 +81,19 @@ export function failpointRule(
 /** @throws LogError INVALID_ARGUMENT */
 export function checkMoment(moment: MomentName): void {
   if (MOMENT_NAMES.includes(moment)) return;
-  const meant = typeof moment === "string" ? nearest(moment, MOMENT_NAMES) : undefined;
+  const meant = typeof moment === "string" ? meantBy(moment) : undefined;
   const guess = meant === undefined ? "" : `did you mean ${meant}? `;
   throw invalid(
     `there is no moment ${JSON.stringify(moment)}`,
     `${guess}the moments are ${MOMENT_NAMES.join(", ")}`,
   );
+}
+
+/** Guesses by the last word first, because `append.synced` is spelt most like `append.stamped`. */
+function meantBy(given: string): string | undefined {
+  const word = given.toLowerCase().split(".").at(-1) || given;
+  const alike = MOMENT_NAMES.filter((name) => name.toLowerCase().endsWith(word));
+  return word !== "" && alike.length > 0 ? alike.join(" or ") : nearest(given, MOMENT_NAMES);
 }
 
 /**

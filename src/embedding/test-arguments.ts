@@ -28,6 +28,10 @@ export function checkNode(node: string, nodes: readonly string[]): void {
     throw new LogError("INVALID_ARGUMENT", "the name of the node is a promise", {
       hint: "write await cluster.leader()",
     });
+  if (node === "leader")
+    throw new LogError("INVALID_ARGUMENT", "a node that is down is not the leader", {
+      hint: 'keep its name, as in const node = await cluster.kill("leader")',
+    });
   throw new LogError("INVALID_ARGUMENT", `there is no node ${JSON.stringify(node)}`, {
     hint: `the nodes are ${nodes.join(", ")}`,
   });

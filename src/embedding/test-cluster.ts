@@ -364,7 +364,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   ): Promise<AppendAck> {
     const { log, ...call } = withLog(options);
     const isKnown = this.#producers.has(log);
-    const producer = this.#producerOf(log);
+    const producer = this.#producerOf(log, options?.log);
     try {
       const { offset, term } = await producer.append(input, call);
       return { offset, term };
@@ -595,11 +595,12 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     this.#producers.clear();
   }
 
-  #producerOf(log: string): Producer {
+  /** @param given the test's name for the log, because only `orders@0` gets no warning */
+  #producerOf(log: string, given = log): Producer {
     // A name lets the leader recognize duplicates even after the log is trimmed or compacted.
     const options = { name: "test-cluster", maxInFlight: 1 };
     const producer =
-      this.#producers.get(log) ?? (this.#client as Client).log(log).producer(options);
+      this.#producers.get(log) ?? (this.#client as Client).log(given).producer(options);
     this.#producers.set(log, producer);
     return producer;
   }

@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { rmSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { exploreCrashes, type TestCluster } from "../../src/embedding/test-cluster.ts";
 import { codecs } from "../../src/index.ts";
+import { blocksOf } from "../manual/pages.ts";
 
 /** A worker whose work is correct only if no job runs twice, unless it remembers the offsets. */
 function billing(isIdempotent: boolean) {
@@ -54,7 +56,7 @@ describe("exploreCrashes", () => {
     await expect(exploring).rejects.toThrow(/crash of n\d at append\.\w+ #1/);
   });
 
-  it("tries each kind of place before it repeats one, and says what the limit left out", async () => {
+  it("tries each kind of place before it repeats one, and reports its limit", async () => {
     const { summary, tried } = await exploreCrashes({ nodes: 1, maxCrashes: 4 }, appendTwice);
     expect(tried).toEqual([
       "n1 at append.stamped #1",
@@ -77,5 +79,26 @@ describe("exploreCrashes", () => {
     await expect(exploreCrashes(appendTwice as never, undefined as never)).rejects.toThrow(
       "needs options and a function",
     );
+  });
+});
+
+describe("The guide to failpoints", () => {
+  const [once = "", explore = "", failure = "", summary = ""] = blocksOf(
+    "docs/guide/failpoints.md",
+  ).map(({ text }) => text);
+  const outputOf = (code: string): string => {
+    const args = ["--test-reporter=spec", "--input-type=module", "-e", code];
+    return spawnSync(process.execPath, args, { encoding: "utf8" }).stdout;
+  };
+
+  it("has a program whose bug is found, with the output that it shows", () => {
+    const output = outputOf(explore);
+    for (const line of failure.split("\n")) if (line !== "…") expect(output).toContain(line);
+  });
+
+  it("has tests that pass", () => {
+    const corrected = explore.replace(/(.*orders\.commit.*\n)(.*\n)/, "$2$1");
+    expect(outputOf(corrected)).toContain(summary);
+    expect(outputOf(once)).toContain("pass 1");
   });
 });

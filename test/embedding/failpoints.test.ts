@@ -16,9 +16,34 @@ function traceAfterFailpoint({ trace }: TestCluster): string {
 describe("On a simulated cluster", () => {
   for (const [moment, proof] of Object.entries(MOMENT_PROOFS))
     it(`at ${moment}, ${proof.title}`, async () => {
-      await using cluster = await createTestCluster(3, { seed: Number(process.env["S"] ?? 1) });
+      await using cluster = await createTestCluster(3, { seed: 1 });
       await proof.run(cluster, await cluster.connect());
     });
+
+  it("at vote.saved, no other node has heard of the vote", async () => {
+    const cluster = await createTestCluster(3, { seed: 1 });
+    const crash = await cluster.failAt("vote.saved", { skip: 1 });
+    cluster.kill("leader");
+    const { node, votedFor } = await crash.reached;
+    await cluster.sleep(1000);
+    // With this vote, the candidate would have had a majority.
+    expect(votedFor).not.toBe(node);
+    expect(traceAfterFailpoint(cluster)).not.toContain("election.won");
+  });
+
+  it("at truncation.halfway, one of a segment's two files is left", async () => {
+    const cluster = await createTestCluster(1, { seed: 1 });
+    const { admin } = await cluster.connect();
+    await cluster.append({ value: "a" });
+    await admin.roll();
+    const crash = await cluster.failAt("truncation.halfway");
+    const trim = admin.trim(1);
+    await cluster.restart((await crash.reached).node);
+    await trim;
+    await cluster.leader();
+    const removed = traceAfterFailpoint(cluster).match(/removed \S+/g);
+    expect(removed).toEqual(["removed data/log/00000000000000000000.index:"]);
+  });
 
   it("the reference lists exactly these moments", () => {
     const page = readFileSync("docs/reference/failpoints.md", "utf8");
@@ -102,7 +127,7 @@ describe("A failpoint", () => {
     const action = "disconnect";
     const first = await cluster.failAt("append.stamped", { log: "orders@0", action });
     const any = await cluster.failAt("append.stamped", { log: "orders", action });
-    for (const log of ["default", "orders@2", "orders"])
+    for (const log of ["default", "orders@2", "orders@0"])
       await cluster.append({ value: "a" }, { log });
     expect([(await any.reached).log, (await first.reached).log]).toEqual(["orders@2", "orders"]);
   });
@@ -118,10 +143,10 @@ describe("A failpoint", () => {
     await cluster.node("leader").append({ value: "x".repeat(200) });
     await (await cluster.connect()).admin.changeSettings({ segmentBytes: 65_536 });
     await expect(crash.reached).rejects.toThrow("it passed once, and skip is 1");
-    expect((await cluster.read()).length).toBeGreaterThan(1);
+    expect((await cluster.read()).at(-1)?.headers.get("balsa.state")).toBeDefined();
   });
 
-  it("leaves its node down during random faults, as a kill and a pause of the test do", async () => {
+  it("keeps random faults from its node, as a kill and a pause of the test do", async () => {
     const cluster = await createTestCluster(7, { seed: 1 });
     const crash = await cluster.failAt("append.committed");
     await cluster.append({ value: "a" });
@@ -169,6 +194,7 @@ describe("A failpoint", () => {
     const cluster = await createTestCluster(1, { seed: 1 });
     const mistakes: [string, unknown, string][] = [
       ["append.commited", {}, "there is no moment"],
+      ["append.synced", {}, "did you mean append.leaderSynced or append.followerSynced?"],
       ["append.committed", { nodes: "n1" }, 'has no option "nodes"'],
       ["append.committed", "orders", "the options of cluster.failAt() are a string"],
       ["append.committed", { node: "n2" }, 'there is no node "n2"'],

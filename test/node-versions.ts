@@ -8,6 +8,8 @@ const ROOT = join(import.meta.dirname, "..");
 /** These modules and functions give the same results on every version of Node. */
 const NEUTRAL = /^(vitest|fast-check|zod|node:(assert.*|buffer|path|url))$/;
 const CHECKSUMS = /^import \{ (crc32|createHash) \} from "node:\w+";$/gm;
+/** This test only lets esbuild, which is a native program, look at the files of the page. */
+const OF_BUILT_FILES = "test/view/bundles.test.ts";
 
 function valueImportsOf(path: string): readonly Import[] {
   if (!existsSync(join(ROOT, path))) return [];
@@ -45,5 +47,6 @@ function dependsOnNode(test: string): boolean {
 export function testsThatUseNode(): readonly string[] {
   return readTree(ROOT, "test")
     .map(({ path }) => path)
-    .filter((path) => path.endsWith(".test.ts") && dependsOnNode(path));
+    .filter((path) => path.endsWith(".test.ts") && path !== OF_BUILT_FILES)
+    .filter(dependsOnNode);
 }

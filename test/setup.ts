@@ -12,7 +12,7 @@ const folder = mkdtempSync(join(tmpdir(), "balsa-user-"));
 process.env["PATH"] = USER_ENVIRONMENT["PATH"];
 isolate(process.env, folder);
 const require = createRequire(import.meta.url);
-const preloaded = [require.resolve("./support/late-optimizing.cjs")];
+const preloaded = [require.resolve("./support/quick-start.cjs")];
 if (process.env["LIKE_MACOS"] === "1") {
   const standIn = require.resolve("./support/like-macos.cjs");
   require(standIn);

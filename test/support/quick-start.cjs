@@ -1,0 +1,32 @@
+// Loaded into the processes that tests start. Most live for less than a second, and would spend a
+// fifth of their processor time on compiling, optimizing and collecting garbage.
+const { enableCompileCache } = require("node:module");
+const { join, sep } = require("node:path");
+const { setFlagsFromString } = require("node:v8");
+
+const ROOT = join(__dirname, "../..");
+/** Nearly every command of Balsa loads these modules of Node. */
+const BUILT_IN =
+  "assert child_process crypto dns fs/promises http http2 https os perf_hooks readline " +
+  "stream/promises timers/promises tls tty worker_threads zlib";
+/** These commands simulate a cluster, and gain from optimized code. */
+const SIMULATING = ["sim", "lesson", "view"];
+
+const [, script, command] = process.argv;
+const isBalsa = /\bbin\/balsa(\.js)?$/.test(script ?? "");
+/** A node chooses its own flags for the garbage collector, and tests must see their effect. */
+const isNode = isBalsa && command === "start";
+const isBrief = isBalsa && !isNode && !SIMULATING.includes(command);
+
+// After a flag has changed, V8 refuses the compiled code that Node has for its own modules.
+if (isBalsa) for (const name of BUILT_IN.split(" ")) require(`node:${name}`);
+
+if (process.version.startsWith("v20.")) setFlagsFromString("--interrupt-budget=1500000");
+else if (isBrief)
+  setFlagsFromString("--invocation-count-for-maglev=5000 --invocation-count-for-turbofan=40000");
+if (isBrief) setFlagsFromString("--no-incremental-marking --semi-space-growth-factor=16");
+
+// Node 20 has no such cache. A script outside the checkout is temporary, and would only fill it.
+// Compiled code fits only one set of flags, so nodes have their own folder.
+if (script === undefined || script.startsWith(ROOT + sep))
+  enableCompileCache?.(join(ROOT, "node_modules/.cache/balsa-code", isNode ? "node" : "other"));

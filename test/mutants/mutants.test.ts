@@ -89,7 +89,7 @@ describe("a search for a planted bug", () => {
   // Each search begins at a seed that has found its bug before, and continues if that seed fails
   // to.
   it.each([
-    ["import-hole", /imports|aborted/, 13],
+    ["import-hole", /imports|aborted/, 16],
     ["wrong-cluster", /right-cluster|lost/, 2],
     ["starved-heartbeat", /finished-work/, 4],
     ["kafka-false-duplicate", /lost|divergence/, 1],

@@ -106,7 +106,7 @@ function linesOf(period: readonly RunEvent[], aimedAt: ReadonlySet<string>): rea
 
 function keyOf({ event, log, node, term, facts }: RunEvent): string {
   // Every node takes the same snapshots.
-  const who = event === "snapshot.taken" ? [] : [node, term];
+  const who = event === "snapshot.taken" ? [] : [node, term ?? facts["term"]];
   return JSON.stringify([event, log, ...who, facts["what"], facts["queue"]]);
 }
 

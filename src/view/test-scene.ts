@@ -26,6 +26,8 @@ const SILENT: ReadonlySet<string> = new Set([
 
 /** The story tells of the commits of one leader at most this often, unless a fault lies between. */
 const COMMITS_EVERY_MS = 1000;
+/** A real node reads its clock once for a moment, and once more for the failpoint at it. */
+const SAME_MOMENT_MS = 5;
 
 /**
  * Returns the log of the last failpoint, or else the log with the most appends. The default log is
@@ -53,16 +55,18 @@ export function sceneOfTest(
     const isUp = each.event === "node.ready" && each.log === undefined;
     return isUp ? [{ ...each, event: UP, term: undefined }] : [];
   });
-  const scene = new TestScene(nodes, originMs === undefined);
+  const failpoints = own.filter(({ event }) => event === "test.failpoint");
+  const scene = new TestScene(nodes, originMs === undefined, failpoints);
   for (const event of own) scene.add(event);
   const decisive =
-    own.findLast(({ event }) => event === "test.failpoint") ??
+    failpoints.at(-1) ??
     own.find(({ event }) => event === "test.fault");
   const title = seed === undefined ? "Test" : `Test, seed ${seed}`;
   const startMs = decisive?.timeMs ?? endMs;
   // The head has no `originMs`, so that the page shows the same times as the test's timeline.
   const head = { balsaScene: 1, verbs: [], isLive: false, title, startMs } as const;
-  return [head, ...scene.records, { kind: "time", timeMs: endMs }];
+  // A link to the last moment has its time rounded up.
+  return [head, ...scene.records, { kind: "time", timeMs: Math.ceil(endMs) }];
 }
 
 const EMPTY_LOG = { terms: [], firstIndex: 1, lastIndex: 0, durableIndex: 0, commitIndex: 0 };
@@ -75,11 +79,13 @@ class TestScene {
   readonly #scene = new TraceScene((record) => this.records.push(record));
   readonly #nodes: readonly string[];
   readonly #isSimulated: boolean;
+  readonly #failpoints: readonly RunEvent[];
   #cut: readonly string[] = [];
   /** The last line of the story, if it is about commits. */
   #commits: { readonly event: RunEvent; readonly facts: { records: number } } | undefined;
 
-  constructor(nodes: readonly string[], isSimulated: boolean) {
+  constructor(nodes: readonly string[], isSimulated: boolean, failpoints: readonly RunEvent[]) {
+    this.#failpoints = failpoints;
     this.#nodes = nodes;
     this.#isSimulated = isSimulated;
     for (const node of nodes) this.#scene.pictures.change(node, 0, { process: "starting" });
@@ -130,42 +136,46 @@ class TestScene {
   }
 
   /**
-   * Real nodes report only the entries with records. A follower is taken to have its leader's log
-   * up to such an entry, and to learn of a commit at once.
+   * Real nodes report only the entries with records, and a leader's first entry. A follower is
+   * taken to have its leader's log up to such an entry.
    */
   #infer({ timeMs, event, facts }: RunEvent, node: string): void {
+    const isNoop = event === "leader.noopApplied";
+    if (!isNoop && !event.startsWith("append.")) return;
     const { pictures } = this.#scene;
     const index = Number(facts["noopIndex"] ?? facts["index"]);
-    if (event === "leader.noopApplied" || event.startsWith("append.")) {
-      const picture = pictures.of(node);
-      const term = Number(facts["term"] ?? picture.term);
-      const isLeaders = event === "append.followerSynced" && picture.leaderId !== undefined;
-      const terms = (isLeaders && pictures.of(picture.leaderId).terms) || picture.terms;
-      pictures.change(node, timeMs, {
-        terms: withRun(terms, index, term),
-        lastIndex: Math.max(index, picture.lastIndex ?? 0),
-        ...(event !== "append.stamped" && {
-          durableIndex: Math.max(index, picture.durableIndex ?? 0),
-        }),
-      });
-    }
-    if (event !== "leader.noopApplied" && event !== "append.committed") return;
-    const { terms } = pictures.of(node);
-    for (const other of this.#nodes) {
-      const { process, leaderId, lastIndex = 0, durableIndex = 0 } = pictures.of(other);
-      const hears =
-        process === "up" && leaderId === node && !this.#cut.includes(`${node}>${other}`);
-      if (other !== node && !hears) continue;
-      const noop = {
+    const { leaderId = node, term = 0 } = pictures.of(node);
+    const terms = withRun(pictures.of(leaderId).terms, index, Number(facts["term"] ?? term));
+    const isCommit = isNoop || event === "append.committed";
+    const followers = isCommit ? this.#followersOf(node, timeMs) : [];
+    for (const each of [node, ...(isNoop ? followers : [])]) {
+      const { lastIndex = 0, durableIndex = 0 } = pictures.of(each);
+      pictures.change(each, timeMs, {
         terms,
         lastIndex: Math.max(index, lastIndex),
-        durableIndex: Math.max(index, durableIndex),
-      };
-      pictures.change(other, timeMs, {
-        commitIndex: index,
-        ...(event === "leader.noopApplied" && noop),
+        durableIndex: event === "append.stamped" ? durableIndex : Math.max(index, durableIndex),
       });
     }
+    if (isCommit) pictures.change(node, timeMs, { commitIndex: index });
+    const { commitIndex = 0 } = pictures.of(leaderId);
+    for (const each of event === "append.followerSynced" ? [node] : followers) {
+      const { lastIndex = 0 } = pictures.of(each);
+      pictures.change(each, timeMs, { commitIndex: Math.min(commitIndex, lastIndex) });
+    }
+  }
+
+  /** Returns the nodes that learn of a leader's commit. None does if a failpoint comes first. */
+  #followersOf(leader: string, timeMs: number): readonly string[] {
+    const comesFirst = (fired: RunEvent): boolean =>
+      fired.node === leader &&
+      fired.facts["process"] !== undefined &&
+      Math.abs(fired.timeMs - timeMs) <= SAME_MOMENT_MS;
+    if (this.#failpoints.some(comesFirst)) return [];
+    return this.#nodes.filter((node) => {
+      const { process, leaderId } = this.#scene.pictures.of(node);
+      const isReached = process === "up" && !this.#cut.includes(`${leader}>${node}`);
+      return node !== leader && leaderId === leader && isReached;
+    });
   }
 }
 

@@ -266,8 +266,8 @@ export class Stage {
     const { terms = [], lastIndex = 0, firstIndex = 1, commitIndex = 0, durableIndex = 0 } = view;
     if (layout === undefined) return;
     const known = segmentsOf(view);
-    // The scene of running nodes has only their newest segments.
-    const older = { firstIndex, lastIndex: (known[0]?.firstIndex ?? firstIndex) - 1 };
+    // The scene of running nodes has only their newest segments, and that of a test has none.
+    const older = { firstIndex, lastIndex: (known[0]?.firstIndex ?? lastIndex + 1) - 1 };
     const segments = [older, ...known];
     const bar = (from: number, to: number, colour: string, opacity: number): void => {
       if (to <= from) return;

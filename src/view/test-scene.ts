@@ -58,9 +58,7 @@ export function sceneOfTest(
   const failpoints = own.filter(({ event }) => event === "test.failpoint");
   const scene = new TestScene(nodes, originMs === undefined, failpoints);
   for (const event of own) scene.add(event);
-  const decisive =
-    failpoints.at(-1) ??
-    own.find(({ event }) => event === "test.fault");
+  const decisive = failpoints.at(-1) ?? own.find(({ event }) => event === "test.fault");
   const title = seed === undefined ? "Test" : `Test, seed ${seed}`;
   const startMs = decisive?.timeMs ?? endMs;
   // The head has no `originMs`, so that the page shows the same times as the test's timeline.

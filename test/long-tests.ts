@@ -113,6 +113,8 @@ export const LONG_TESTS: readonly string[] = [
   "test/deploy/monitoring.test.ts",
   "test/embedding/exact-state.test.ts",
   "test/embedding/explain.test.ts",
+  "test/embedding/explore-crashes.test.ts",
+  "test/embedding/failpoints.test.ts",
   "test/embedding/real-cluster.test.ts",
   "test/embedding/real-failpoints.test.ts",
   "test/embedding/replicated-state.test.ts",

@@ -69,13 +69,19 @@ describe("exploreCrashes", () => {
 
   it("refuses a test that would prove nothing", async () => {
     const explore = (test: (cluster: TestCluster) => unknown, options: object = {}) =>
-      expect(exploreCrashes({ nodes: 1, ...options }, test)).rejects;
+      exploreCrashes({ nodes: 1, ...options }, test);
     let runs = 0;
-    await explore(() => assert.fail("broken")).toThrow("fails even without a crash:\nbroken");
-    await explore(() => undefined).toThrow("no place for a crash");
-    await explore((cluster) => runs++ === 0 && appendTwice(cluster)).toThrow("not repeat itself");
-    await explore(appendTwice, { only: "n1 at job.dealt #1" }).toThrow("never came to the crash");
-    await explore(appendTwice, { maxCrash: 1 }).toThrow('no option "maxCrash"');
+    await expect(explore(() => assert.fail("broken"))).rejects.toThrow(
+      "fails even without a crash:\nbroken",
+    );
+    await expect(explore(() => undefined)).rejects.toThrow("no place for a crash");
+    await expect(explore((cluster) => runs++ === 0 && appendTwice(cluster))).rejects.toThrow(
+      "not repeat itself",
+    );
+    await expect(explore(appendTwice, { only: "n1 at job.dealt #1" })).rejects.toThrow(
+      "never came to the crash",
+    );
+    await expect(explore(appendTwice, { maxCrash: 1 })).rejects.toThrow('no option "maxCrash"');
     await expect(exploreCrashes(appendTwice as never, undefined as never)).rejects.toThrow(
       "needs options and a function",
     );

@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { MOMENT_NAMES } from "../../src/common/moments.ts";
 import { createTestCluster, type TestCluster } from "../../src/embedding/test-cluster.ts";
+import { LogError } from "../../src/index.ts";
 import { appendOnce, MOMENT_PROOFS } from "./support/moments.ts";
 
 async function valuesOf(cluster: TestCluster, log?: string): Promise<unknown[]> {
@@ -247,7 +248,7 @@ describe("The verbs of a simulated cluster", () => {
     cluster.cut(follower, leader);
     cluster.startFaults([]);
     await cluster.sleep(9000);
-    await expect(cluster.leader({ timeoutMs: 1000 })).rejects.toThrow();
+    await expect(cluster.leader({ timeoutMs: 1000 })).rejects.toThrow(LogError);
     await cluster.stopFaults();
   });
 
@@ -267,7 +268,7 @@ describe("The verbs of a simulated cluster", () => {
     for (const kind of ["hang", "low-space", "slow-sync"] as const) {
       cluster.failDisk("n1", kind);
       if (kind === "low-space") await cluster.sleep(3000);
-      await expect(append(150)).rejects.toThrow();
+      await expect(append(150)).rejects.toThrow(LogError);
       cluster.healDisk("n1");
       await cluster.sleep(3000);
       await append(150);

@@ -40,8 +40,8 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/effects.ts",
-        find: "      .update(hardState)\n",
-        replace: "      .update({ currentTerm: hardState.currentTerm })\n",
+        find: ".update(hardState)",
+        replace: ".update({ currentTerm: hardState.currentTerm })",
       },
       {
         file: "runtime/replica/effects.ts",

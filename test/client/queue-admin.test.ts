@@ -171,7 +171,7 @@ describe("The operator's calls for queues", () => {
     const error = nodeTooOld(`The server does not implement the method /balsa.log.v1.${method}`);
     expect([reasonOf(error), error?.message]).toEqual([
       "nodeTooOld",
-      "the node is of an earlier version, which has no queues",
+      expect.stringContaining("the node is of an earlier version, which has no queues; upgrade"),
     ]);
   });
 });

@@ -47,7 +47,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   },
   // Programs import this folder to run real or simulated nodes themselves.
   embedding: { folders: [...BELOW_RUNTIME, "runtime", "server", "client", "sim", "chaos"] },
-  "index.ts": { folders: ["client", "wire"] },
+  "index.ts": { folders: ["common", "client", "wire"] },
 };
 
 /** The adapters for Node.js. The simulator has its own adapters in their place. */

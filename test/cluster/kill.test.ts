@@ -1,5 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import type { MomentName } from "../../src/common/moments.ts";
+import { failpointsOfProcesses } from "../../src/embedding/real-failpoints.ts";
 import { copyOf, stopHealthy, untilSettled, verifyData } from "../support/cluster-state.ts";
 import { eventually } from "../support/until.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
@@ -7,7 +9,13 @@ import { contradictions, type Copy } from "../support/cluster-history.ts";
 import { sealedHashes, segmentDifferences } from "../support/cluster-segments.ts";
 
 const CLIENTS = 4;
-const LEADER_KILLS = 5;
+/** The leader is killed once at each of these moments. */
+const MOMENTS = [
+  "append.stamped",
+  "append.leaderSynced",
+  "append.committed",
+  "segment.rolled",
+] as const;
 /** The number of new acknowledgements to wait for before the next kill. */
 const PROGRESS = 300;
 
@@ -19,9 +27,16 @@ async function progress(clients: AppendingClients): Promise<void> {
   );
 }
 
-async function killTheLeader(cluster: OwnCluster, clients: AppendingClients): Promise<void> {
-  const leader = await cluster.waitForLeader();
-  await cluster.kill(leader);
+async function killTheLeader(
+  cluster: OwnCluster,
+  clients: AppendingClients,
+  moment: MomentName,
+): Promise<void> {
+  // All nodes roll their segments, but only a leader reaches the moments of an append.
+  const node = moment === "segment.rolled" ? await cluster.waitForLeader() : undefined;
+  const failpoints = failpointsOfProcesses(cluster, () => {});
+  const crash = failpoints.arm({ moment, node, skip: 0, action: "kill" }, 600_000);
+  const { node: leader } = await crash.reached;
   await progress(clients);
   cluster.start(leader);
   await progress(clients);
@@ -41,10 +56,10 @@ async function copiesOf(cluster: OwnCluster): Promise<readonly Copy[]> {
 
 describe("three processes whose leader is killed again and again", () => {
   it("keep every acknowledged record, once, at its offset, on all three", async () => {
-    await using cluster = await OwnCluster.start({ segmentBytes: "64KiB" });
+    await using cluster = await OwnCluster.start({ segmentBytes: "64KiB", failpoints: true });
     const clients = await AppendingClients.start(CLIENTS, cluster.endpoints, { named: true });
     await progress(clients);
-    for (let kill = 0; kill < LEADER_KILLS; kill++) await killTheLeader(cluster, clients);
+    for (const moment of MOMENTS) await killTheLeader(cluster, clients, moment);
     await cutThePower(cluster, clients);
     await clients.stop();
     await untilSettled(cluster);

@@ -117,6 +117,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/embedding/failpoints.test.ts",
   "test/embedding/real-cluster.test.ts",
   "test/embedding/real-failpoints.test.ts",
+  "test/embedding/real-moments.test.ts",
   "test/embedding/replicated-state.test.ts",
   "test/embedding/test-programs.test.ts",
   "test/examples/embedding.test.ts",

@@ -1,4 +1,3 @@
-import { existsSync } from "node:fs";
 import { lstat, mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { JOURNAL_FILE } from "../chaos/failpoint-journal.ts";
@@ -53,7 +52,7 @@ async function clear(directory: string, earlierNodes: number, nodes: number): Pr
       `${join(directory, foreign)} is not a file of the earlier cluster, and would be overwritten`,
       "move it away, or give another directory",
     );
-  const paths = own.map((name) => join(directory, name)).filter((path) => existsSync(path));
+  const paths = own.filter((name) => present.includes(name)).map((name) => join(directory, name));
   // Somebody may have started a node by hand, to look at the kept data.
   for (const path of paths)
     if ((await lstat(path)).isDirectory()) await (await lockDirectory(path)).release();

@@ -1,3 +1,4 @@
+import { Socket } from "node:net";
 import { resolve } from "node:path";
 import { MessageChannel } from "node:worker_threads";
 import type { LogSettings } from "../client/admin.ts";
@@ -101,15 +102,17 @@ function nodesEnvironment(): NodeJS.ProcessEnv {
  * Throws if the test uses fake timers that do not advance, because every retry would wait for ever.
  */
 async function checkTimers(): Promise<void> {
-  // A runner may have replaced every timer function before this module was loaded, but not the
-  // timer inside an `AbortSignal`. That timer does not keep the process alive, so a port does.
-  const limit = AbortSignal.timeout(TIMER_PATIENCE_MS);
+  // A runner may have replaced every timer function before this module was loaded, even
+  // `AbortSignal.timeout`. It cannot replace the timer inside a socket. That one does not keep the
+  // process alive, so a port does.
+  const limit = new Socket();
   const { port1 } = new MessageChannel();
   port1.ref();
   const doRun = await new Promise<boolean>((answer) => {
     setTimeout(() => answer(true));
-    limit.addEventListener("abort", () => answer(false));
+    limit.setTimeout(TIMER_PATIENCE_MS, () => answer(false));
   });
+  limit.destroy();
   port1.close();
   if (!doRun)
     throw invalid(

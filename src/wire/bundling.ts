@@ -2,6 +2,8 @@
  * Lets the client run in a program's bundle, away from `node_modules`. The package's entry imports
  * this module before any other.
  */
+// oxlint-disable-next-line import/no-unassigned-import -- It must run before any class is defined.
+import "../common/dispose-symbols.ts";
 import { createRequire } from "node:module";
 import * as openTelemetry from "@opentelemetry/api";
 import { traceWith } from "./tracing.ts";

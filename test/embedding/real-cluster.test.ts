@@ -235,7 +235,8 @@ describe("the start of real nodes", () => {
       const { startCluster } = await import("balsa/testing");
       await startCluster(1).catch(({ message }) => console.log(message));`;
     const words = ["--no-warnings", "--input-type=module", "--eval", program];
-    expect(String(execFileSync(process.execPath, words))).toContain("needs real timers");
+    const printed = execFileSync(process.execPath, words, { timeout: 120_000 });
+    expect(String(printed)).toContain("needs real timers");
   });
 
   it("replaces an earlier cluster in a directory, but no other file", async () => {

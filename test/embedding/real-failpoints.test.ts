@@ -8,7 +8,7 @@ import { type RealCluster, startCluster } from "../../src/embedding/test-cluster
 import type { Client } from "../../src/index.ts";
 import { eventually, PATIENT } from "../support/until.ts";
 
-/** The moments themselves are tested in `moments.test.ts`. */
+/** The moments themselves are tested in `real-moments.test.ts`. */
 describe("failpoints and verbs on real nodes", () => {
   let cluster: RealCluster;
   let client: Client;

@@ -30,7 +30,10 @@ describe("the journal of failpoints", () => {
     const { driver, fired, open } = armed(1000);
     const [one, other] = [open(), open()];
     for (let round = 0; round < 500; round++)
-      expect([one.pass(momentOf("n1")), other.pass(momentOf("n2"))]).toEqual([undefined, undefined]);
+      expect([one.pass(momentOf("n1")), other.pass(momentOf("n2"))]).toEqual([
+        undefined,
+        undefined,
+      ]);
     expect(open().pass(momentOf("n3"))).toMatchObject({ action: "kill" });
     expect(one.pass(momentOf("n1"))).toBeUndefined();
     driver.update();

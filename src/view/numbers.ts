@@ -1,0 +1,20 @@
+// An entry has an index, and a record has an offset. Wherever such a number stands without its
+// word, it has a sign: #39 is an index, and @36 is an offset. The page also gives each a colour.
+
+export function indexText(index: number): string {
+  return `#${index}`;
+}
+
+export function offsetText(offset: number): string {
+  return `@${offset}`;
+}
+
+/** Formats the indexes from `first` to `last`, both included, as `#39–#51`. */
+export function indexRangeText(first: number, last: number): string {
+  return first === last ? indexText(first) : `${indexText(first)}–${indexText(last)}`;
+}
+
+/** Formats the offsets from `first` to `last`, both included, as `@36–@48`. */
+export function offsetRangeText(first: number, last: number): string {
+  return first === last ? offsetText(first) : `${offsetText(first)}–${offsetText(last)}`;
+}

@@ -1,6 +1,7 @@
 import { servePage } from "#dist/cli/commands/view.js";
 import { sceneSource } from "#dist/cli/page/recording.js";
 import { say } from "#dist/cli/output/terminal.js";
+import type { DiskRecording } from "#dist/common/disk-recording.js";
 import type { SceneHead, SceneRecord } from "#dist/common/scene.js";
 import { addressOf, type Shown } from "#dist/view/page/address.js";
 import { check, type Finding } from "./check.ts";
@@ -51,7 +52,7 @@ export async function watch(
 
 /** Serves a recording until Ctrl-C. */
 export async function showRun(
-  about: Pick<SceneHead, "title" | "isForeign">,
+  about: Pick<SceneHead, "title" | "isForeign" | "disk">,
   records: readonly SceneRecord[],
   opening: Opening | undefined,
   { open, port }: PageOptions,
@@ -63,6 +64,11 @@ export async function showRun(
   const end: SceneRecord[] = atMs === undefined ? [] : [{ kind: "time", timeMs: Math.ceil(atMs) }];
   const address = addressOf({ source: "recording", atMs, rule, entry, panel }, atMs);
   await servePage(sceneSource([head, ...records, ...end]), address.slice(1), open, port);
+}
+
+/** Serves the recording of a student's disk until Ctrl-C. */
+export function showDisk(title: string, disk: DiskRecording, page: PageOptions): Promise<void> {
+  return showRun({ title, disk }, [], undefined, page);
 }
 
 function bannerOf({ wrong, broken, damage }: Finding): string {

@@ -1,3 +1,4 @@
+import type { DiskRecording } from "./disk-recording.ts";
 import type { TraceFacts } from "./trace.ts";
 
 /**
@@ -35,6 +36,8 @@ export interface SceneHead {
   readonly startMs?: number | undefined;
   /** True if the nodes run another Raft implementation, such as a student's, and not Balsa's. */
   readonly isForeign?: boolean | undefined;
+  /** If set, the scene has no nodes, and the page plays what one log did to its files. */
+  readonly disk?: DiskRecording | undefined;
 }
 
 /** One log of a running cluster. Each log has a scene of its own. */

@@ -16,7 +16,7 @@ export function offsetsText({ offset, records }: { offset: number; records: numb
 /** What a node has done at each moment, and what it has not done yet. */
 const STATES: { readonly [Name in MomentName]: (facts: MomentFacts[Name]) => string } = {
   "append.stamped": (batch) => `it has accepted ${offsetsText(batch)}, which no disk has yet`,
-  "append.leaderSynced": (batch) => `it has synced ${offsetsText(batch)}, but not told the client`,
+  "append.leaderSynced": (batch) => `it has synced ${offsetsText(batch)} to its own disk`,
   "append.followerSynced": (batch) =>
     `it has synced ${offsetsText(batch)}, but not told the leader`,
   "append.committed": (batch) => `it has committed ${offsetsText(batch)}, but not told the client`,

@@ -106,7 +106,7 @@ export function checkLogExists(log: string, existing: readonly string[]): void {
   const guess = meant === undefined ? "" : `did you mean ${meant}? `;
   throw new LogError(
     "LOG_NOT_FOUND",
-    `there is no log ${JSON.stringify(log)}: ${guess}create the log before its failpoint, ` +
+    `there is no log ${JSON.stringify(log)}: ${guess}create the log before this call, ` +
       "or leave out the option log",
   );
 }

@@ -38,7 +38,7 @@ import {
 import type { TestRecorder } from "./test-recorder.ts";
 import {
   checkDelay,
-  checkKillOptions,
+  killOptionsOf,
   checkVerbOptions,
   type DiskFaultKind,
   diskFaultOf,
@@ -244,8 +244,8 @@ export class RealCluster implements AsyncDisposable {
   }
 
   /** Sends SIGKILL to the node at once. Resolves with its name when its process is gone. */
-  kill(name: string, options: KillOptions = {}): Promise<string> {
-    checkKillOptions(options);
+  kill(name: string, given: KillOptions = {}): Promise<string> {
+    const options = killOptionsOf(given);
     if (options.signal === "SIGTERM") return this.stop(name, { log: options.log });
     const node = this.#hold("kill", name, options);
     return this.#own.kill(node).then(() => node);
@@ -432,6 +432,13 @@ export class RealCluster implements AsyncDisposable {
       await this.#faults?.stop();
       const closed = Promise.allSettled(this.#clients.map((client) => client.close()));
       await Promise.race([closed, sleep(CLOSE_CLIENTS_MS, undefined, { ref: false })]);
+    } finally {
+      await this.#saveAndEnd();
+    }
+  }
+
+  async #saveAndEnd(): Promise<void> {
+    try {
       // The output is saved, because a test runner's failure hooks run after the cluster is closed.
       for (const node of this.nodes) this.#lastOutputs.set(node, this.#own.output(node));
       this.#recorder.close();

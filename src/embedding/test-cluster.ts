@@ -51,7 +51,7 @@ import type { TestRecorder } from "./test-recorder.ts";
 import { recorderOfSimulation } from "./test-simulated-run.ts";
 import { TestTime } from "./test-time.ts";
 import {
-  checkKillOptions,
+  killOptionsOf,
   checkVerbOptions,
   type DiskFaultKind,
   diskFaultOf,
@@ -477,8 +477,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   kill(node: string, options?: KillOptions & { readonly signal?: "SIGKILL" | undefined }): string;
   kill(node: string, options: KillOptions): string | Promise<string>;
   kill(node: string, options: KillOptions = {}): string | Promise<string> {
-    checkKillOptions(options);
-    const { log, signal } = options;
+    const { log, signal } = killOptionsOf(options);
     return signal === "SIGTERM" ? this.#nodes.stop(node, log) : this.#nodes.kill(node, log);
   }
 

@@ -26,7 +26,7 @@ const SHOWN: Readonly<Record<string, string>> = {
 };
 
 /** If more logs than this have the same event between two faults, one line sums them up. */
-const MAX_LOGS = 3;
+const MAX_NAMED_LOGS = 3;
 const MAX_TEXT_LENGTH = 220;
 /** A longer timeline keeps its beginning, its end, and what follows the most important events. */
 const FIRST_LINES = 4;
@@ -95,7 +95,7 @@ function linesOf(period: readonly RunEvent[], aimedAt: ReadonlySet<string>): rea
   const lines = new Map<string, Line>();
   for (const event of period) {
     const isOneOfMany =
-      !aimedAt.has(logOf(event)) && (logsOfEvent.get(event.event)?.size ?? 0) > MAX_LOGS;
+      !aimedAt.has(logOf(event)) && (logsOfEvent.get(event.event)?.size ?? 0) > MAX_NAMED_LOGS;
     const key = isOneOfMany ? event.event : keyOf(event);
     const line = lines.get(key);
     if (line === undefined) lines.set(key, [event]);

@@ -79,10 +79,13 @@ export function checkVerbOptions(
   refuseMistakes(`cluster.${verb}()`, options, known);
 }
 
-export function checkKillOptions(options: KillOptions): void {
+/** Checks the options of `kill`. JavaScript may pass a bare signal, or the index of `map`. */
+export function killOptionsOf(given: KillOptions): KillOptions {
+  if (typeof given === "number") return {};
+  const options: KillOptions = typeof given === "string" ? { signal: given } : given;
   checkVerbOptions("kill", options, { signal: true });
   const { signal = "SIGKILL" } = options;
-  if (signal === "SIGKILL" || signal === "SIGTERM") return;
+  if (signal === "SIGKILL" || signal === "SIGTERM") return options;
   throw invalid(
     `the signal is ${shownOption(signal)}`,
     'give "SIGKILL" or "SIGTERM"; cluster.pause(node) freezes a node',

@@ -135,8 +135,9 @@ describe("a project with the package of a checkout that was not built", () => {
 
   it("runs the README's program that kills a leader", async () => {
     const { text } = blocksOf("README.md").find(({ language }) => language === "js")!;
-    await writeFile(join(project, "kill.mjs"), `${text}console.log("done");`);
-    expect(await run(project, "node", "kill.mjs")).toBe("done\n");
+    await writeFile(join(project, "kill.mjs"), text);
+    const timeline = await run(project, "env", `TMPDIR=${project}`, "node", "kill.mjs");
+    expect(timeline).toMatch(/is killed at append\.committed[^]*Replay it: /);
   });
 
   it.each([

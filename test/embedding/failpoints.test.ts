@@ -219,6 +219,13 @@ describe("The verbs of a simulated cluster", () => {
     expect((await cluster.append({ value: "a" })).offset).toBe(0);
   });
 
+  it("kill with a bare signal, and as the callback of map", async () => {
+    const cluster = await createTestCluster(3, { seed: 1 });
+    cluster.kill("n1", "SIGKILL");
+    expect(["n2", "n3"].map(cluster.kill.bind(cluster))).toEqual(["n2", "n3"]);
+    expect(cluster.nodes.filter((node) => cluster.isRunning(node))).toEqual([]);
+  });
+
   it("pause the leader of a named log, which is replaced", async () => {
     const cluster = await createTestCluster(3, { seed: 1 });
     await (await cluster.connect()).logs.create("orders");

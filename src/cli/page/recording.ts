@@ -83,7 +83,8 @@ async function openDirectory(directory: string): Promise<OpenedRecording> {
       directory,
       "is a directory without a recording",
       "give the directory that cluster.explain() names, or that of startCluster's option " +
-        "`directory` or of `balsa chaos run --keep`; `balsa view` alone shows the running cluster",
+        "`directory` or of the flag --keep of a chaos run; " +
+        "`balsa view` alone shows the running cluster",
     );
   const originMs = performance.timeOrigin + first.timeMs;
   return openTest(

@@ -5,6 +5,7 @@ import { type AddressInfo, connect, createServer, type Server } from "node:net";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { validFor } from "../../../src/cli/authority.ts";
+import { type LogError, withoutHint } from "../../../src/common/errors.ts";
 import { deferred } from "../../../src/common/promises.ts";
 import { systemClock } from "../../../src/common/system-ports.ts";
 import { TlsCredentials } from "../../../src/wire/tls/tls.ts";
@@ -50,7 +51,7 @@ describe("the name in a certificate", () => {
 describe("certificate files", () => {
   const failure = async (files: Parameters<typeof TlsCredentials.load>[0], owner?: string) => {
     const error = await TlsCredentials.load(files, owner).catch((thrown: unknown) => thrown);
-    return (error as Error).message.replaceAll(`${authority.directory}/`, "");
+    return withoutHint(error as LogError).replaceAll(`${authority.directory}/`, "");
   };
 
   it("are refused in one line that names the file", async () => {

@@ -3,7 +3,7 @@ import { resolve } from "node:path";
 import { EXIT } from "#dist/cli/failure.js";
 import { printFailure } from "#dist/cli/output/print-failure.js";
 import { leaveWhenOutputFails } from "#dist/cli/output/terminal.js";
-import { ALL_LABS, findLab, WHOLE_RAFT } from "./lab/all-labs.ts";
+import { ALL_LABS, findLab, WHOLE_LABS } from "./lab/all-labs.ts";
 import { check } from "./lab/check.ts";
 import {
   badUsage,
@@ -16,7 +16,7 @@ import {
   unknown,
 } from "./lab/flags.ts";
 import type { Assignment, Lab } from "./lab/lab.ts";
-import { checkRaft, watchRaft } from "./lab/raft/commands.ts";
+import { checkParts, type LabInParts, watchParts } from "./lab/parts.ts";
 import { type Report, textOf } from "./lab/report.ts";
 import { WorkingCopy } from "./lab/working-copy.ts";
 
@@ -29,7 +29,7 @@ npm run lab -- watch NAME [--scenario NAME | --seed N] [--open] [--port N]
 The lab raft also takes --part NAME, and --seeds N and --first-seed N for its random runs.
 --dir FOLDER: the working copy is there instead of in labs/. More is in docs/guide/labs.md.`;
 
-const LABS: readonly Assignment[] = [...ALL_LABS, WHOLE_RAFT];
+const LABS: readonly Assignment[] = [...ALL_LABS, ...WHOLE_LABS];
 
 const VERBS = ["list", "start", "check", "watch"];
 
@@ -65,11 +65,16 @@ async function smallLab(verb: string, copy: WorkingCopy<Lab>, flags: Flags): Pro
   return watch(copy, run, pageOf(flags));
 }
 
-async function wholeRaft(verb: string, copy: WorkingCopy, flags: Flags): Promise<boolean> {
-  if (verb === "start") return start(copy, "createNode");
-  const choice = choiceOf(flags);
-  if (verb === "check") return print(await checkRaft(copy, choice), flags, isWhole(choice));
-  return watchRaft(copy, choice, pageOf(flags));
+async function wholeLab(
+  verb: string,
+  copy: WorkingCopy<LabInParts>,
+  flags: Flags,
+): Promise<boolean> {
+  if (verb === "start") return start(copy, copy.lab.entry);
+  const choice = choiceOf(copy.lab, flags);
+  if (verb === "check")
+    return print(await checkParts(copy, choice), flags, isWhole(copy.lab, choice));
+  return watchParts(copy, choice, pageOf(flags));
 }
 
 /** @returns false if the lab is not solved. */
@@ -91,7 +96,8 @@ async function main(args: string[]): Promise<boolean> {
     list((lab) => new WorkingCopy(lab, folder), values.json);
     return true;
   }
-  if (name === WHOLE_RAFT.name) return wholeRaft(verb, new WorkingCopy(WHOLE_RAFT, folder), values);
+  const whole = WHOLE_LABS.find((each) => each.name === name);
+  if (whole !== undefined) return wholeLab(verb, new WorkingCopy(whole, folder), values);
   const lab = findLab(name ?? "");
   const names = LABS.map((each) => each.name);
   if (lab === undefined) throw unknown("lab", name, names);

@@ -19,7 +19,7 @@ export async function compileCopy(
 ): Promise<{ readonly stage: Stage; readonly compiled?: Compiled }> {
   const text = copy.read();
   const absent = `there is no file ${copy.path}; begin with: ${copy.command("start")}`;
-  // The Raft lab is not compiled strictly, which would refuse `let vote = null` without a type.
+  // A whole lab is not compiled strictly, which would refuse `let vote = null` without a type.
   const isStrict = "tasks" in copy.lab;
   const compiled = text === undefined ? [absent] : await compile(copy.path, text, isStrict);
   if (!Array.isArray(compiled)) return { stage: stageOf("compile", 1, 1, []), compiled };

@@ -2,9 +2,7 @@ import { parseArgs } from "node:util";
 import { EXIT, Failure } from "#dist/cli/failure.js";
 import { nearest } from "#dist/common/nearest.js";
 import type { Lab, Run } from "./lab.ts";
-import type { Choice } from "./raft/commands.ts";
-import { PARTS } from "./raft/plan.ts";
-import { SCENARIOS } from "./raft/scenarios.ts";
+import type { Choice, LabInParts } from "./parts.ts";
 import type { PageOptions } from "./watch.ts";
 
 const FLAGS = {
@@ -23,7 +21,6 @@ const FLAGS = {
 export type Flags = ReturnType<typeof parse>["values"];
 
 const MAX_SEED = 2 ** 31 - 1;
-const DEFAULT_SEEDS = 3000;
 const MAX_SEEDS = 1_000_000;
 
 export function badUsage(message: string, hint = "see: npm run lab -- --help"): Failure {
@@ -65,25 +62,27 @@ export function pageOf({ open, port }: Flags): PageOptions {
   return { open, port: port === undefined ? undefined : integerOf("port", port, 65_535) };
 }
 
-/** Returns the parts and runs of the whole Raft that the flags choose. */
-export function choiceOf(flags: Flags): Choice {
+/** Returns the parts and runs of a lab that the flags choose. */
+export function choiceOf(lab: LabInParts, flags: Flags): Choice {
   const { part, scenario } = flags;
-  const parts = PARTS.filter((name, at) => [undefined, name, `${at + 1}`].includes(part));
-  if (parts.length === 0) throw unknown("part", part, PARTS);
+  const all = Object.keys(lab.scenarios);
+  const parts = all.filter((name, at) => [undefined, name, `${at + 1}`].includes(part));
+  if (parts.length === 0) throw unknown("part", part, all);
   const firstSeed = integerOf("first-seed", flags["first-seed"] ?? "1", MAX_SEED);
-  const seeds = integerOf("seeds", flags.seeds ?? `${DEFAULT_SEEDS}`, MAX_SEEDS);
+  const seeds = integerOf("seeds", flags.seeds ?? `${lab.seeds}`, MAX_SEEDS);
   if ((scenario ?? flags.seed) === undefined) return { parts, firstSeed, seeds };
   if ((flags.seeds ?? flags["first-seed"]) !== undefined)
     throw badUsage("--scenario and --seed choose one run", "leave out --seeds and --first-seed");
   const seed = integerOf("seed", flags.seed ?? "1", MAX_SEED + MAX_SEEDS);
   if (scenario === undefined) return { parts, firstSeed, seeds, only: { seed } };
-  const owners = parts.filter((name) => Object.hasOwn(SCENARIOS[name], scenario));
-  const names = parts.flatMap((name) => Object.keys(SCENARIOS[name]));
+  const owners = parts.filter((name) => lab.scenarios[name]?.includes(scenario));
+  const names = parts.flatMap((name) => lab.scenarios[name] ?? []);
   if (owners.length === 0) throw unknown("scenario", scenario, names);
   return { parts: owners, firstSeed, seeds, only: { scenario, seed } };
 }
 
 /** Whether the chosen parts and seeds cover the whole lab, so that passing them solves it. */
-export function isWhole({ parts, seeds, only }: Choice): boolean {
-  return parts.length === PARTS.length && seeds >= DEFAULT_SEEDS && only === undefined;
+export function isWhole(lab: LabInParts, { parts, seeds, only }: Choice): boolean {
+  const hasAllParts = parts.length === Object.keys(lab.scenarios).length;
+  return hasAllParts && seeds >= lab.seeds && only === undefined;
 }

@@ -10,6 +10,14 @@ export interface Assignment {
   readonly title: string;
 }
 
+/** A lab in which a student writes a whole file. Its folder has its name, and a `starter.ts`. */
+export interface WholeLab extends Assignment {
+  /** The function that the student's file exports. */
+  readonly entry: string;
+  /** Its keys are the parts. */
+  readonly scenarios: object;
+}
+
 /** The name of a scenario, or the seed of a simulation with random faults. */
 export type Run = string | number;
 

@@ -1,14 +1,13 @@
 import type { BrokenRule, Damage, WrongCall } from "./cluster-run.ts";
 import type { Mistake } from "./judge-call.ts";
 import type { Run } from "./lab.ts";
-import type { Part } from "./raft/plan.ts";
 
 /** What `check --json` prints. */
 export interface Report {
   readonly lab: string;
   readonly file: string;
   readonly passed: boolean;
-  /** The stage `compile`, and then `examples` and `clusters`, or each part of the Raft lab. */
+  /** The stage `compile`, and then `examples` and `clusters`, or each part of a whole lab. */
   readonly stages: readonly Stage[];
   /** The command that shows the failure of a cluster. */
   readonly watch: string | undefined;
@@ -17,7 +16,8 @@ export interface Report {
 }
 
 export interface Stage {
-  readonly name: "compile" | "examples" | "clusters" | Part;
+  /** `compile`, `examples`, `clusters`, or the name of a part. */
+  readonly name: string;
   readonly status: "passed" | "failed" | "skipped";
   readonly passed: number;
   readonly total: number;
@@ -34,7 +34,7 @@ export interface Failure extends Partial<Mistake> {
   readonly damage?: Damage | undefined;
   /** What followed from the wrong call with a seed. */
   readonly broken?: BrokenRule | undefined;
-  /** The last events of a failed run of the Raft lab, with the lines that the student printed. */
+  /** The last events of a failed run of a whole lab, with the lines that the student printed. */
   readonly story?: readonly string[];
 }
 

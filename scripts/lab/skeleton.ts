@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { repositoryPath } from "../support/repository-path.ts";
-import type { Assignment, Lab } from "./lab.ts";
+import type { Assignment, Lab, WholeLab } from "./lab.ts";
 import { NOT_WRITTEN } from "./student-code.ts";
 
 // These rely on the formatter: only the end of a declaration has a brace in the first column.
@@ -25,11 +25,17 @@ function textOf(path: string): string {
 }
 
 function codeOf(lab: Assignment | Lab): string {
-  return "tasks" in lab ? blanked(lab) : textOf("scripts/lab/raft/starter.ts").trim();
+  return "tasks" in lab ? blanked(lab) : textOf(`scripts/lab/${lab.name}/starter.ts`).trim();
 }
 
 function versionOf(lab: Assignment): string {
   return createHash("sha256").update(codeOf(lab)).digest("hex").slice(0, 8);
+}
+
+function firstSteps({ name, entry, scenarios }: WholeLab): string {
+  return `// Read docs/guide/${name}-lab.md first. Then write ${entry}, below.
+// Check the first part with: npm run lab -- check ${name} --part ${Object.keys(scenarios)[0]}
+// Import nothing, and add helpers as you like. console.log works.`;
 }
 
 /** The text that a student begins with. */
@@ -37,12 +43,9 @@ export function skeletonOf(lab: Assignment): string {
   const small = `// Write the functions below, and check them with: npm run lab -- check ${lab.name}
 // They compute a result from their arguments, and import nothing. Add helpers as you like.
 // console.log works. More is in docs/guide/labs.md.`;
-  const whole = `// Read docs/guide/raft-lab.md first. Then write createNode, below.
-// Check the first part with: npm run lab -- check ${lab.name} --part elections
-// Import nothing, and add helpers as you like. console.log works.`;
   return `// Lab ${lab.name}: ${lab.title}
 //
-${"tasks" in lab ? small : whole}
+${"tasks" in lab ? small : firstSteps(lab as WholeLab)}
 //
 // Version of the lab: ${versionOf(lab)}
 

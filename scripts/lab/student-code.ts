@@ -98,15 +98,24 @@ export function failureOf(
   return { kind: "threw", problem };
 }
 
-/** Returns the innermost place in the student's file that the error's stack names. */
+const MAX_CALLERS = 4;
+
+/** Returns the innermost line of the student's file in the error's stack, and then its callers. */
 export function placeOf({ file, map }: Compiled, { stack = "" }: Error): string {
   const sourceMap = new SourceMap(JSON.parse(map) as SourceMapPayload);
-  for (const [, line, column] of stack.matchAll(new RegExp(`[ (]${file}:(\\d+):(\\d+)`, "g"))) {
+  const frames = stack.matchAll(new RegExp(`at (?:(.*) \\()?${file}:(\\d+):(\\d+)`, "g"));
+  const [first, ...callers] = [...frames].flatMap(([, path = "", line, column]) => {
     const found = sourceMap.findEntry(Number(line) - 1, Number(column) - 1);
     // The helpers that esbuild adds have no line in the working copy.
-    if ("originalLine" in found) return ` (${file}:${found.originalLine + 1})`;
-  }
-  return "";
+    if (!("originalLine" in found)) return [];
+    const name = /([\w$#]+)(?: \[as .*)?$/.exec(path)?.[1];
+    return [{ name, place: `${file}:${found.originalLine + 1}` }];
+  });
+  if (first === undefined) return "";
+  const named = callers.map(({ name, place }) => (name ? `${name} (${place})` : place));
+  // A recursion repeats its lines.
+  const chain = [...new Set(named)].slice(0, MAX_CALLERS).map((one) => `, called from ${one}`);
+  return ` (${first.place})${chain.join("")}`;
 }
 
 /** Every method of this console prints its arguments, also `table` and `dir`. */
@@ -125,12 +134,26 @@ export function addPrinted(printed: string[], values: unknown[]): string | undef
   return printed.at(-1);
 }
 
+const TIMED = createContext();
+
+/** Runs `work`, and returns false if it was stopped after `timeout` milliseconds. */
+export function endsWithin(timeout: number, work: () => void): boolean {
+  TIMED["balsaLabCall"] = work;
+  try {
+    RUN.runInContext(TIMED, { timeout, displayErrors: false });
+    return true;
+  } catch (thrown) {
+    if (isTimeout(thrown)) return false;
+    throw thrown;
+  }
+}
+
 export function hasComputedSince(before: NodeJS.CpuUsage): boolean {
   const { user, system } = process.cpuUsage(before);
   return (user + system) / 1000 >= ENDLESS_CPU_MS;
 }
 
-export function isTimeout(thrown: unknown): boolean {
+function isTimeout(thrown: unknown): boolean {
   return types.isNativeError(thrown) && "code" in thrown && thrown.code === TIMED_OUT;
 }
 

@@ -2,10 +2,11 @@ import { type Random, randomInteger, seededRandom } from "#dist/common/ports.js"
 import { VirtualTime } from "#dist/sim/virtual-time.js";
 import { shown } from "../lab.ts";
 import { failureOf, placeOf } from "../student-code.ts";
+import { Misuse } from "../student-program.ts";
 import { Network, type Packet } from "./network.ts";
 import { INITIAL_STATE, isCount, type NodeState, stateOf } from "./node-state.ts";
 import { includes, nodeNames, type Plan } from "./plan.ts";
-import { Misuse, type Program } from "./program.ts";
+import type { Program } from "./program.ts";
 import { Violation } from "./properties.ts";
 import { Recorder } from "./recorder.ts";
 import { Safety } from "./safety.ts";

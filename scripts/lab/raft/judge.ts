@@ -2,6 +2,7 @@ import type { SceneRecord } from "#dist/common/scene.js";
 import { SceneHistory } from "#dist/view/history.js";
 import { storyOf, wordsOf } from "#dist/view/story.js";
 import { shown } from "../lab.ts";
+import { type Run, runsOf, type Selection, type Verdict } from "../part-grader.ts";
 import { type Failure, secondsOf, type Stage } from "../report.ts";
 import type { Part, Plan } from "./plan.ts";
 import { type Played, play } from "./play.ts";
@@ -10,27 +11,6 @@ import { PROPERTIES, type Property } from "./properties.ts";
 import { randomScript } from "./random-script.ts";
 import { SCENARIOS } from "./scenarios.ts";
 import { shrink } from "./shrink.ts";
-
-/** The runs with which a part of the lab is graded. */
-export interface Selection {
-  readonly firstSeed: number;
-  /** The number of runs with random faults. */
-  readonly seeds: number;
-  /** If set, only this run is played. */
-  readonly only?: Run | undefined;
-}
-
-/** One run: a named scenario, or, if `scenario` is absent, random faults drawn from the seed. */
-export interface Run {
-  readonly scenario?: string;
-  readonly seed: number;
-}
-
-export interface Verdict {
-  readonly stage: Stage;
-  /** The recording for the page: of the run that failed, or else of the first run. */
-  readonly records: readonly SceneRecord[];
-}
 
 /** A scenario runs with several seeds, because the delays of its messages differ with them. */
 const SEEDS_PER_SCENARIO = 10;
@@ -44,8 +24,8 @@ export function judge(
   part: Part,
   selection: Selection,
   ran: () => void = () => undefined,
-): Verdict {
-  const runs = runsOf(part, selection);
+): Verdict<SceneRecord> {
+  const runs = runsOf(SCENARIOS[part], SEEDS_PER_SCENARIO, selection);
   const total = runs.length;
   for (const [passed, run] of runs.entries()) {
     const plan = planOf(part, run);
@@ -60,16 +40,6 @@ export function judge(
   }
   const { records } = play(program, planOf(part, runs[0] as Run), true);
   return { stage: { name: part, status: "passed", passed: total, total, failures: [] }, records };
-}
-
-function runsOf(part: Part, { firstSeed, seeds, only }: Selection): readonly Run[] {
-  if (only !== undefined) return [only];
-  const seeded = (length: number): Run[] =>
-    Array.from({ length }, (_, at) => ({ seed: firstSeed + at }));
-  const scripted = Object.keys(SCENARIOS[part]).flatMap((scenario) =>
-    seeded(SEEDS_PER_SCENARIO).map(({ seed }) => ({ scenario, seed })),
-  );
-  return [...scripted, ...seeded(seeds)];
 }
 
 function planOf(part: Part, { scenario = "", seed }: Run): Plan {

@@ -1,7 +1,6 @@
-import { createContext, Script } from "node:vm";
 import { unreachable } from "#dist/common/assert.js";
 import type { SceneRecord } from "#dist/common/scene.js";
-import { CALL_TIMEOUT_MS, hasComputedSince, isTimeout } from "../student-code.ts";
+import { CALL_TIMEOUT_MS, endsWithin, hasComputedSince } from "../student-code.ts";
 import { type Call, Cluster, leads, type Machine } from "./cluster.ts";
 import { expectFewCopies, expectProgress, expectQuiet, expectSmallDisks } from "./expectations.ts";
 import type { Plan, Step } from "./plan.ts";
@@ -24,9 +23,6 @@ export interface Played {
 const ELECTION_ATTEMPTS_MS = [45, 45, 45, 250, 45];
 const COMMIT_WAIT_MS = 2000;
 
-const CONTEXT = createContext();
-const RUN = new Script("run()");
-
 /** Runs a plan until it ends or a property breaks. The same plan always gives the same run. */
 export function play(program: Program, plan: Plan, isRecorded = false): Played {
   // Each time limit costs a thread, so one limit covers the whole run and not each call. A run that
@@ -39,22 +35,21 @@ export function play(program: Program, plan: Plan, isRecorded = false): Played {
       for (const { packet, dueMs } of underWay) recorder?.arrived(packet, "ended", dueMs);
       return { violation, call, endMs: time.nowMs, sentMessages, records: recorder?.records ?? [] };
     };
-    CONTEXT["run"] = (): void => {
+    const run = (): void => {
       for (const machine of cluster.machines) cluster.start(machine);
       for (const step of plan.steps) take(cluster, step);
     };
     const cpuBefore = process.cpuUsage();
     try {
-      RUN.runInContext(CONTEXT, { timeout, displayErrors: false });
-      return ended();
+      if (endsWithin(timeout, run)) return ended();
     } catch (thrown) {
       if (thrown instanceof Violation) return ended(thrown);
-      if (!isTimeout(thrown)) throw thrown;
-      const { node, name, beganMs = Infinity } = cluster.call ?? {};
-      if (performance.now() - beganMs < timeout / 2 || !hasComputedSince(cpuBefore)) continue;
-      const message = `On ${node}, ${name} does not return: does a loop never end?`;
-      return ended(new Violation("Termination", message, node));
+      throw thrown;
     }
+    const { node, name, beganMs = Infinity } = cluster.call ?? {};
+    if (performance.now() - beganMs < timeout / 2 || !hasComputedSince(cpuBefore)) continue;
+    const message = `On ${node}, ${name} does not return: does a loop never end?`;
+    return ended(new Violation("Termination", message, node));
   }
 }
 

@@ -1,3 +1,4 @@
+import { shrinkSteps } from "../shrink.ts";
 import type { Plan, Step } from "./plan.ts";
 import { type Played, play } from "./play.ts";
 import type { Program } from "./program.ts";
@@ -34,21 +35,12 @@ export function shrink(program: Program, failing: Plan, played: Played): Plan {
     }
     return false;
   };
-  for (let before: Plan | undefined; before !== best; ) {
-    before = best;
-    for (let count = best.steps.length >> 1; count > 0; count >>= 1)
-      for (let at = best.steps.length - count; at >= 0; at -= count)
-        adopts(best.steps.toSpliced(at, count));
-    for (const [at, step] of best.steps.entries()) {
-      const half = halved(step);
-      if (half !== undefined) adopts(best.steps.with(at, half));
-    }
-  }
+  shrinkSteps(failing.steps, (steps) => (adopts(steps) ? steps : undefined), halved);
   return best;
 }
 
-function halved(step: Step): Step | undefined {
-  if (step.type === "wait" && step.ms > 10) return { ...step, ms: step.ms >> 1 };
-  if (step.type === "propose" && step.count > 1) return { ...step, count: step.count >> 1 };
-  return undefined;
+function halved(step: Step): Step[] {
+  if (step.type === "wait" && step.ms > 10) return [{ ...step, ms: step.ms >> 1 }];
+  if (step.type === "propose" && step.count > 1) return [{ ...step, count: step.count >> 1 }];
+  return [];
 }

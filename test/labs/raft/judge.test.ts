@@ -1,7 +1,8 @@
 import { readdirSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { translate } from "../../../scripts/lab/compile.ts";
-import { judge, type Run } from "../../../scripts/lab/raft/judge.ts";
+import type { Run } from "../../../scripts/lab/part-grader.ts";
+import { judge } from "../../../scripts/lab/raft/judge.ts";
 import { type Part, PARTS } from "../../../scripts/lab/raft/plan.ts";
 import { play } from "../../../scripts/lab/raft/play.ts";
 import { Program } from "../../../scripts/lab/raft/program.ts";
@@ -90,6 +91,7 @@ it.each([
   ["Math.random()", /use host\.random \(raft\.ts:LINE\)/],
   ["(async () => {})()", /without async, await or promises \(raft\.ts:LINE\)/],
   ["this.log[7].term", /On n\d, timeout threw TypeError: .*\(raft\.ts:LINE\)/],
+  ["this.log = null; this.termAt(1)", /\(raft\.ts:\d+\), called from timeout \(raft\.ts:LINE\)/],
   ["this.host.setTimer(NaN)", /needs a number of milliseconds, not NaN/],
   ["this.host.send(0, {})", /knows no node 0 \(raft\.ts:LINE\)/],
   ["this.role = 'Leader'", /role is 'Leader', not follower, candidate or leader/],

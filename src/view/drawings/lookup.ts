@@ -1,0 +1,124 @@
+// This file says what the drawing of a lookup shows after each of the node's steps.
+import type { ByteRange } from "../../common/disk-recording.ts";
+import type { FileLayout, FrameLayout } from "../../common/file-layout.ts";
+import type { LookupRecord, LookupStep } from "../../common/scene.ts";
+
+/** How far a search has come with one segment or one entry. */
+export type Standing = "open" | "compared" | "out" | "found";
+
+export interface LookupDrawing {
+  /** One standing for each of the files. */
+  readonly segments: readonly Standing[];
+  /** The segment that the search has chosen. */
+  readonly file: FileLayout | undefined;
+  /** One standing for each frame of `file`. */
+  readonly entries: readonly Standing[];
+  /** The frame that the index has named. */
+  readonly frame: FrameLayout | undefined;
+  readonly isIndexRead: boolean;
+  /** The bytes of `file` that the node has read. */
+  readonly read: ByteRange | undefined;
+  readonly isRecordFound: boolean;
+  /** What follows from the step, if it is a comparison. */
+  readonly conclusion: string | undefined;
+}
+
+export function drawLookup(
+  { steps, found }: LookupRecord,
+  files: readonly FileLayout[],
+  at: number,
+): LookupDrawing {
+  // The search for a time gives an offset, and a second search begins with that offset.
+  const begin = steps.findLastIndex(
+    ({ stage }, number) => number <= at && stage === "segment" && isNewStage(steps, number),
+  );
+  const done = steps.slice(Math.max(0, begin), at + 1);
+  const now = steps[at];
+  const holding = files.findLastIndex(({ frames }) => frames.some((f) => f.index === found?.index));
+  const amongSegments = done.filter(({ stage }) => stage === "segment");
+
+  const isChosen = done.length > amongSegments.length || isNewStage(steps, at + 1);
+  const segments = search(files.length, holding, isChosen, amongSegments, now, ({ file }) =>
+    files.findIndex(({ name }) => name === file),
+  );
+  const file = isChosen ? files[holding] : undefined;
+  const frames = file?.frames ?? [];
+  const wanted = frames.findIndex(({ index }) => index === found?.index);
+  const inIndex = done.filter(({ stage }) => stage === "index");
+  const isNamed = done.some(
+    ({ stage, index, compared }) => stage === "record" || (index !== undefined && !compared),
+  );
+  const entries = search(frames.length, wanted, isNamed, inIndex, now, ({ index }) =>
+    frames.findIndex((frame) => frame.index === index),
+  );
+  const read = done.findLast(({ stage, readBytes }) => stage === "frame" && readBytes > 0);
+  return {
+    segments: segments.standings,
+    file,
+    entries: entries.standings,
+    frame: isNamed ? frames[wanted] : undefined,
+    isIndexRead: inIndex.some(({ readBytes }) => readBytes > 0),
+    read: read && [read.position ?? 0, (read.position ?? 0) + read.readBytes],
+    isRecordFound: now?.stage === "record",
+    conclusion: segments.conclusion ?? entries.conclusion,
+  };
+}
+
+function isNewStage(steps: readonly LookupStep[], at: number): boolean {
+  return steps[at]?.stage !== steps[at - 1]?.stage;
+}
+
+/** Follows the comparisons of a binary search among `count` items, which ends at `wanted`. */
+function search(
+  count: number,
+  wanted: number,
+  isOver: boolean,
+  steps: readonly LookupStep[],
+  now: LookupStep | undefined,
+  itemOf: (step: LookupStep) => number,
+): { standings: readonly Standing[]; conclusion: string | undefined } {
+  let [low, high, current] = [0, count - 1, -1];
+  let conclusion: string | undefined;
+  for (const step of steps) {
+    const item = step.compared === undefined ? -1 : itemOf(step);
+    if (item < 0) continue;
+    const [isTooLate, text] = verdictOn(item, wanted, step.compared === "timestamp");
+    // An offset lies in the last item that begins at or before it, and a time in the first one
+    // that is not older.
+    if (step.compared === "timestamp") [low, high] = isTooLate ? [low, item] : [item + 1, high];
+    else [low, high] = isTooLate ? [low, item - 1] : [item, high];
+    if (step === now) [current, conclusion] = [item, text];
+  }
+  const standings = Array.from({ length: count }, (_, item): Standing => {
+    if (isOver) return item === wanted ? "found" : "out";
+    if (item === current) return "compared";
+    return item < low || item > high ? "out" : "open";
+  });
+  return { standings, conclusion };
+}
+
+function verdictOn(item: number, wanted: number, isTime: boolean): [goesLeft: boolean, string] {
+  if (isTime)
+    return item < wanted
+      ? [false, "That is too old, so the search goes on to the right of it."]
+      : [true, "That is not too old, so nothing to the right of it is the first."];
+  return item > wanted
+    ? [true, "That is too high, so the search goes on to the left of it."]
+    : [false, "That is not too high, so nothing to the left of it has the offset."];
+}
+
+/** Kafka's default for the distance between the entries of its sparse index. */
+export const SPARSE_EVERY_BYTES = 4096;
+
+/** What a sparse index would have of a segment, and the frames that a lookup would then walk. */
+export function sparseLookup(
+  frames: readonly FrameLayout[],
+  index: number,
+): { indexed: readonly FrameLayout[]; walked: readonly FrameLayout[] } {
+  const indexed: FrameLayout[] = [];
+  for (const frame of frames)
+    if (frame.range[0] >= (indexed.at(-1)?.range[0] ?? -Infinity) + SPARSE_EVERY_BYTES)
+      indexed.push(frame);
+  const from = indexed.findLast((frame) => frame.index <= index)?.index ?? 0;
+  return { indexed, walked: frames.filter((one) => one.index >= from && one.index < index) };
+}

@@ -6,6 +6,8 @@ import type { OffsetRange } from "./log/search.ts";
 
 type Stage = "segment" | "index" | "frame" | "record";
 type Key = "offset" | "timestamp";
+/** The segment or the entry that a step is about, so that a page can draw the step. */
+type Item = Pick<LookupStep, "file" | "index">;
 
 /**
  * Records the steps of one lookup, so that they can be shown to a user. The search code calls
@@ -14,21 +16,23 @@ type Key = "offset" | "timestamp";
 export class LookupTrail {
   readonly steps: LookupStep[] = [];
 
-  note(stage: Stage, text: string): void {
-    this.steps.push({ stage, text, readBytes: 0 });
+  note(stage: Stage, text: string, about?: Item): void {
+    this.steps.push({ stage, text, readBytes: 0, ...about });
   }
 
   /** Records one comparison of a search, in which the `key` of `item` was `value`. */
-  compared(stage: Stage, item: string, key: Key, value: number): void {
+  compared(stage: Stage, item: string, key: Key, value: number, about?: Item): void {
     const place = key === "offset" ? `begins at offset ${value}` : `is of ${timeText(value)}`;
-    this.note(stage, `compare: ${item} ${place}`);
+    const text = `compare: ${item} ${place}`;
+    this.steps.push({ stage, text, readBytes: 0, compared: key, ...about });
   }
 
   /** Wraps the segments so that each access to a base offset is recorded as a comparison. */
   watchSegments(segments: readonly (OffsetRange & { readonly stem: string })[]): OffsetRange[] {
     this.note("segment", `binary search among the segments, ${segments.length} in all`);
     const compared = (stem: string, baseOffset: number): number => {
-      this.compared("segment", `${stem}.log`, "offset", baseOffset);
+      const file = `${stem}.log`;
+      this.compared("segment", file, "offset", baseOffset, { file });
       return baseOffset;
     };
     return segments.map(({ stem, baseOffset, nextOffset }) => ({
@@ -41,8 +45,9 @@ export class LookupTrail {
 
   /** Records one read of a file. */
   read(stage: Stage, path: string, position: number, readBytes: number): void {
-    const text = `read ${readBytes} bytes of ${nameOf(path)}, from byte ${position}`;
-    this.steps.push({ stage, text, readBytes });
+    const file = nameOf(path);
+    const text = `read ${readBytes} bytes of ${file}, from byte ${position}`;
+    this.steps.push({ stage, text, readBytes, file, position });
   }
 
   /** Wraps a file so that its reads are recorded. */

@@ -208,7 +208,7 @@ export class IndexEntryPages implements Holder {
     trail?.note("index", `binary search in page ${page.number + 1} of ${pagesOf(page.segment)}`);
     const keyAt = (row: number): number => {
       const found = this.#indexEntryAt(page, row);
-      trail?.compared("index", `entry ${found.index}`, key, found[key]);
+      trail?.compared("index", `entry ${found.index}`, key, found[key], { index: found.index });
       return found[key];
     };
     const at = page.number * PAGE_INDEX_ENTRIES + lastAtMost(page.count, keyAt, target);

@@ -276,7 +276,7 @@ export class Lookup {
       : segment.indexEntries.indexEntry(at);
     const { index, recordCount, term, timestamp, position, length } = indexEntry;
     const file = `${segment.stem}.log`;
-    trail?.note("index", `the index says: entry ${index} has ${length} bytes at byte ${position}`);
+    trail?.note("index", `the index says: entry ${index} has ${length} bytes at byte ${position}`, { index });
     return { index, baseOffset, recordCount, term, timestamp, file, position, length };
   }
 }
@@ -291,7 +291,7 @@ function floorInMemory(
   const { indexEntries, firstIndex } = segment;
   const keyAt = (at: number): number => {
     const found = indexEntries.indexEntry((firstIndex + at) as LogIndex);
-    trail?.compared("index", `entry ${found.index}`, key, found[key]);
+    trail?.compared("index", `entry ${found.index}`, key, found[key], { index: found.index });
     return found[key];
   };
   const position = lastAtMost(indexEntries.count, keyAt, target);

@@ -31,10 +31,13 @@ export const LOOKUP: Lesson = {
   text:
     "Readers ask for a record by its number, the offset. Here each entry is a batch of five " +
     "records. A segment is named after its first offset. Beside it lies its index, a small " +
-    "file that says for each entry: its first offset, its time, and the byte where it begins.",
+    "file that says for each entry: its first offset, its time, and the byte where it begins. " +
+    "An index that lists every entry is dense. One that lists only some is sparse.",
   watchFor: [
-    "Find lists each step of the node: which segment, which entry, which bytes.",
-    "Steps that read a file are marked. Count them.",
+    "Find draws each step of the node: which segment, which entry of its index, which bytes of " +
+      "its file. Its arrows go back and forth.",
+    "Each comparison rules out about half of what is left.",
+    "Below that, compare the dense index with a sparse one: its size, and the way to the batch.",
   ],
   question: {
     text: "The index has one entry for each batch, not for each record. Why is that enough?",
@@ -51,8 +54,8 @@ export const LOOKUP: Lesson = {
   },
   raft: "Nothing of this: Raft knows the index of an entry, and neither offsets nor files.",
   balsa:
-    "One index entry for each batch. Compacted segments have only one for every few " +
-    "kilobytes, as all of Kafka's do, and a read walks on from there.",
+    "A dense index, with one entry for each batch. It takes more room, and saves a walk through " +
+    "the file. Compacted segments have a sparse one, as all of Kafka's do.",
   steps: [
     {
       text: `Find offset ${OFFSET}. It lies in a sealed segment.`,
@@ -102,7 +105,8 @@ export const RECOVERY: Lesson = {
     "index entry only after the entry itself is synced, and it acknowledges a large batch " +
     "only after both are.",
   watchFor: [
-    "Recovery lists what a starting node reads, cuts and writes.",
+    "Recovery draws the torn file, the cut, and the entry that the leader sends again.",
+    "Below that, it lists what a starting node reads, cuts and writes.",
     "Of a sealed segment it reads only the end, the footer. It reads the last segment whole.",
   ],
   question: {
@@ -137,7 +141,7 @@ export const RECOVERY: Lesson = {
     },
     {
       text: "Start the node. It cuts the torn bytes off, and gets the entry from the leader.",
-      hint: "Click Start in its row, and look at Recovery.",
+      hint: "In Recovery, click Start.",
       solution: startAgain,
       needsAllNodes: true,
       watch: (begin) => (now) => hasUsed(begin, now, "truncate", ".log") && now.isLevel,
@@ -150,7 +154,7 @@ export const RECOVERY: Lesson = {
     },
     {
       text: "Start the node. It reads that segment whole, and writes its index again.",
-      hint: "Click Start in its row, and look at Recovery.",
+      hint: "In Recovery, click Start.",
       solution: startAgain,
       needsAllNodes: true,
       watch: (begin) => (now) => hasUsed(begin, now, "write", ".index") && now.isLevel,

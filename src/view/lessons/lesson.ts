@@ -25,6 +25,8 @@ export interface Lesson {
   readonly startMs: number;
   /** The page's initial speed. If omitted, the speed adapts to what happens. */
   readonly speed?: "1/50" | "1/20" | undefined;
+  /** The panel that the sandbox opens when the learner begins. */
+  readonly panel?: "compaction" | undefined;
   /** Whether the lesson can be done with real processes, too. */
   readonly onRealNodes: boolean;
   readonly sources: readonly LessonSource[];

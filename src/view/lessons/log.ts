@@ -376,10 +376,9 @@ export const COMPACTION: Lesson = {
     "replaces the older one. So the log need not keep all of them. To compact means to write old " +
     "segments again, with only the newest record of each key.",
   watchFor: [
-    "The compacted segment is the frame around the snapshot. It covers many entries, but the " +
-      "thin bar shows that it is small.",
-    "Open Records before it: most records have a newer one with their key.",
-    "Then click on the compacted segment. Each record that is left has kept its offset.",
+    "In the sandbox, Compaction draws a row for each key. Only the last record of a row stays.",
+    "Each record that stays keeps its offset, so the new file has gaps in its offsets.",
+    "Close the drawing to see the nodes. The compacted segment is the frame around the snapshot.",
   ],
   question: {
     text:
@@ -430,6 +429,7 @@ export const COMPACTION: Lesson = {
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "compact" },
   startMs: 2800,
+  panel: "compaction",
   onRealNodes: true,
   sources: [
     { file: "src/storage/compaction/merge.ts" },

@@ -127,9 +127,11 @@ export function NodeActions({ viewer, node }: Props) {
 /** The buttons that damage a node's disk, so that its next start has something to recover from. */
 export function DiskActions({ viewer, node }: Props) {
   const view = viewer.history.at(node, viewer.nowMs) ?? {};
+  // The drawing of a torn write covers the node's own buttons.
+  const start = isDown(view) && view.isElsewhere !== true ? [START] : [];
   return (
     <div class="actions">
-      <Buttons viewer={viewer} node={node} actions={diskActionsFor(view)} />
+      <Buttons viewer={viewer} node={node} actions={[...start, ...diskActionsFor(view)]} />
     </div>
   );
 }

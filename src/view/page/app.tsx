@@ -173,7 +173,9 @@ function Header({ viewer, state }: { readonly viewer: Viewer; readonly state: Pa
   const { failure, head, shown, hasServer } = viewer;
   const headline = viewer.isWaiting
     ? "The simulation is on its way to this moment …"
-    : headlineOf(viewer.history, viewer.nowMs);
+    : head?.disk === undefined
+      ? headlineOf(viewer.history, viewer.nowMs)
+      : "What your log did on the disk";
   return (
     <header class="top">
       <strong>Balsa</strong>

@@ -7,6 +7,9 @@ import { readFromIn } from "../../wire/read-from.ts";
 import { Moment } from "../moment.ts";
 import { recoveryLines } from "../recovery-lines.ts";
 import { DiskActions } from "./actions.tsx";
+import { Compactions } from "./drawings/compaction-drawing.tsx";
+import { LookupFigure } from "./drawings/lookup-drawing.tsx";
+import { TornTail } from "./drawings/torn-tail-drawing.tsx";
 import {
   Facts,
   FieldForm,
@@ -37,6 +40,7 @@ export const TOOL_VIEWS: Readonly<Record<Tool, ToolView>> = {
   groups: { title: "Groups", source: "src/statemachine/cursors.ts", Body: Groups },
   find: { title: "Find", source: "src/storage/log/lookup.ts", Body: Find },
   recovery: { title: "Recovery", source: "src/storage/recovery/recover-log.ts", Body: Recovery },
+  compaction: { title: "Compaction", source: "src/storage/compaction/merge.ts", Body: Compactions },
   settings: { title: "Settings", source: "src/statemachine/settings.ts", Body: Settings },
 };
 
@@ -129,6 +133,7 @@ function Lookup({ viewer, node, lookup }: ToolProps & { readonly lookup: LookupR
           Found offset {offset}, {readsText(steps)}.
         </b>
       </p>
+      {viewer.isSimulated && <DrawnLookup viewer={viewer} node={node} lookup={lookup} />}
       <ol class="trail">
         {steps.map(({ stage, text, readBytes }, at) => (
           <li key={at}>
@@ -145,6 +150,20 @@ function Lookup({ viewer, node, lookup }: ToolProps & { readonly lookup: LookupR
       <p>{WHY_ONE_INDEX_ENTRY}</p>
     </>
   );
+}
+
+function DrawnLookup({ viewer, node, lookup }: ToolProps & { readonly lookup: LookupRecord }) {
+  const answer = viewer.layouts(node, [lookup.timeMs]);
+  const [files] = answer.value ?? [];
+  if (files === undefined)
+    return (
+      <figure class="drawing">
+        <Pending answer={answer} />
+      </figure>
+    );
+  // This disk has no file to draw of a segment in the remote storage.
+  const isHere = files.some(({ frames }) => frames.some((f) => f.index === lookup.found?.index));
+  return isHere ? <LookupFigure key={lookup.timeMs} lookup={lookup} files={files} /> : null;
 }
 
 /** Nobody would read more lines, and a long log has one for the footer of each segment. */
@@ -164,6 +183,7 @@ function Recovery({ viewer, node }: ToolProps) {
   return (
     <>
       <DiskActions viewer={viewer} node={node} />
+      <TornTail viewer={viewer} node={node} />
       <h3>What it says about its latest start</h3>
       {opened.length === 0 && <p>The page has not seen it open its log.</p>}
       <ul class="trail">

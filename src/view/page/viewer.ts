@@ -1,3 +1,4 @@
+import type { FileLayout } from "../../common/file-layout.ts";
 import type { Query, SceneHead, StructurePicture, Subject, Tables } from "../../common/scene.ts";
 import type { SandboxAction, SandboxVerb, Scenario } from "../../sim/sandbox/scenario.ts";
 import { SceneHistory } from "../history.ts";
@@ -91,6 +92,11 @@ export class Viewer {
 
   get isSandbox(): boolean {
     return this.shown.source === "sandbox";
+  }
+
+  /** Whether the nodes run in this browser, so that the page can look at their past disks. */
+  get isSimulated(): boolean {
+    return this.isSandbox || this.shown.source === "run";
   }
 
   /** The timeline ends here, so that it does not reveal how an election will end. */
@@ -215,6 +221,8 @@ export class Viewer {
   begin(answer: number): void {
     this.shown = { ...this.shown, answer };
     this.hasBegun = true;
+    const [kind, node] = [this.lesson?.lesson.panel, this.history.nodes[0]];
+    if (this.isSandbox && kind !== undefined && node !== undefined) this.select({ kind, node });
     if (this.isSandbox) history.replaceState(null, "", this.address());
     else if (this.lesson !== undefined && this.#LessonRun !== undefined)
       this.lesson = new this.#LessonRun(this.lesson.lesson, this.history, this.nowMs);
@@ -235,6 +243,7 @@ export class Viewer {
       // An action in the past would undo the steps that are done.
       this.nowMs = this.#seenMs;
       if (action.verb === "find") this.select({ kind: "find", node: action.node ?? "" });
+      if (action.verb === "tear-write") this.select({ kind: "recovery", node: action.node ?? "" });
       this.act(action);
     }
   }
@@ -313,6 +322,17 @@ export class Viewer {
     const timeMs = query.table === "groups" && this.head?.isLive === true ? this.nowMs : 0;
     const stamp = [process, appliedIndex, firstIndex, JSON.stringify(segments[0]), timeMs].join();
     return this.#ask(query.table, query, stamp);
+  }
+
+  /** Returns the files of a simulated node at each of some past moments. */
+  layouts(node: string, layoutsAtMs: readonly number[]): Answer<(readonly FileLayout[])[]> {
+    const { source, nowMs } = this;
+    if (source === undefined) return {};
+    // An action after those moments does not change the answer.
+    const forks = this.history.forksMs.filter((atMs) => atMs < (layoutsAtMs.at(-1) ?? 0));
+    const request = { node, layoutsAtMs };
+    const ask = () => source.ask(request, nowMs) as Promise<(readonly FileLayout[])[]>;
+    return this.#answers.get("layouts", request, String(forks.length), ask);
   }
 
   #ask<T>(kind: string, request: Request, stamp: string): Answer<T> {

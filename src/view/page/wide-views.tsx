@@ -1,5 +1,6 @@
 import type { FunctionComponent } from "preact";
 import type { WideViewName } from "./address.ts";
+import { DiskPlayer } from "./drawings/disk-player.tsx";
 import { mayHaveQueues, OverviewSign, OverviewView } from "./overview/overview.tsx";
 import { Part } from "./panel.tsx";
 import { QueueView } from "./queues/queue-view.tsx";
@@ -48,8 +49,12 @@ const VIEWS: readonly View[] = [
   },
 ];
 
+/** The recording of a student's disk has no nodes, so this is its only view. */
+const DISK = { name: "disk", title: "The files of your log", Content: DiskPlayer } as const;
+
 /** Returns the view that is open, or undefined while the page shows the picture of the nodes. */
-export function wideViewOf(viewer: Viewer): View | undefined {
+export function wideViewOf(viewer: Viewer): View | typeof DISK | undefined {
+  if (viewer.head?.disk !== undefined) return DISK;
   return VIEWS.find(({ name, isOffered }) => name === viewer.shown.view && isOffered(viewer));
 }
 

@@ -1,9 +1,10 @@
+import type { LayoutQuery } from "../../common/file-layout.ts";
 import type { Query, SceneRecord, Subject } from "../../common/scene.ts";
 import type { RunOptions } from "../../sim/options.ts";
 import type { Scenario } from "../../sim/sandbox/scenario.ts";
 
-/** What the page asks about a moment: bytes, or a table. */
-export type Request = Subject | Query;
+/** What the page asks about a moment: bytes, a table, or the layout of the files. */
+export type Request = Subject | Query | LayoutQuery;
 
 /** What the page tells the worker that runs the simulated nodes. */
 export type ToWorker =

@@ -1,4 +1,6 @@
+import type { FileLayout, LayoutQuery } from "../../common/file-layout.ts";
 import type { RunOptions } from "../../sim/options.ts";
+import { fileLayouts } from "../../sim/sandbox/file-layouts.ts";
 import { Sandbox } from "../../sim/sandbox/sandbox.ts";
 import type { Scenario } from "../../sim/sandbox/scenario.ts";
 import { askNode, inspectDisk } from "../../sim/sandbox/scene-probe.ts";
@@ -26,9 +28,20 @@ export class Probe {
   }
 
   async #answer(request: Request, atMs: number): Promise<unknown> {
+    if ("layoutsAtMs" in request) return this.#layouts(request);
     const simulation = await this.#simulationAt(atMs);
     this.#kept = "table" in request ? undefined : { simulation, atMs };
     return "table" in request ? askNode(simulation, request) : inspectDisk(simulation, request);
+  }
+
+  async #layouts({ node, layoutsAtMs }: LayoutQuery): Promise<(readonly FileLayout[])[]> {
+    const layouts: (readonly FileLayout[])[] = [];
+    for (const atMs of layoutsAtMs) {
+      const simulation = await this.#simulationAt(atMs);
+      this.#kept = { simulation, atMs };
+      layouts.push(await fileLayouts(simulation, node));
+    }
+    return layouts;
   }
 
   async #simulationAt(atMs: number): Promise<Simulation> {

@@ -904,6 +904,14 @@ export interface WireLookupStep {
   readonly text: string;
   /** The bytes that the step read from a file, or 0 if it worked in memory. */
   readonly readBytes: number;
+  /** The name of the file that the step reads or compares with the target. */
+  readonly file?: string | undefined;
+  /** The first byte that the step reads. */
+  readonly position?: number | undefined;
+  /** The index of the entry that the step compares with the target, or has found. */
+  readonly index?: number | undefined;
+  /** If the step is a comparison, what it compares: "offset" or "timestamp". */
+  readonly compared?: string | undefined;
 }
 
 export interface EntryRequest {

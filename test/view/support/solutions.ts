@@ -106,6 +106,7 @@ export const SOLUTIONS: Readonly<Record<string, (student: Student) => Promise<vo
     await student.type("Offset", "137");
     await student.until(1);
     expect(await student.details.innerText()).toMatch(/2 reads.*offset 137 is record 3 of 5/s);
+    await student.details.getByText("Dense, as here:").waitFor();
     await student.type("Offset", "574");
     await student.until(2);
     await student.click("Find time");
@@ -118,6 +119,7 @@ export const SOLUTIONS: Readonly<Record<string, (student: Student) => Promise<vo
     await student.click("Start: n1");
     await student.until(2);
     expect(await student.details.innerText()).toMatch(/cut \d+ bytes \(never acknowledged\)/);
+    await student.details.getByText(/The node has cut \d+ bytes off/).waitFor();
     await student.click("Delete an index: n1");
     await student.until(3);
     await student.click("Start: n1");
@@ -133,6 +135,8 @@ export const SOLUTIONS: Readonly<Record<string, (student: Student) => Promise<vo
   },
   async compaction(student) {
     await student.until(2, appending(student));
+    await student.details.locator(".key-grid .dropped").first().waitFor();
+    await student.click("Close the details");
     await student.point(".compacted on n1");
     await student.details.getByText("removed by compaction").first().waitFor();
   },

@@ -76,7 +76,7 @@ describe("the drawings of a log with batches", () => {
     expect(walked.map(({ index }) => index)).toEqual([42, 43, 44]);
   });
 
-  it("show a torn tail, its cut and the entry that comes again, but nothing too early", async () => {
+  it("show a torn tail, its cut and the resent entry, but nothing too early", async () => {
     expect(tornWriteOf(run.history, "n1", 3690)).toBeUndefined();
     expect(tornWriteOf(run.history, "n1", 3790)?.momentsMs).toHaveLength(1);
     const torn = tornWriteOf(run.history, "n1", 4400) ?? expect.unreachable();
@@ -100,7 +100,10 @@ it("the drawing of each compaction drops what the node says, and keeps the newes
   const actions = [2801, 2900, 3000, 3100, 3400, 3500, 3600, 3700].map(
     (atMs) => ({ atMs, verb: "append" }) as const,
   );
-  const { history, layouts } = await watch({ seed: 1, nodes: 3, variant: "compact", actions }, 3900);
+  const { history, layouts } = await watch(
+    { seed: 1, nodes: 3, variant: "compact", actions },
+    3900,
+  );
   const events = history.events.filter(({ node }) => node === "n1");
   const reports = events.filter(({ event }) => event === "compaction.finished");
   const compactions = compactionsIn(events);

@@ -69,8 +69,9 @@ class Disk {
 const durable = () => new Disk().write("log", 0, "aaaa").sync("log").syncDirectory();
 
 function partsOf({ parts }: Bar): readonly string[] {
-  return parts.map(({ range, tone, label, isMarked }) =>
-    `${range.join("-")} ${tone} ${label}${isMarked === true ? "!" : ""}`,
+  return parts.map(
+    ({ range, tone, label, isMarked }) =>
+      `${range.join("-")} ${tone} ${label}${isMarked === true ? "!" : ""}`,
   );
 }
 
@@ -99,16 +100,30 @@ describe("the drawing of a student's disk", () => {
     ["garbage", "log: bytes 6 to 7: not what was written"],
   ] as const)("says what a torn write left: %s", (filling, remark) => {
     const write = () => ({ grainBytes: 1, arrived: (byte: number) => byte < 6, filling });
-    const disk = durable().write("log", 4, "bbbb").powerCut({ ...ALL_LOST, write });
+    const disk = durable()
+      .write("log", 4, "bbbb")
+      .powerCut({ ...ALL_LOST, write });
     expect(remarksAfter(disk)).toEqual([remark]);
   });
 
   it.each([
-    ["a truncation", durable().truncate("log", 2), ["log: bytes 2 to 3: back, because the truncation is lost"]],
+    [
+      "a truncation",
+      durable().truncate("log", 2),
+      ["log: bytes 2 to 3: back, because the truncation is lost"],
+    ],
     ["a removal", durable().rename("log"), ["log: the removed file is back"]],
     ["a rename", durable().rename("log", "new"), ["log: its rename to new is lost"]],
-    ["a creation", new Disk().write("log", 0, "a").sync("log"), ["log: the file is gone: its name was not synced"]],
-    ["a replacement", durable().write("new", 0, "bbbb").sync("new").rename("new", "log"), ["log: the older file is back"]],
+    [
+      "a creation",
+      new Disk().write("log", 0, "a").sync("log"),
+      ["log: the file is gone: its name was not synced"],
+    ],
+    [
+      "a replacement",
+      durable().write("new", 0, "bbbb").sync("new").rename("new", "log"),
+      ["log: the older file is back"],
+    ],
   ])("says that a power cut has undone %s", (_, disk, remarks) => {
     expect(remarksAfter(disk.powerCut(ALL_LOST))).toEqual(remarks);
   });

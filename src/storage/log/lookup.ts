@@ -276,7 +276,9 @@ export class Lookup {
       : segment.indexEntries.indexEntry(at);
     const { index, recordCount, term, timestamp, position, length } = indexEntry;
     const file = `${segment.stem}.log`;
-    trail?.note("index", `the index says: entry ${index} has ${length} bytes at byte ${position}`, { index });
+    trail?.note("index", `the index says: entry ${index} has ${length} bytes at byte ${position}`, {
+      index,
+    });
     return { index, baseOffset, recordCount, term, timestamp, file, position, length };
   }
 }

@@ -19,7 +19,7 @@ export interface LookupDrawing {
   /** The bytes of `file` that the node has read. */
   readonly read: ByteRange | undefined;
   readonly isRecordFound: boolean;
-  /** What follows from the step, if it is a comparison. */
+  /** What follows from the step, or why the node takes it. */
   readonly conclusion: string | undefined;
 }
 
@@ -60,8 +60,14 @@ export function drawLookup(
     isIndexRead: inIndex.some(({ readBytes }) => readBytes > 0),
     read: read && [read.position ?? 0, (read.position ?? 0) + read.readBytes],
     isRecordFound: now?.stage === "record",
-    conclusion: segments.conclusion ?? entries.conclusion,
+    conclusion: segments.conclusion ?? entries.conclusion ?? whyMore(now, frames[wanted]),
   };
+}
+
+function whyMore(step: LookupStep | undefined, frame: FrameLayout | undefined): string | undefined {
+  if (step?.stage !== "frame" || frame === undefined) return undefined;
+  const isMore = step.readBytes > frame.range[1] - frame.range[0];
+  return isMore ? "That is more than the batch: a smaller read would not be faster." : undefined;
 }
 
 function isNewStage(steps: readonly LookupStep[], at: number): boolean {

@@ -100,7 +100,9 @@ function holds([from, to]: ByteRange, byte: number): boolean {
 function fileBar(file: FilePicture, state: DiskState, guiltyStep: number | undefined): Bar {
   const { name, size, unsynced, syncedSize } = file;
   const writes = state.writes.get(name) ?? [];
-  const edges = [0, size, ...unsynced.flat(), ...writes.flatMap(({ range }) => range)];
+  // A write is synced as a whole, so its own edges are enough for the bytes that it covers.
+  const loose = unsynced.flat().filter((edge) => !writes.some(({ range }) => holds(range, edge)));
+  const edges = [0, size, ...loose, ...writes.flatMap(({ range }) => range)];
   const sorted = [...new Set(edges)].filter((edge) => edge <= size).sort((a, b) => a - b);
   const parts = sorted.slice(1).map((to, at): Part => {
     const from = sorted[at] ?? 0;

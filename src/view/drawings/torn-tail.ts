@@ -9,7 +9,7 @@ export interface TornWrite {
   readonly file: string;
   readonly bytes: number;
   readonly arrivedBytes: number;
-  /** The moments so far: after the power cut, after the next start, and after the node caught up. */
+  /** The moments so far: after the power cut, the next start, and the leader's message. */
   readonly momentsMs: readonly number[];
 }
 
@@ -67,7 +67,7 @@ export function drawTornTail(
   const stages = [
     stageOf(torn, [lost], "After the power cut", [
       `Only ${arrivedBytes} of the write's ${bytes} bytes reached the disk.`,
-      torn.broken.length > 0 ? "The index has no entry for them, so they were never promised." : "",
+      torn.broken.length > 0 ? "The index has no entry for them, so this node never acknowledged them." : "",
     ]),
   ];
   if (cut === undefined) return stages;

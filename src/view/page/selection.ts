@@ -1,7 +1,15 @@
 import type { MessageRecord, SegmentPicture } from "../../common/scene.ts";
 
 /** The tables and forms beside the nodes. */
-export const TOOLS = ["records", "segments", "groups", "find", "recovery", "compaction", "settings"] as const;
+export const TOOLS = [
+  "records",
+  "segments",
+  "groups",
+  "find",
+  "recovery",
+  "compaction",
+  "settings",
+] as const;
 export type Tool = (typeof TOOLS)[number];
 
 export interface ToolSelection {

@@ -10,7 +10,7 @@ import {
 import { offsetText } from "../../numbers.ts";
 import { visible } from "../../value-formats.ts";
 import { Pending, shortNames, type ToolProps } from "../panel.tsx";
-import { FileBar } from "./file-bar.tsx";
+import { FileBar, Legend } from "./file-bar.tsx";
 import { Stepper, useSteps } from "./stepper.tsx";
 
 /** The panel that draws the compactions of a node, at first the latest one. */
@@ -95,12 +95,12 @@ function Figure({ drawing }: { readonly drawing: CompactionDrawing }) {
           {bars(after)}
           {untouched.length > 0 && (
             <p class="quiet">
-              It does not look at {shortNames(listed(untouched))}. So a record may stay although
-              there is a newer one in there.
+              Compaction does not look at {shortNames(listed(untouched))} yet, so a newer record in there does not count.
             </p>
           )}
         </div>
       </div>
+      <Legend tones={{ kept: "stays", dropped: "goes", empty: "an entry without records", footer: "the file's footer" }} />
     </div>
   );
 }

@@ -39,7 +39,7 @@ export function LookupFigure({ lookup, files }: Props) {
         <b>{shortNames(sentenceOf(lookup.steps[steps.at]?.text ?? ""))}</b> {drawing.conclusion}
       </Stepper>
       <div class="rows">
-        <Caption title="Segments" text="named by first offset" />
+        <Caption title="Segments" text="each named after its first offset" />
         <ol class="cells">
           {files.map((one, at) => (
             <li key={one.name} class={segments[at]}>
@@ -60,7 +60,7 @@ export function LookupFigure({ lookup, files }: Props) {
           ))}
         </ol>
         <Funnel from={frame && foundIn(entries)} to={inFile} />
-        <Caption title="Its file" text={read === undefined ? "" : `read: ${bytesText(read)}`} />
+        <Caption title="Its file" text={read === undefined ? "" : `the node reads ${bytesText(read)}`} />
         <Bytes parts={file ? barOf(file, style).parts : []} scale={size} touched={read} />
         <Funnel from={drawing.isRecordFound ? inFile : undefined} to={[0, 1]} />
         <Caption title="The batch" text="" />
@@ -142,12 +142,12 @@ function DenseOrSparse({ file, index, entryBytes }: TradeProps) {
     }));
     const marks = marked.map(({ range }): Part => ({ range, tone: "footer", title: "indexed" }));
     const entries = marked.length === 1 ? "1 entry" : `${marked.length} entries`;
-    const batches = passed.length === 1 ? "1 other batch" : `${passed.length} other batches`;
+    const batches = passed.length === 1 ? "1 batch" : `${passed.length} batches`;
     return (
       <div>
         <p>
-          <b>{title}</b> {entries}, {marked.length * entryBytes} bytes. The read passes{" "}
-          {passed.length === 0 ? "no other batch" : batches}.
+          <b>{title}</b> {entries}, {marked.length * entryBytes} bytes. The read skips{" "}
+          {passed.length === 0 ? "nothing" : batches}.
         </p>
         <Bytes parts={marks} scale={size} isThin />
         <Bytes parts={parts} scale={size} isThin />
@@ -157,7 +157,7 @@ function DenseOrSparse({ file, index, entryBytes }: TradeProps) {
   return (
     <div class="trade">
       {side("Dense, as here:", frames, [])}
-      {side(`Sparse, one for ${SPARSE_EVERY_BYTES >> 10} KiB:`, indexed, walked)}
+      {side(`Sparse, every ${SPARSE_EVERY_BYTES >> 10} KiB:`, indexed, walked)}
       <p>
         A dense index takes more room, and leads straight to the batch. A sparse one is small, but
         the read must walk on from the last entry before the offset. Balsa's is dense, except in

@@ -67,7 +67,9 @@ export function drawTornTail(
   const stages = [
     stageOf(torn, [lost], "After the power cut", [
       `Only ${arrivedBytes} of the write's ${bytes} bytes reached the disk.`,
-      torn.broken.length > 0 ? "The index has no entry for them, so this node never acknowledged them." : "",
+      torn.broken.length > 0
+        ? "The index has no entry for them, so this node never acknowledged them."
+        : "",
     ]),
   ];
   if (cut === undefined) return stages;

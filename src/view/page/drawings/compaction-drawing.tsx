@@ -95,12 +95,20 @@ function Figure({ drawing }: { readonly drawing: CompactionDrawing }) {
           {bars(after)}
           {untouched.length > 0 && (
             <p class="quiet">
-              Compaction does not look at {shortNames(listed(untouched))} yet, so a newer record in there does not count.
+              Compaction does not look at {shortNames(listed(untouched))} yet, so a newer record in
+              there does not count.
             </p>
           )}
         </div>
       </div>
-      <Legend tones={{ kept: "stays", dropped: "goes", empty: "an entry without records", footer: "the file's footer" }} />
+      <Legend
+        tones={{
+          kept: "stays",
+          dropped: "goes",
+          empty: "an entry without records",
+          footer: "the file's footer",
+        }}
+      />
     </div>
   );
 }

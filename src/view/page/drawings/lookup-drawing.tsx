@@ -60,7 +60,10 @@ export function LookupFigure({ lookup, files }: Props) {
           ))}
         </ol>
         <Funnel from={frame && foundIn(entries)} to={inFile} />
-        <Caption title="Its file" text={read === undefined ? "" : `the node reads ${bytesText(read)}`} />
+        <Caption
+          title="Its file"
+          text={read === undefined ? "" : `the node reads ${bytesText(read)}`}
+        />
         <Bytes parts={file ? barOf(file, style).parts : []} scale={size} touched={read} />
         <Funnel from={drawing.isRecordFound ? inFile : undefined} to={[0, 1]} />
         <Caption title="The batch" text="" />

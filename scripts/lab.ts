@@ -3,7 +3,8 @@ import { resolve } from "node:path";
 import { EXIT } from "#dist/cli/failure.js";
 import { printFailure } from "#dist/cli/output/print-failure.js";
 import { leaveWhenOutputFails } from "#dist/cli/output/terminal.js";
-import { ALL_LABS, findLab, WHOLE_LABS } from "./lab/all-labs.ts";
+import { ALL_LABS, findLab } from "./lab/all-labs.ts";
+import { WHOLE_LABS } from "./lab/whole-labs.ts";
 import { check } from "./lab/check.ts";
 import {
   badUsage,

@@ -130,8 +130,7 @@ export async function* tailMessages(
         context.metrics.fetched(Math.max(0, position - from), answer.run.byteLength);
     }
   } catch (thrown) {
-    // The position is sent before the error, so that the client resumes after the records that the
-    // tail has skipped. The node at which it resumes may soon delete those records.
+    // The client must resume after the skipped records, because its next node may delete them.
     if (subscription !== undefined && subscription.position > position)
       yield positionMessage(replica.reader, subscription.position);
     throw thrown;

@@ -221,7 +221,7 @@ describe("The verbs of a simulated cluster", () => {
 
   it("kill with a bare signal, and as the callback of map", async () => {
     const cluster = await createTestCluster(3, { seed: 1 });
-    cluster.kill("n1", "SIGKILL");
+    expect(cluster.kill("n1", "SIGKILL")).toBe("n1");
     expect(["n2", "n3"].map(cluster.kill.bind(cluster))).toEqual(["n2", "n3"]);
     expect(cluster.nodes.filter((node) => cluster.isRunning(node))).toEqual([]);
   });

@@ -1,10 +1,10 @@
 // Loaded into the processes that tests start. Most live for less than a second, and would spend a
 // fifth of their processor time on compiling, optimizing and collecting garbage.
 const { enableCompileCache } = require("node:module");
-const { join, sep } = require("node:path");
+const path = require("node:path");
 const { setFlagsFromString } = require("node:v8");
 
-const ROOT = join(__dirname, "../..");
+const ROOT = path.join(__dirname, "../..");
 /** Nearly every command of Balsa loads these modules of Node. */
 const BUILT_IN =
   "assert child_process crypto dns fs/promises http http2 https os perf_hooks readline " +
@@ -28,5 +28,5 @@ if (isBrief) setFlagsFromString("--no-incremental-marking --semi-space-growth-fa
 
 // Node 20 has no such cache. A script outside the checkout is temporary, and would only fill it.
 // Compiled code fits only one set of flags, so nodes have their own folder.
-if (script === undefined || script.startsWith(ROOT + sep))
-  enableCompileCache?.(join(ROOT, "node_modules/.cache/balsa-code", isNode ? "node" : "other"));
+if (script === undefined || script.startsWith(ROOT + path.sep))
+  enableCompileCache?.(path.join(ROOT, "node_modules/.cache/balsa-code", isNode ? "node" : "other"));

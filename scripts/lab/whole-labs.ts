@@ -1,0 +1,5 @@
+import type { LabInParts } from "./parts.ts";
+import { WHOLE_RAFT } from "./raft/lab.ts";
+
+/** These labs replace no file of Balsa. Each has its own judge, in the folder with its name. */
+export const WHOLE_LABS: readonly LabInParts[] = [WHOLE_RAFT];

@@ -61,7 +61,7 @@ function judgeFunction(code: StudentCode, named: readonly [string, Task]): Judge
     } else failures.push({ message: `${name}: ${title}`, ...mistake });
     if (outcome.kind === "endless") break;
   }
-  if (failures.length === 0) failures.push(...firstWrongCase(code, named));
+  if (failures.length === 0) failures.push(...code.together(() => firstWrongCase(code, named)));
   return { passed: passed + (failures.length === 0 ? 1 : 0), failures, printed, isWritten: true };
 }
 

@@ -35,14 +35,14 @@ export class StudentCode {
   /** A call has reached its time limit. */
   hasHung = false;
   readonly #compiled: Compiled;
-  readonly #limit: { readonly timeout?: number };
+  #isTimed: boolean;
   readonly #context: Context;
   readonly #module: { exports: Record<string, unknown> } = { exports: {} };
   #printed: string[] = [];
 
   /** @param isTimed whether calls have a time limit, which costs a thread for each */
   constructor(compiled: Compiled, isTimed: boolean) {
-    this.#limit = isTimed ? { timeout: CALL_TIMEOUT_MS } : {};
+    this.#isTimed = isTimed;
     this.#compiled = compiled;
     this.#context = createContext({
       module: this.#module,
@@ -67,24 +67,35 @@ export class StudentCode {
     return this.#run(() => called(...args()));
   }
 
+  /**
+   * Makes many calls under one time limit, which is far cheaper than a limit for each. If the time
+   * runs out, the calls are made again with their own limits, to find the one that does not end.
+   */
+  together<Result>(calls: () => Result): Result {
+    if (!this.#isTimed) return calls();
+    let result: Result | undefined;
+    this.#isTimed = false;
+    const hasEnded = endsWithin(CALL_TIMEOUT_MS, () => void (result = calls()));
+    this.#isTimed = true;
+    return hasEnded ? (result as Result) : calls();
+  }
+
   #run(call: () => unknown): Outcome {
     const printed: string[] = [];
     this.#printed = printed;
-    this.#context["balsaLabCall"] = call;
-    const before = process.cpuUsage();
     try {
-      const value: unknown = RUN.runInContext(this.#context, {
-        ...this.#limit,
-        displayErrors: false,
-      });
-      return { kind: "returned", value, printed };
-    } catch (thrown) {
-      if (!isTimeout(thrown)) return { ...failureOf(this.#compiled, thrown), printed };
+      if (!this.#isTimed) return { kind: "returned", value: call(), printed };
+      const before = process.cpuUsage();
+      let value: unknown;
+      if (endsWithin(CALL_TIMEOUT_MS, () => void (value = call())))
+        return { kind: "returned", value, printed };
       if (!hasComputedSince(before)) return this.#run(call);
-      this.hasHung = true;
-      const problem = `did not return within ${CALL_TIMEOUT_MS / 1000} s: does a loop never end?`;
-      return { kind: "endless", problem, printed };
+    } catch (thrown) {
+      return { ...failureOf(this.#compiled, thrown), printed };
     }
+    this.hasHung = true;
+    const problem = `did not return within ${CALL_TIMEOUT_MS / 1000} s: does a loop never end?`;
+    return { kind: "endless", problem, printed };
   }
 }
 

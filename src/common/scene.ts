@@ -91,6 +91,10 @@ export interface MessageRecord {
   readonly entries?: readonly [first: number, last: number] | undefined;
   /** True if the message was not observed, but inferred from the status of both nodes. */
   readonly implied?: true;
+  /** Why the message counts as late. Only the run of a student's own Raft says so. */
+  readonly late?: string;
+  /** When another copy of the message has arrived, in words. */
+  readonly repeated?: string;
 }
 
 /** The outcome of a client's append. */

@@ -8,7 +8,7 @@ import {
   text as factText,
 } from "../common/event-text.ts";
 import { failpointText, type FiredFailpoint, offsetsText } from "../common/moment-text.ts";
-import type { EventRecord } from "../common/scene.ts";
+import type { EventRecord, MessageRecord } from "../common/scene.ts";
 import type { SceneHistory } from "./history.ts";
 import { Moment } from "./moment.ts";
 import { replacedIndexOf } from "./snapshots.ts";
@@ -27,6 +27,10 @@ export interface StoryItem {
   readonly tone: "plain" | "trouble" | "turn" | "printed";
   /** The term that begins, if the item is about a new leader. */
   readonly term?: number | undefined;
+  /** True if a student's node does this in a call. An item before it names the cause. */
+  readonly isEffect?: boolean;
+  /** The message that a student's node gets. */
+  readonly message?: MessageRecord | undefined;
 }
 
 /** The same event on several nodes within this time is one item. */
@@ -174,6 +178,7 @@ const TROUBLE: ReadonlySet<string> = new Set([
  */
 const TEST_TONES: Readonly<Record<string, StoryItem["tone"]>> = {
   "lab.step": "plain",
+  "lab.received": "plain",
   "lab.fault": "trouble",
   "lab.printed": "printed",
   "test.step": "plain",
@@ -182,11 +187,19 @@ const TEST_TONES: Readonly<Record<string, StoryItem["tone"]>> = {
   "test.failure": "trouble",
 };
 
-function testItemOf({ event, timeMs, node, facts }: EventRecord): StoryItem | undefined {
+function testItemOf(
+  history: SceneHistory,
+  { event, timeMs, node, facts }: EventRecord,
+): StoryItem | undefined {
   const tone = TEST_TONES[event];
   if (tone === undefined) return undefined;
   const text = `${tone === "printed" ? "prints: " : ""}${String(facts["text"])}`;
-  return { timeMs, nodes: node === undefined ? [] : [{ node, timeMs }], text, tone };
+  const item = { timeMs, nodes: node === undefined ? [] : [{ node, timeMs }], text, tone };
+  if (event !== "lab.received") return facts["isEffect"] ? { ...item, isEffect: true } : item;
+  const message = history
+    .messagesBetween(timeMs, timeMs)
+    .find((one) => one.timeMs === timeMs && one.to === node);
+  return { ...item, message };
 }
 
 const EFFECTS: ReadonlySet<string> = new Set(["world.kill", "world.paused"]);
@@ -217,7 +230,7 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
   let fired: EventRecord | undefined;
   for (const event of history.events) {
     const { timeMs, node } = event;
-    const ofTest = testItemOf(event);
+    const ofTest = testItemOf(history, event);
     if (ofTest !== undefined) {
       items.push(ofTest);
       latest.clear();
@@ -235,7 +248,8 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
     const tone = isTurn ? "turn" : isTrouble ? "trouble" : "plain";
     const term = isTurn ? event.term : undefined;
     const isAction = event.event.startsWith("world.");
-    const item = tell({ timeMs, nodes: [], text, tone, term }, node, isAction);
+    const effect = event.facts["isEffect"] === true && { isEffect: true };
+    const item = tell({ timeMs, nodes: [], text, tone, term, ...effect }, node, isAction);
     if (isAction) actions.set(node, item);
   }
   const ofClients = [

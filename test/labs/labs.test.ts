@@ -13,6 +13,7 @@ import { judgeExamples } from "../../scripts/lab/examples.ts";
 import type { Lab } from "../../scripts/lab/lab.ts";
 import type { Verdict } from "../../scripts/lab/mutant-search.ts";
 import type { Report } from "../../scripts/lab/report.ts";
+import { ENGINE_FLAGS } from "../../scripts/support/engine-flags.ts";
 import { parseAddress } from "../../src/view/page/address.ts";
 import { type Mistake, MISTAKES } from "./mistakes.ts";
 import { mutantsOf } from "./mutants.ts";
@@ -97,7 +98,9 @@ function verdictsOf(definition: Lab): Promise<Verdict[]> {
 /** Runs a program with the lab's nodes, and returns the JSON that it prints. */
 async function resultOf<Result>(definition: Lab, program: string): Promise<Result> {
   const input = await bundle(definition, program);
-  const printed = execFileSync(process.execPath, ["--input-type=module"], { input });
+  const printed = execFileSync(process.execPath, [...ENGINE_FLAGS, "--input-type=module"], {
+    input,
+  });
   return JSON.parse(String(printed));
 }
 

@@ -1,6 +1,7 @@
 import { type Random, randomInteger, seededRandom } from "#dist/common/ports.js";
 import { VirtualTime } from "#dist/sim/virtual-time.js";
 import { shown } from "../lab.ts";
+import { secondsOf } from "../report.ts";
 import { failureOf, placeOf } from "../student-code.ts";
 import { Misuse } from "../student-program.ts";
 import { Network, type Packet } from "./network.ts";
@@ -10,8 +11,9 @@ import type { Program } from "./program.ts";
 import { Violation } from "./properties.ts";
 import { Recorder } from "./recorder.ts";
 import { Safety } from "./safety.ts";
-import type { Host, Message, RaftNode, Saved } from "./starter.ts";
+import type { Host, Message, RaftNode, RequestVoteResult, Saved } from "./starter.ts";
 import { StateMachines } from "./state-machines.ts";
+import type { Turn } from "./turn.ts";
 
 /** A node that crashes during a call restarts this soon, while the current election still runs. */
 const QUICK_RESTART_MS = 1;
@@ -28,7 +30,7 @@ export interface Machine {
   /** The last saved value, as JSON. */
   disk: string;
   /** The callback of the timer that is set. */
-  timer?: (() => void) | undefined;
+  timer?: ((isEarly?: boolean) => void) | undefined;
   /** The node crashes when it has sent a message of this type. */
   crashAfter?: string | undefined;
   /** The index of the last snapshot that the state machine has made or restored. */
@@ -72,7 +74,7 @@ export class Cluster {
     this.hasLog = includes(part, "replication");
     this.ids = nodeNames(size);
     this.safety = new Safety(this.ids);
-    this.recorder = isRecorded ? new Recorder(this.time) : undefined;
+    this.recorder = isRecorded ? new Recorder(this.time, program) : undefined;
     this.network = new Network(this.time, nextSeed(), (packet, lost) => this.#arrive(packet, lost));
     this.machines = this.ids.map((id) => ({
       id,
@@ -107,11 +109,11 @@ export class Cluster {
   start(machine: Machine): void {
     const { id, disk, isUp } = machine;
     if (isUp) return;
-    if (machine.node !== undefined) this.recorder?.tell(id, "restarts");
+    const peers = this.ids.filter((other) => other !== id);
+    this.recorder?.started({ id, peers, disk }, machine.node !== undefined);
     machine.isUp = true;
     machine.state = INITIAL_STATE;
     machine.snapshotIndex = 0;
-    const peers = this.ids.filter((other) => other !== id);
     const saved = JSON.parse(disk) as Saved | null;
     const print = (values: unknown[]): void => {
       if (machine.isUp) this.recorder?.print(id, values);
@@ -146,7 +148,7 @@ export class Cluster {
     const { sentMessages } = this.network;
     for (let count = 0; count < MAX_EARLY_TIMEOUTS; count++) {
       if (machine.timer === undefined || this.network.sentMessages > sentMessages) return;
-      machine.timer();
+      machine.timer(true);
     }
   }
 
@@ -154,17 +156,29 @@ export class Cluster {
   propose(machine: Machine): string {
     const command = this.stateMachines.newCommand();
     this.recorder?.tell(machine.id, `gets "${command}" from a client`);
-    this.#run(machine, "propose", `"${command}"`, () => machine.node?.propose(command));
+    this.#call(machine, "propose", `"${command}"`, (node) => node.propose(command));
     return command;
   }
 
   #arrive(packet: Packet, lost: string | undefined): void {
     const { from, to, json } = packet;
     const machine = this.machine(to);
-    this.recorder?.arrived(packet, lost ?? (machine.isUp ? undefined : "gone"));
-    if (lost !== undefined || !machine.isUp) return;
-    const receive = (): void => machine.node?.receive(from, JSON.parse(json) as Message);
-    this.#run(machine, "receive", `"${from}", ${json}`, receive);
+    if (lost !== undefined || !machine.isUp) return this.recorder?.lost(packet, lost ?? "gone");
+    this.recorder?.arrived(packet, machine.state.term);
+    const receive = (node: RaftNode): void => node.receive(from, JSON.parse(json) as Message);
+    this.#call(machine, "receive", `"${from}", ${json}`, receive, packet);
+  }
+
+  /** Calls a running node. `cause` is what the story names, if the call proves to matter. */
+  #call(
+    machine: Machine,
+    name: string,
+    args: string,
+    invoke: Turn["invoke"],
+    cause?: Packet | string,
+  ): void {
+    this.recorder?.called(machine.id, invoke, cause);
+    this.#run(machine, name, args, () => machine.node && invoke(machine.node));
   }
 
   /** Makes one call of the student's code, and checks the cluster after it. */
@@ -185,6 +199,7 @@ export class Cluster {
     if (this.#found !== undefined) throw this.#found;
     this.stateMachines.compare(id, machine.state);
     this.call = undefined;
+    this.recorder?.returned();
     this.#snapshotIfDue(machine);
   }
 
@@ -204,15 +219,20 @@ export class Cluster {
     if (index <= machine.state.snapshotIndex) return;
     machine.snapshotIndex = index;
     const state = this.stateMachines.stateAt(index);
-    const snapshot = (): void => machine.node?.snapshot(index, state);
-    this.#run(machine, "snapshot", `${index}, "${state}"`, snapshot);
+    const snapshot = (node: RaftNode): void => node.snapshot(index, state);
+    const cause = `gets a snapshot up to entry ${index} from its state machine`;
+    this.#call(machine, "snapshot", `${index}, "${state}"`, snapshot, cause);
   }
 
   /** Returns the `Host` for a node. After a crash in the middle of a call, it ignores the node. */
   #hostOf(machine: Machine): Host {
     const { id } = machine;
     return {
-      random: () => machine.random.next(),
+      random: () => {
+        const value = machine.random.next();
+        this.recorder?.drew(value);
+        return value;
+      },
       send: (to, message) => {
         if (machine.isUp) this.#send(machine, to, message);
       },
@@ -259,12 +279,15 @@ export class Cluster {
     if (typeof message?.type !== "string" || !isCount(message.term))
       throw new Misuse(`A message needs a type and a term, but host.send got ${shown(message)}`);
     checkJson("send", message);
-    this.network.send(id, to, message);
-    if (message.type === "AppendEntriesResult" && message.success)
+    const packet = this.network.send(id, to, message);
+    this.recorder?.sent(packet);
+    if (message.type === "AppendEntriesResult" && message.success) {
       this.safety.followed(id, message.term);
+      this.recorder?.followed(id);
+    }
     if (isVote(message)) {
-      this.recorder?.voted(id, message.term, to);
-      this.#note(() => this.safety.voted(id, message.term, to));
+      this.recorder?.voted(id, message.term, to, message.voteGranted);
+      if (message.voteGranted) this.#note(() => this.safety.voted(id, message.term, to));
     }
     if (message.type !== machine.crashAfter) return;
     this.crash(machine, ` in the middle of a call, just after it has sent ${message.type}`);
@@ -274,10 +297,11 @@ export class Cluster {
   #setTimer(machine: Machine, delayMs: number): void {
     if (!Number.isFinite(delayMs) || delayMs < 0)
       throw new Misuse(`host.setTimer needs a number of milliseconds, not ${shown(delayMs)}`);
-    const timer = (): void => {
+    const cause = this.recorder && `times out: it set its timer at ${secondsOf(this.time.nowMs)}`;
+    const timer = (isEarly = false): void => {
       if (machine.timer !== timer) return;
       machine.timer = undefined;
-      this.#run(machine, "timeout", "", () => machine.node?.timeout());
+      this.#call(machine, "timeout", "", (node) => node.timeout(), isEarly ? undefined : cause);
     };
     machine.timer = timer;
     // A timer takes at least 1 ms, or a node could keep the simulated time from advancing.
@@ -295,7 +319,7 @@ function checkJson(name: string, value: object): void {
     throw new Misuse(`host.${name} makes a copy as JSON, so use an array for each Map or Set`);
 }
 
-/** Whether the message grants a real vote. A pre-vote (thesis, section 9.6) does not count. */
-function isVote(message: Message & { preVote?: unknown }): boolean {
-  return message.type === "RequestVoteResult" && message.voteGranted && message.preVote !== true;
+/** Whether the message grants or refuses a real vote, and not a pre-vote (thesis, section 9.6). */
+function isVote(message: Message & { preVote?: unknown }): message is RequestVoteResult {
+  return message.type === "RequestVoteResult" && message.preVote !== true;
 }

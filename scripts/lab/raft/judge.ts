@@ -1,21 +1,17 @@
 import type { SceneRecord } from "#dist/common/scene.js";
-import { SceneHistory } from "#dist/view/history.js";
-import { storyOf, wordsOf } from "#dist/view/story.js";
-import { shown } from "../lab.ts";
 import { type Run, runsOf, type Selection, type Verdict } from "../part-grader.ts";
-import { type Failure, secondsOf, type Stage } from "../report.ts";
+import type { Failure, Stage } from "../report.ts";
 import type { Part, Plan } from "./plan.ts";
 import { type Played, play } from "./play.ts";
 import type { Program } from "./program.ts";
-import { PROPERTIES, type Property } from "./properties.ts";
+import { PROPERTIES } from "./properties.ts";
 import { randomScript } from "./random-script.ts";
 import { SCENARIOS } from "./scenarios.ts";
 import { shrink } from "./shrink.ts";
+import { lastMessages, storyLines } from "./story.ts";
 
 /** A scenario runs with several seeds, because the delays of its messages differ with them. */
 const SEEDS_PER_SCENARIO = 10;
-const STORY_LINES = 40;
-const LAST_MESSAGES = 4;
 const MAX_ARGUMENT_COLUMNS = 300;
 
 /** Plays the runs of a part until one fails. `ran` is called after each run that passes. */
@@ -59,40 +55,13 @@ function failureOf(run: Run, { violation, call, endMs, records }: Played): Failu
     ...run,
     ...(call && { call: `${call.node}.${call.name}(${shortened(call.args)})` }),
     broken: { rule: property, sentence, message, timeMs: endMs, node, index },
-    story: [...storyLines(records, property), ...(call ? [] : lastMessages(records, node))],
+    story: [
+      ...storyLines(records, violation),
+      ...(call && property !== "Message Limit" ? [] : lastMessages(records, node)),
+    ],
   };
-}
-
-/** Describes the last messages to and from a node, which show why it is stuck. */
-function lastMessages(records: readonly SceneRecord[], node: string | undefined): string[] {
-  return records
-    .filter((record) => record.kind === "message")
-    .filter(({ from, to, lost }) => lost === undefined && (from === node || to === node))
-    .slice(-LAST_MESSAGES)
-    .map(({ timeMs, from, to, type, term, fields }) => {
-      const message = `${type} ${shown({ term, ...fields })}`;
-      return `${secondsOf(timeMs)}  ${from} to ${to}: ${shortened(message)}`;
-    });
 }
 
 function shortened(text: string): string {
   return text.length > MAX_ARGUMENT_COLUMNS ? `${text.slice(0, MAX_ARGUMENT_COLUMNS)}…` : text;
-}
-
-/**
- * Returns the events of a run as lines of text. Of a long run, it keeps those that show the cause.
- */
-function storyLines(records: readonly SceneRecord[], property: Property): string[] {
-  const history = new SceneHistory();
-  for (const record of records) if (record.kind === "event") history.add(record);
-  const lines = storyOf(history).map((item) => {
-    const { names, text } = wordsOf(item);
-    return `${secondsOf(item.timeMs)}  ${`${names} ${text}`.trim()}`;
-  });
-  const more = lines.length - STORY_LINES;
-  if (more <= 1) return lines;
-  // A cluster that is stuck only repeats itself until the time limit.
-  return property === "Progress"
-    ? [...lines.slice(0, STORY_LINES), `(the page has ${more} later lines)`]
-    : [`(the page has ${more} earlier lines)`, ...lines.slice(more)];
 }

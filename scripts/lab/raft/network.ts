@@ -10,10 +10,12 @@ export interface Packet {
   readonly type: string;
   readonly json: string;
   readonly sentMs: number;
+  /** The place of the message among all that were sent, counted from 1. */
+  readonly number: number;
 }
 
 const MIN_DELAY_MS = 2;
-const MAX_DELAY_MS = 10;
+export const MAX_DELAY_MS = 10;
 const MAX_LATE_MS = 400;
 /** An unreliable network loses this share of the messages, and repeats and delays as many. */
 const FAULTY_SHARE = 0.1;
@@ -65,12 +67,25 @@ export class Network {
       this.#time.plan(this.#random.next() * MIN_DELAY_MS, () => this.#arrive(packet, undefined));
   }
 
-  send(from: string, to: string, message: Message): void {
+  send(from: string, to: string, message: Message): Packet {
     const { type } = message;
-    const packet = { from, to, type, json: JSON.stringify(message), sentMs: this.#time.nowMs };
+    const json = JSON.stringify(message);
+    const packet = {
+      from,
+      to,
+      type,
+      json,
+      sentMs: this.#time.nowMs,
+      number: this.sentMessages + 1,
+    };
     this.#count(packet);
     if (type === "AppendEntries") this.sentEntries += message.entries?.length ?? 0;
-    if (this.#holding.has(from) && !this.#isCut(packet)) return void this.#held.push(packet);
+    if (this.#holding.has(from) && !this.#isCut(packet)) this.#held.push(packet);
+    else this.#carryCopies(packet);
+    return packet;
+  }
+
+  #carryCopies(packet: Packet): void {
     this.#carry(packet, this.#fails() ? MAX_LATE_MS : MAX_DELAY_MS);
     if (this.#fails()) this.#carry(packet, this.#random.next() < 0.5 ? MAX_LATE_MS : MAX_DELAY_MS);
   }

@@ -32,8 +32,9 @@ export function play(program: Program, plan: Plan, isRecorded = false): Played {
     const ended = (violation?: Violation): Played => {
       const { call, time, recorder } = cluster;
       const { sentMessages, underWay } = cluster.network;
-      for (const { packet, dueMs } of underWay) recorder?.arrived(packet, "ended", dueMs);
-      return { violation, call, endMs: time.nowMs, sentMessages, records: recorder?.records ?? [] };
+      for (const { packet, dueMs } of underWay) recorder?.lost(packet, "ended", dueMs);
+      const records = recorder?.finish(violation?.property !== "Termination") ?? [];
+      return { violation, call, endMs: time.nowMs, sentMessages, records };
     };
     const run = (): void => {
       for (const machine of cluster.machines) cluster.start(machine);

@@ -1,24 +1,104 @@
 import { listed } from "#dist/common/event-text.js";
-import type { SceneRecord } from "#dist/common/scene.js";
+import type { EventRecord, SceneRecord } from "#dist/common/scene.js";
 import { NodePictures } from "#dist/common/scene-changes.js";
 import type { TraceFacts } from "#dist/common/trace.js";
 import type { VirtualTime } from "#dist/sim/virtual-time.js";
+import { spanText } from "#dist/view/lab-messages.js";
 import { addPrinted } from "../student-code.ts";
+import { Arrivals, type Marks } from "./arrivals.ts";
+import { hiddenCauses } from "./hidden-causes.ts";
 import type { Packet } from "./network.ts";
 import { commandText, firstRemoved, lastIndexOf, type NodeState } from "./node-state.ts";
-import type { Message } from "./starter.ts";
+import type { Program } from "./program.ts";
+import type { Message, Saved } from "./starter.ts";
+import type { Life, Turn } from "./turn.ts";
 
 /** Turns a run of a student's nodes into a scene for the page. */
 export class Recorder {
-  readonly records: SceneRecord[] = [];
+  readonly #records: SceneRecord[] = [];
+  readonly #program: Program;
   readonly #time: VirtualTime;
-  readonly #pictures = new NodePictures((record) => this.records.push(record));
+  readonly #pictures = new NodePictures((record) => this.#records.push(record));
+  readonly #arrivals = new Arrivals();
+  readonly #lives: Life[] = [];
+  /** The call in which each result was sent. */
+  readonly #requests = new Map<Packet, Turn>();
+  /** The last call in which each node has accepted an AppendEntries. */
+  readonly #lastSuccess = new Map<string, Turn | undefined>();
+  /** The call that is running, or that has ended the run. */
+  #turn: Turn | undefined;
   #cut = "";
   /** The lines that the student's code has printed during the current call. */
   #printed: string[] = [];
 
-  constructor(time: VirtualTime) {
+  constructor(time: VirtualTime, program: Program) {
     this.#time = time;
+    this.#program = program;
+  }
+
+  /**
+   * Returns the scene, with the cause before the steps of each call. A message without a step is
+   * named if its receiver acts on it later, or if the result of it is named.
+   * @param canRepeat false if a call has never returned, so that the calls cannot be made again
+   */
+  finish(canRepeat: boolean): SceneRecord[] {
+    if (this.#turn !== undefined) this.#turn.hasSteps = true;
+    const isMarked = ({ packet, at }: Turn): boolean => {
+      const record = this.#records[at - 1];
+      return (
+        packet !== undefined && record?.kind === "message" && !!(record.late ?? record.repeated)
+      );
+    };
+    const told = this.#lives.flatMap((life) => [
+      ...life.turns.filter(({ hasSteps }) => hasSteps),
+      ...(canRepeat ? hiddenCauses(this.#program, life, isMarked) : life.turns.filter(isMarked)),
+    ]);
+    const requests = told.flatMap(({ packet }) => (packet && this.#requests.get(packet)) ?? []);
+    const causes = new Map<number, EventRecord[]>();
+    for (const turn of new Set([...told, ...requests]))
+      causes.set(turn.at, [...(causes.get(turn.at) ?? []), ...causeOf(turn)]);
+    return [
+      ...this.#records.flatMap((record, at) => [...(causes.get(at) ?? []), record]),
+      ...(causes.get(this.#records.length) ?? []),
+    ];
+  }
+
+  started(start: Omit<Life, "turns">, isRestart: boolean): void {
+    if (isRestart) this.tell(start.id, `restarts with ${diskText(start.disk)}`);
+    this.#lives.push({ ...start, turns: [] });
+    this.called(start.id, () => undefined);
+  }
+
+  called(node: string, invoke: Turn["invoke"], cause?: Packet | string): void {
+    const why = typeof cause === "string" ? { cause } : { packet: cause };
+    const at = this.#records.length;
+    this.#turn = {
+      node,
+      timeMs: this.#time.nowMs,
+      invoke,
+      randoms: [],
+      at,
+      hasSteps: false,
+      ...why,
+    };
+    this.#lives.findLast(({ id }) => id === node)?.turns.push(this.#turn);
+  }
+
+  returned(): void {
+    this.#turn = undefined;
+  }
+
+  drew(random: number): void {
+    this.#turn?.randoms.push(random);
+  }
+
+  sent(packet: Packet): void {
+    if (this.#turn?.packet !== undefined && packet.type === `${this.#turn.packet.type}Result`)
+      this.#requests.set(packet, this.#turn);
+  }
+
+  followed(node: string): void {
+    this.#lastSuccess.set(node, this.#turn);
   }
 
   /**
@@ -37,11 +117,14 @@ export class Recorder {
     if (text !== undefined) this.#event(node, "lab.printed", { text });
   }
 
-  voted(node: string, term: number, candidate: string): void {
-    this.tell(node, `votes for ${candidate} in term ${term}`);
+  voted(node: string, term: number, candidate: string, isGranted: boolean): void {
+    this.tell(node, `${isGranted ? "votes" : "does not vote"} for ${candidate} in term ${term}`);
   }
 
   crashed(node: string, when: string): void {
+    // What the node has promised in this answer must survive the crash.
+    const promise = this.#lastSuccess.get(node);
+    if (promise !== undefined) promise.hasSteps = true;
     this.fault(node, `crashes${when}`);
     this.#pictures.change(node, this.#time.nowMs, { process: "down" });
   }
@@ -50,7 +133,7 @@ export class Recorder {
     const cut = side.flatMap((a) => rest.flatMap((b) => [`${a}>${b}`, `${b}>${a}`])).sort();
     if (cut.join() === this.#cut) return;
     this.#cut = cut.join();
-    this.records.push({ kind: "links", timeMs: this.#time.nowMs, cut });
+    this.#records.push({ kind: "links", timeMs: this.#time.nowMs, cut });
     if (cut.length === 0) this.tell(undefined, "All links work again");
     else this.fault(undefined, `A partition separates ${listed(side)} from ${listed(rest)}`);
   }
@@ -84,10 +167,21 @@ export class Recorder {
     this.#pictures.change(node, this.#time.nowMs, { saved });
   }
 
-  arrived(
+  /** @param term that of the receiver, before it gets the message */
+  arrived(packet: Packet, term: number): void {
+    const { nowMs } = this.#time;
+    const request = this.#requests.get(packet)?.packet;
+    this.#message(packet, nowMs, this.#arrivals.add(packet, request, term, nowMs));
+  }
+
+  lost(packet: Packet, lost: string, timeMs: number = this.#time.nowMs): void {
+    this.#message(packet, timeMs, { lost });
+  }
+
+  #message(
     { from, to, json, sentMs }: Packet,
-    lost: string | undefined,
-    timeMs: number = this.#time.nowMs,
+    timeMs: number,
+    fate: Marks | { lost: string },
   ): void {
     const message = JSON.parse(json) as Message;
     const { type, term, ...rest } = message;
@@ -95,7 +189,7 @@ export class Recorder {
       name,
       typeof value === "object" ? JSON.stringify(value) : value,
     ]);
-    this.records.push({
+    this.#records.push({
       kind: "message",
       timeMs,
       sentMs,
@@ -103,7 +197,7 @@ export class Recorder {
       to,
       type,
       term,
-      lost,
+      ...fate,
       fields: Object.fromEntries(fields) as TraceFacts,
       entries: rangeOf(message),
     });
@@ -112,27 +206,49 @@ export class Recorder {
   #tellChanges(node: string, before: NodeState, now: NodeState): void {
     const { role, term, commitIndex, snapshotIndex } = now;
     if (role !== before.role || term !== before.term) {
-      if (role === "leader") this.#event(node, "election.won", {}, term);
-      else if (role === "candidate" || role !== before.role)
+      if (role === "leader" && before.role === "leader")
+        this.tell(node, `goes on leading, now in term ${term}`);
+      else if (role === "leader") this.#event(node, "election.won", {}, term);
+      // A follower's vote has named the new term already.
+      else if (role === "candidate" || role !== before.role || !this.#turn?.hasSteps)
         this.tell(node, `is a ${role} in term ${term}`);
     }
     const removed = firstRemoved(before, now);
-    if (removed !== undefined) this.fault(node, `deletes ${span(removed, lastIndexOf(before))}`);
+    if (removed !== undefined)
+      this.fault(node, `deletes ${spanText(removed, lastIndexOf(before))}`);
     if (snapshotIndex !== before.snapshotIndex)
-      this.tell(node, `has a snapshot in place of ${span(1, snapshotIndex)}`);
+      this.tell(node, `has a snapshot in place of ${spanText(1, snapshotIndex)}`);
     const added = Math.max(removed ?? lastIndexOf(before) + 1, snapshotIndex + 1);
-    if (added <= lastIndexOf(now)) this.tell(node, `appends ${span(added, lastIndexOf(now))}`);
+    if (added <= lastIndexOf(now)) this.tell(node, `appends ${spanText(added, lastIndexOf(now))}`);
     if (commitIndex > before.commitIndex)
-      this.tell(node, `commits ${span(before.commitIndex + 1, commitIndex)}`);
+      this.tell(node, `commits ${spanText(before.commitIndex + 1, commitIndex)}`);
   }
 
-  #event(node: string | undefined, event: string, facts: TraceFacts, term?: number): void {
-    this.records.push({ kind: "event", timeMs: this.#time.nowMs, node, term, event, facts });
+  #event(node: string | undefined, event: string, told: TraceFacts, term?: number): void {
+    if (this.#turn !== undefined) this.#turn.hasSteps = true;
+    const facts = this.#turn === undefined ? told : { ...told, isEffect: true };
+    this.#records.push({ kind: "event", timeMs: this.#time.nowMs, node, term, event, facts });
   }
 }
 
-function span(first: number, last: number): string {
-  return first === last ? `entry ${first}` : `entries ${first} to ${last}`;
+function causeOf({ node, timeMs, packet, cause }: Turn): EventRecord[] {
+  const text = packet === undefined ? cause : `gets ${packet.type} from ${packet.from}`;
+  const event = packet === undefined ? "lab.step" : "lab.received";
+  return text === undefined ? [] : [{ kind: "event", timeMs, node, event, facts: { text } }];
+}
+
+/** Describes a saved value. A student may have left out fields, or given them other types. */
+function diskText(disk: string): string {
+  const saved = JSON.parse(disk) as Partial<Saved> | null;
+  if (saved === null) return "nothing saved";
+  const { term, vote, log, snapshot } = saved;
+  const count = Array.isArray(log) ? log.length : 0;
+  return `${listed([
+    `term ${term}`,
+    vote ? `a vote for ${vote}` : "no vote",
+    ...(snapshot ? [`a snapshot up to entry ${snapshot.lastIncludedIndex}`] : []),
+    `${count} ${count === 1 ? "entry" : "entries"}`,
+  ])} on its disk`;
 }
 
 function rangeOf(message: Message): readonly [number, number] | undefined {

@@ -9,6 +9,7 @@ import { Icon } from "./icon.tsx";
 import { isDown, type Lane, stateText } from "./layout.ts";
 import { LessonPanel } from "./lesson-panel.tsx";
 import { LogChoice } from "./log-choice.tsx";
+import { MessageNote } from "./message-marks.tsx";
 import { Part, shortNames } from "./panel.tsx";
 import { TOOLS } from "./selection.ts";
 import type { Stage } from "./stage.ts";
@@ -251,17 +252,24 @@ function Story({ viewer }: { readonly viewer: Viewer }) {
 }
 
 function StoryLine({ viewer, item }: { readonly viewer: Viewer; readonly item: StoryItem }) {
-  const { timeMs, tone, term } = item;
+  const { timeMs, tone, term, message } = item;
   const colour = term === undefined ? undefined : `var(--term-${((term - 1) % 7) + 1})`;
   const { names, text } = wordsOf(item, viewer.nowMs);
+  // The steps of a student's shortened run are only milliseconds apart.
+  const digits = viewer.head?.isForeign === true ? 3 : viewer.head?.originMs === undefined ? 2 : 0;
+  const show = (): void => {
+    viewer.seek(timeMs + 0.01);
+    if (message !== undefined) viewer.select({ kind: "message", message });
+  };
   return (
     <li class={tone}>
-      <button type="button" onClick={() => viewer.seek(timeMs + 0.01)}>
-        <time>{clockText(viewer, timeMs, viewer.head?.originMs === undefined ? 2 : 0)}</time>
+      <button type="button" onClick={show}>
+        <time>{clockText(viewer, timeMs, digits)}</time>
         <span>
           {colour !== undefined && <i style={{ background: colour }} />}
           {names !== "" && <b>{names}</b>}{" "}
           {tone === "printed" ? <code>{text}</code> : shortNames(text)}
+          {message !== undefined && <MessageNote message={message} />}
         </span>
       </button>
     </li>

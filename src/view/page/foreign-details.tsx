@@ -2,6 +2,7 @@ import type { MessageRecord } from "../../common/scene.ts";
 import type { NodeView } from "../history.ts";
 import { termOf } from "./layout.ts";
 import { messageText } from "./message-drawing.ts";
+import { MessageMarks } from "./message-marks.tsx";
 import { Facts, Panel, type Row } from "./panel.tsx";
 import type { Selection } from "./selection.ts";
 import type { Viewer } from "./viewer.ts";
@@ -76,6 +77,7 @@ function Messages({ viewer, node }: { readonly viewer: Viewer; readonly node: st
               {message.from === node ? `to ${message.to}` : `from ${message.from}`}, term{" "}
               {message.term}
               {message.timeMs > nowMs ? ", on its way" : message.lost !== undefined && ", lost"}
+              {message.timeMs <= nowMs && <MessageMarks message={message} />}
             </td>
           </tr>
         ))}

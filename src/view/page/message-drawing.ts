@@ -1,4 +1,5 @@
 import type { MessageRecord } from "../../common/scene.ts";
+import { marksOf } from "../lab-messages.ts";
 import type { LogSpan } from "./log-axis.ts";
 import { type Pen, termColour } from "./pen.ts";
 import type { Spot } from "./selection.ts";
@@ -29,6 +30,8 @@ export function drawMessage(pen: Pen, flight: Flight): Spot | undefined {
         : drawEntries(pen, flight, message.entries, shown);
     const [x, y, radius] = place;
     if (isLost && share > 0.45) pen.cross(x, y, 6, pen.theme.bad);
+    const [mark] = marksOf(message)[0] ?? [];
+    if (mark !== undefined) drawMark(pen, mark, x, y);
     spot = {
       x: x - radius,
       y: y - radius,
@@ -42,6 +45,15 @@ export function drawMessage(pen: Pen, flight: Flight): Spot | undefined {
 }
 
 type Place = readonly [x: number, y: number, radius: number];
+
+/** Labels a late or repeated message from above, because a node's title may be beside it. */
+function drawMark(pen: Pen, mark: string, x: number, y: number): void {
+  const style = { size: 11, weight: 700, align: "center", fill: pen.theme.on } as const;
+  const width = pen.widthOf(mark, style) + 8;
+  const left = Math.max(0, x - width / 2);
+  pen.box(left, y - 26, width, 15, 4).fill(pen.theme.bad);
+  pen.text(mark, left + width / 2, y - 18, style);
+}
 
 /** Draws the entries of a message in flight, each above its own place in the log. */
 function drawEntries(
@@ -103,17 +115,12 @@ const LOST_WORDS: Readonly<Record<string, string>> = {
 };
 
 /** Describes a message as if one node said it to another. */
-export function messageText({
-  from,
-  to,
-  type,
-  term,
-  fields,
-  entries,
-  lost,
-}: MessageRecord): string {
+export function messageText(message: MessageRecord): string {
+  const { from, to, type, term, fields, entries, lost } = message;
+  const marks = marksOf(message).map(([mark, why]) => `\nIt is ${mark}: ${why}.`);
   const isPreVote = fields["preVote"] === true;
-  const end = lost === undefined ? "" : `\nIt never arrives: ${LOST_WORDS[lost] ?? lost}.`;
+  const end =
+    lost === undefined ? marks.join("") : `\nIt never arrives: ${LOST_WORDS[lost] ?? lost}.`;
   const { leaderCommit: commit = "?", matchIndex = "?" } = fields;
   const refusedAt = fields["conflict.prevLogIndex"];
   const ask = isPreVote ? "would you vote" : "vote";

@@ -86,8 +86,9 @@ it.skipIf(browser === undefined)(
     await page.getByText("Majority Vote: n1 becomes the leader of term 2").waitFor();
     await page.getByText("prints: votes: [ 'n1', 'n2' ]").waitFor();
     expect(await page.innerHTML("body")).not.toContain("src/");
-    await page.getByRole("button", { name: "RequestVoteResult" }).first().click();
-    await page.getByText("voteGranted").waitFor();
+    await page.getByRole("button", { name: /gets RequestVoteResult from n2\s*late/ }).click();
+    await page.getByText("voteGranted", { exact: true }).waitFor();
+    await page.getByText("It is late: it was sent at 0.003 s").waitFor();
     expect(await page.innerHTML("body")).not.toContain("src/");
   },
 );

@@ -8,6 +8,7 @@ import { play } from "../../../scripts/lab/raft/play.ts";
 import { Program } from "../../../scripts/lab/raft/program.ts";
 import { randomScript } from "../../../scripts/lab/raft/random-script.ts";
 import { shrink } from "../../../scripts/lab/raft/shrink.ts";
+import { GUILTY } from "./guilty.ts";
 import { type Edits, MISTAKES, SINGLE_ENTRIES, solution, WITH_NO_OP } from "./mistakes.ts";
 
 const programOf = async (text: string) => new Program(await translate("raft.ts", text));
@@ -34,10 +35,11 @@ describe.each(PARTS)("the part %s", (part) => {
 
   it.each(Object.entries(MISTAKES[part]))(
     "is the first to reject a node that %s",
-    async (_, edits) => {
+    async (title, edits) => {
       const failure = await failureOf(plain(edits), part, 3000);
       expect(failure?.broken).toBeDefined();
       expect(["No Exception", "Interface"]).not.toContain(failure?.broken?.rule);
+      expect(failure?.story?.join("\n")).toMatch(GUILTY[title]!);
       const earlier = PARTS[PARTS.indexOf(part) - 1];
       for (let seed = 1; earlier !== undefined && seed <= 5; seed++)
         expect(await failureOf(plain(edits), earlier, 0, { seed })).toBeUndefined();
@@ -73,6 +75,22 @@ it("finds an unsaved replacement of entries without luck, with or without a no-o
   const edits = MISTAKES.persistence["saves its log only when the length changes"]!;
   for (const text of [plain(edits), plain({ ...edits, ...WITH_NO_OP })])
     expect((await failureOf(text, "persistence", 0))?.broken?.rule).toBe("Durability");
+});
+
+it("names the silent messages on which a node acts later, and no others", async () => {
+  const text = plain(MISTAKES.elections["counts a repeated vote twice"]!);
+  const story = (await failureOf(text, "elections", 3000))!.story!.join("\n");
+  expect(story).toMatch(/(n\d gets RequestVoteResult .*true)\n\d[^]*\1\n +REPEATED/);
+  expect(story).not.toContain("gets AppendEntriesResult");
+});
+
+it("tells the story of a node that would loop for ever without a silent message", async () => {
+  const text = plain({
+    ...MISTAKES.elections["forgets its vote on a heartbeat"],
+    "const isLong =": "while (this.asked && this.vote !== null); this.asked = true; const isLong =",
+  });
+  const failure = await failureOf(text, "elections", 0, { scenario: "late-candidate", seed: 1 });
+  expect(failure?.broken?.rule).toBe("One Vote");
 });
 
 it("gives each start of a node variables of its own", async () => {

@@ -125,6 +125,10 @@ export const MISTAKES: Readonly<Record<Part, Readonly<Record<string, Edits>>>> =
     "installs an older snapshot": {
       " && index > this.commitIndex) { const keepsRest": ") { const keepsRest",
     },
+    "takes a result for that of its newest snapshot": {
+      "{ success: true, ...message }": `{ success: true, ...message,
+        ...(message.type === "InstallSnapshotResult" && { matchIndex: this.baseIndex }) }`,
+    },
     "drops matching entries after a received snapshot": { [KEEPS_REST]: "false" },
     "keeps conflicting entries after a received snapshot": { [KEEPS_REST]: "true" },
     "does not save a received snapshot": { "= snapshot; this.save();": "= snapshot;" },

@@ -31,6 +31,7 @@ export const LONGEST_TESTS: readonly string[] = [
   "test/sim/run.test.ts",
   "test/storage/log/crash-table.test.ts",
   "test/view/course.test.ts",
+  "test/view/disk-player.test.ts",
   "test/view/page.test.ts",
 ];
 

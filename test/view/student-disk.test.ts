@@ -114,11 +114,7 @@ describe("the drawing of a student's disk", () => {
     ],
     ["a removal", durable().rename("log"), ["log: the removed file is back"]],
     ["a rename", durable().rename("log", "new"), ["log: its rename to new is lost"]],
-    [
-      "a creation",
-      new Disk().write("log", 0, "a").sync("log"),
-      ["log: the file is gone: its name was not synced"],
-    ],
+    ["a creation", new Disk().write("log", 0, "a").sync("log"), ["log: the file is gone"]],
     [
       "a replacement",
       durable().write("new", 0, "bbbb").sync("new").rename("new", "log"),
@@ -126,6 +122,16 @@ describe("the drawing of a student's disk", () => {
     ],
   ])("says that a power cut has undone %s", (_, disk, remarks) => {
     expect(remarksAfter(disk.powerCut(ALL_LOST))).toEqual(remarks);
+  });
+
+  it("shows spoiled bytes until they are written again", () => {
+    const write = () => ({ grainBytes: 1, arrived: () => false, filling: "zeros" }) as const;
+    const disk = durable()
+      .write("log", 4, "bbbb")
+      .powerCut({ ...ALL_LOST, write });
+    expect(disk.write("log", 4, "cc").draw().bars.map(partsOf)).toEqual([
+      ["0-4 synced step 1", "4-6 unsynced step 6", "6-8 zeros zeros"],
+    ]);
   });
 
   it("blames a power cut for nothing if everything arrived", () => {

@@ -12,6 +12,8 @@ import { type Bar, bytesText, type Part } from "./bar.ts";
 interface Write {
   readonly range: ByteRange;
   readonly step: number;
+  /** It is set if the step is a power cut that has left other bytes than were written. */
+  readonly harm?: Omit<Part, "range"> | undefined;
 }
 
 interface DiskState extends DirectoryPicture {
@@ -46,8 +48,10 @@ export function drawDisk({ steps, broken }: DiskRecording, at: number): DiskDraw
   for (const [step, { kind, touched, after }] of steps.slice(0, at + 1).entries()) {
     const before = state;
     if (after !== undefined) state = carriedOver(before, after, kind === "powerCut");
-    if (kind === "powerCut") cut = { step, before, after: state };
-    else if (after !== undefined && touched?.range !== undefined)
+    if (kind === "powerCut") {
+      state = harmed(before, state, step);
+      cut = { step, before, after: state };
+    } else if (after !== undefined && touched?.range !== undefined)
       state = written(state, touched.file, { range: touched.range, step });
   }
   const powerCut = cut && {
@@ -78,18 +82,29 @@ function carriedOver(before: DiskState, after: DirectoryPicture, isPowerCut: boo
   return { ...after, writes };
 }
 
+/** Notes the bytes that a power cut has spoiled, so that they show until they are replaced. */
+function harmed(before: DiskState, after: DiskState, step: number): DiskState {
+  let state = after;
+  for (const file of after.files) {
+    const origin = originOf(file, before, after);
+    for (const { range, ...harm } of origin ? damageOf(origin, file) : [])
+      if (range[0] < file.size) state = written(state, file.name, { range, step, harm });
+  }
+  return state;
+}
+
 function written(state: DiskState, file: string, write: Write): DiskState {
   const others = without(state.writes.get(file) ?? [], write.range).slice(1 - MAX_DRAWN_WRITES);
   return { ...state, writes: new Map(state.writes).set(file, [...others, write]) };
 }
 
 function without(writes: readonly Write[], [from, to]: ByteRange): readonly Write[] {
-  return writes.flatMap(({ range: [first, end], step }) => {
+  return writes.flatMap(({ range: [first, end], ...write }) => {
     const sides: ByteRange[] = [
       [first, Math.min(end, from)],
       [Math.max(first, to), end],
     ];
-    return sides.filter(([a, b]) => a < b).map((range) => ({ range, step }));
+    return sides.filter(([a, b]) => a < b).map((range) => ({ ...write, range }));
   });
 }
 
@@ -106,7 +121,8 @@ function fileBar(file: FilePicture, state: DiskState, guiltyStep: number | undef
   const sorted = [...new Set(edges)].filter((edge) => edge <= size).sort((a, b) => a - b);
   const parts = sorted.slice(1).map((to, at): Part => {
     const from = sorted[at] ?? 0;
-    const step = writes.find(({ range }) => holds(range, from))?.step;
+    const { step, harm } = writes.find(({ range }) => holds(range, from)) ?? {};
+    if (harm !== undefined) return { ...harm, range: [from, to] };
     const isSynced = from < syncedSize && !unsynced.some((range) => holds(range, from));
     const origin = step === undefined ? "" : `written in step ${step + 1}, `;
     return {
@@ -174,14 +190,15 @@ function leftBy(before: DirectoryPicture, bars: readonly Bar[], after: Directory
     const damage = damageOf(origin, file);
     const remarks = damage.map(({ range, title }) => `${bytesText(range)}: ${title}`);
     if (origin.name !== file.name) remarks.unshift(`its rename to ${origin.name} is lost`);
-    return { ...bar, parts: [...bar.parts, ...damage], remarks };
+    const lost = damage.filter(({ tone }) => tone === "lost");
+    return { ...bar, parts: [...bar.parts, ...lost], remarks };
   });
   const gone = before.files
     .filter((file) => !origins.includes(file))
     .filter(({ name }) => !after.files.some((file) => file.name === name))
     .map(({ name, size }): Bar => {
       const parts: Part[] = [{ range: [0, size], tone: "lost", label: "lost", title: "lost" }];
-      return { name, size: 0, parts, remarks: ["the file is gone: its name was not synced"] };
+      return { name, size: 0, parts, remarks: ["the file is gone"] };
     });
   return [...left, ...gone].sort((a, b) => (a.name < b.name ? -1 : 1));
 }

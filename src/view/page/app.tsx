@@ -192,7 +192,7 @@ function Header({ viewer, state }: { readonly viewer: Viewer; readonly state: Pa
         {failure ?? headline}
       </p>
       <span class="title">{head?.title}</span>
-      {!(head?.isLive ?? false) && (
+      {!(head?.isLive ?? false) && head?.disk === undefined && (
         <CopyButton
           label="Copy link"
           title="The link shows exactly this moment"

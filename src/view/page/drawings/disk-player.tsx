@@ -1,4 +1,4 @@
-import { useEffect, useMemo } from "preact/hooks";
+import { useLayoutEffect, useMemo } from "preact/hooks";
 import type { DiskRecording, DiskStep, FilePicture } from "../../../common/disk-recording.ts";
 import { type Bar, scaleOf } from "../../drawings/bar.ts";
 import { drawDisk, nameChangeText, type PowerCutDrawing } from "../../drawings/student-disk.ts";
@@ -73,7 +73,8 @@ function drawn(bars: readonly Bar[], matters: (bar: Bar) => boolean): readonly B
 }
 
 function useKeys({ at, count, go, toggle }: Steps): void {
-  useEffect(() => {
+  // An ordinary effect runs late, so a quick second key would begin at the step before.
+  useLayoutEffect(() => {
     const onKey = (event: KeyboardEvent): void => {
       const { key, target, altKey, ctrlKey, metaKey } = event;
       const to = { ArrowLeft: at - 1, ArrowRight: at + 1, Home: 0, End: count }[key];

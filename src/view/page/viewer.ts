@@ -221,8 +221,9 @@ export class Viewer {
   begin(answer: number): void {
     this.shown = { ...this.shown, answer };
     this.hasBegun = true;
-    const [kind, node] = [this.lesson?.lesson.panel, this.history.nodes[0]];
-    if (this.isSandbox && kind !== undefined && node !== undefined) this.select({ kind, node });
+    const kind = this.lesson?.lesson.panel;
+    // The learner may be quicker than the simulation, so the scene may not name a node yet.
+    if (this.isSandbox && kind !== undefined) this.select({ kind, node: "n1" });
     if (this.isSandbox) history.replaceState(null, "", this.address());
     else if (this.lesson !== undefined && this.#LessonRun !== undefined)
       this.lesson = new this.#LessonRun(this.lesson.lesson, this.history, this.nowMs);

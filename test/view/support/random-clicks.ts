@@ -7,6 +7,7 @@ import { valueWhenThere } from "./chromium.ts";
 /** The controls that only show something. Actions that break nodes have their own tests. */
 const BUTTONS =
   "#tools [aria-pressed], #inspector button:enabled:not(.actions *), #inspector summary";
+const CANVAS_BOX = `document.querySelector("#lanes").getBoundingClientRect().toJSON()`;
 const PAGE_ERROR = /The page cannot|An error in the page|The simulation stopped/;
 
 /** Clicks on what the canvas shows and on what that opens. No part of the page may fail. */
@@ -14,11 +15,12 @@ export async function clickAtRandom(page: Page, random: Random, clicks: number):
   await valueWhenThere(page, "stage.spots.length > 0");
   for (let click = 0; click < clicks; click++) {
     if (click % 2 === 0) {
-      // A view that covers the canvas disappears only at the next redraw.
-      await page.locator("#lanes").waitFor();
+      // A view that covers the canvas disappears only at the next redraw. A drawing of files may
+      // stay in front of the canvas, and then gets the click.
+      await page.locator("#tools").waitFor();
       const spots = await page.evaluate<Spot[]>("stage.spots");
       const { x, y, width, height } = spots[randomInteger(random, 0, spots.length - 1)] as Spot;
-      const canvas = (await page.locator("#lanes").boundingBox()) as Spot;
+      const canvas = await page.evaluate<Spot>(CANVAS_BOX);
       await page.mouse.click(canvas.x + x + width / 2, canvas.y + y + height / 2);
     } else {
       const buttons = `[...document.querySelectorAll(${JSON.stringify(BUTTONS)})]`;

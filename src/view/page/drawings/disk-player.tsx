@@ -13,7 +13,7 @@ const DRAWN_FILES = 40;
 
 const KINDS: Readonly<Record<DiskStep["kind"], string>> = {
   call: "The judge calls",
-  answer: "Your log answers:",
+  answer: "The call ends:",
   disk: "Your code calls",
   print: "Your code prints",
   kill: "",
@@ -140,7 +140,7 @@ function StepList({ recording, steps: { at, count, go } }: Props) {
               <span>
                 {kind === "print" && "prints "}
                 {shortNames(text)}
-                {isGuilty && <em>to blame</em>}
+                {isGuilty && <em>not durable</em>}
               </span>
             </button>
           </li>

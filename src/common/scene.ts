@@ -183,6 +183,11 @@ export interface NodePicture {
   readonly firstFaulty: number;
   /** First index and term of each run of entries with one term. */
   readonly terms: readonly (readonly [firstIndex: number, term: number])[];
+  /**
+   * The records of the newest entries. A `NodeRecord` has only the newest runs, and its reader
+   * keeps the earlier ones.
+   */
+  readonly batches: readonly BatchRun[];
   readonly segments: readonly SegmentPicture[];
   /** The size at which a segment is closed. */
   readonly segmentBytes: number;
@@ -207,6 +212,15 @@ export interface NodePicture {
    */
   readonly commands: readonly string[];
   readonly saved: string;
+}
+
+/** Consecutive entries that have the same number of records each, which may be none. */
+export interface BatchRun {
+  readonly firstIndex: number;
+  readonly lastIndex: number;
+  /** The offset at which the first of these entries begins. */
+  readonly baseOffset: number;
+  readonly recordCount: number;
 }
 
 /** The members according to the newest configuration in a node's log. */

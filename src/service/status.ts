@@ -180,6 +180,7 @@ function viewOf(
     readers: calls.readers(),
     events: eventsAfter(log, afterSeq),
     members: membersOf(raft),
+    batches: log.recoveredReplica?.newestBatches() ?? [],
   };
 }
 

@@ -8,6 +8,7 @@ import type {
   SceneRecord,
 } from "../common/scene.ts";
 import { changedBy } from "../common/scene-changes.ts";
+import { withNewest } from "./batches.ts";
 
 /** A node at one moment. Values that are not known yet are undefined. */
 export type NodeView = Partial<NodePicture>;
@@ -196,7 +197,11 @@ export class SceneHistory {
 }
 
 function changed(before: NodeView | undefined, record: NodeRecord): NodeView {
-  const now = Object.entries(changedBy(before ?? {}, record));
+  const { batches } = record.change;
+  const now = Object.entries({
+    ...changedBy(before ?? {}, record),
+    ...(batches && { batches: withNewest(before?.batches, batches) }),
+  });
   return Object.fromEntries(now.filter(([, value]) => value !== null));
 }
 

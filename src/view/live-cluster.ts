@@ -38,6 +38,8 @@ export interface LiveNode {
     readonly reason?: string | undefined;
     /** Whether a signal ended the process. */
     readonly wasKilled?: boolean;
+    /** When the process ended, in milliseconds since 1970. */
+    readonly endedAtMs?: number | undefined;
   };
   /** Returns whether the supervisor has cut the links of the node. */
   readonly isIsolated?: () => boolean;
@@ -225,7 +227,9 @@ class WatchedNode {
     const isSilent = nowMs - this.#waitingSinceMs > PATIENCE_MS;
     if (known !== undefined && known.state !== "up") {
       this.#waitingSinceMs = nowMs;
-      this.#enter(known.state, known.reason);
+      // The others elect a leader sooner than this poll comes, so the end needs its true time.
+      const agoMs = Math.max(0, systemClock.wallMs() - (known.endedAtMs ?? Infinity));
+      this.#enter(known.state, known.reason, Math.max(nowMs - agoMs, this.#enteredMs));
     } else if (known !== undefined && (before === "down" || before === "halted"))
       this.#enter("starting", undefined);
     else if (isSilent && before !== "starting")
@@ -416,6 +420,7 @@ function pictureOf(
       members: view.members ? membersOf(view.members) : undefined,
       segmentBytes: view.segmentBytes,
       terms: view.terms.map(({ firstIndex, term }) => [firstIndex, term]),
+      batches: view.batches,
       readers: view.readers,
       electionDeadline:
         view.electionDueUs === undefined

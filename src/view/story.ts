@@ -12,6 +12,7 @@ import type { EventRecord, MessageRecord } from "../common/scene.ts";
 import type { SceneHistory } from "./history.ts";
 import { Moment } from "./moment.ts";
 import { replacedIndexOf } from "./snapshots.ts";
+import { refusalText } from "./vote-refusals.ts";
 
 /** One thing that happened, on one node or at nearly the same time on several. */
 export interface StoryItem {
@@ -50,8 +51,8 @@ const TEXTS: Readonly<Record<string, (facts: Facts) => string>> = {
   "world.fault ended": ({ kind }) => `The fault ends: ${String(kind)}`,
   "world.stopped": () => "is stopped",
   "world.power loss": () => "loses power, and all that was not synced",
-  "world.unreachable": () => "does not answer any more",
-  "world.reachable": () => "answers",
+  "world.unreachable": () => "does not answer this page",
+  "world.reachable": () => "answers this page again",
   "world.paused": () => "is paused",
   "world.resumed": () => "goes on, and receives everything late",
   "world.isolated": () => "is cut off from the others",
@@ -105,13 +106,16 @@ const PAGE_TEXTS: EventTexts = {
       : `votes for ${factText(candidateId)} in term ${factText(standingFor)}`,
   "vote.refused": ({ candidateId, preVote, reason }) =>
     `${preVote === true ? "would" : "does"} not vote for ${factText(candidateId)}: ` +
-    factText(reason),
+    refusalText(factText(reason), factText(candidateId)),
   // The term of this event is the one that the node enters, which may be newer than the one it led.
   "leader.steppedDown": ({ ledTerm, term }) => {
     if (ledTerm === undefined) return "stops leading";
     const cause = ledTerm === term ? "" : `: term ${factText(term)} has begun`;
     return `stops leading term ${factText(ledTerm)}${cause}`;
   },
+  "segment.sealed": ({ file }) =>
+    `sealed segment ${factText(file)}, ` +
+    `which begins at offset ${Number.parseInt(factText(file), 10)}`,
   "log.trimmed": ({ logStartOffset }) => `begins its log at offset ${factText(logStartOffset)} now`,
   "cluster.waiting": ({ reason }) => (reason === RECOVERING ? "" : `is ${factText(reason)}`),
   "node.ready": ({ lastIndex }) =>

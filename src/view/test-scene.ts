@@ -79,6 +79,8 @@ class TestScene {
   readonly #isSimulated: boolean;
   readonly #failpoints: readonly RunEvent[];
   #cut: readonly string[] = [];
+  /** The highest commit index that each leader has had time to tell its followers. */
+  readonly #toldCommits = new Map<string, number>();
   /** The last line of the story, if it is about commits. */
   #commits: { readonly event: RunEvent; readonly facts: { records: number } } | undefined;
 
@@ -101,6 +103,26 @@ class TestScene {
     else if (!SILENT.has(event)) this.#scene.add({ timeMs, node, term, event, facts });
     pictures.change(node, timeMs, positionsAfter(happened, pictures.of(node)));
     if (!this.#isSimulated) this.#infer(happened, node);
+    if (event === "append.stamped" || event === "append.followerSynced")
+      this.#addBatch(happened, node);
+  }
+
+  /** If no offset lies between this batch and the one before, the entries there have no records. */
+  #addBatch({ timeMs, facts }: RunEvent, node: string): void {
+    const { pictures } = this.#scene;
+    const [index, baseOffset] = [Number(facts["index"]), Number(facts["offset"])];
+    const last = pictures.of(node).batches?.at(-1);
+    const firstIndex = (last?.lastIndex ?? 0) + 1;
+    const nextOffset = last === undefined ? 0 : last.baseOffset + last.recordCount;
+    const between = { firstIndex, lastIndex: index - 1, baseOffset, recordCount: 0 };
+    const batch = {
+      firstIndex: index,
+      lastIndex: index,
+      baseOffset,
+      recordCount: Number(facts["records"]),
+    };
+    const hasGap = firstIndex < index && nextOffset === baseOffset;
+    pictures.change(node, timeMs, { batches: hasGap ? [between, batch] : [batch] });
   }
 
   #addOfTest({ timeMs, event, node, facts }: RunEvent): void {
@@ -145,7 +167,9 @@ class TestScene {
     const { leaderId = node, term = 0 } = pictures.of(node);
     const terms = withRun(pictures.of(leaderId).terms, index, Number(facts["term"] ?? term));
     const isCommit = isNoop || event === "append.committed";
-    const followers = isCommit ? this.#followersOf(node, timeMs) : [];
+    const isTold = isCommit && !this.#isStoppedAt(node, timeMs);
+    if (isTold) this.#toldCommits.set(node, index);
+    const followers = isTold ? this.#followersOf(node) : [];
     for (const each of [node, ...(isNoop ? followers : [])]) {
       const { lastIndex = 0, durableIndex = 0 } = pictures.of(each);
       pictures.change(each, timeMs, {
@@ -155,20 +179,26 @@ class TestScene {
       });
     }
     if (isCommit) pictures.change(node, timeMs, { commitIndex: index });
-    const { commitIndex = 0 } = pictures.of(leaderId);
+    const told = this.#toldCommits.get(leaderId) ?? 0;
     for (const each of event === "append.followerSynced" ? [node] : followers) {
-      const { lastIndex = 0 } = pictures.of(each);
-      pictures.change(each, timeMs, { commitIndex: Math.min(commitIndex, lastIndex) });
+      const { lastIndex = 0, commitIndex: known = 0 } = pictures.of(each);
+      const commitIndex = Math.min(Math.max(known, told), lastIndex);
+      pictures.change(each, timeMs, { commitIndex });
     }
   }
 
-  /** Returns the nodes that learn of a leader's commit. None does if a failpoint comes first. */
-  #followersOf(leader: string, timeMs: number): readonly string[] {
-    const comesFirst = (fired: RunEvent): boolean =>
-      fired.node === leader &&
-      fired.facts["process"] !== undefined &&
-      Math.abs(fired.timeMs - timeMs) <= SAME_MOMENT_MS;
-    if (this.#failpoints.some(comesFirst)) return [];
+  /** Whether a failpoint kills or pauses the leader at this moment, so that nothing leaves it. */
+  #isStoppedAt(leader: string, timeMs: number): boolean {
+    return this.#failpoints.some(
+      (fired) =>
+        fired.node === leader &&
+        fired.facts["process"] !== undefined &&
+        Math.abs(fired.timeMs - timeMs) <= SAME_MOMENT_MS,
+    );
+  }
+
+  /** Returns the nodes that learn of a leader's commit. */
+  #followersOf(leader: string): readonly string[] {
     return this.#nodes.filter((node) => {
       const { process, leaderId } = this.#scene.pictures.of(node);
       const isReached = process === "up" && !this.#cut.includes(`${leader}>${node}`);

@@ -1,6 +1,7 @@
 import { listed } from "../common/event-text.ts";
 import type { NodeView, SceneHistory } from "./history.ts";
 import { Moment } from "./moment.ts";
+import { refusalText } from "./vote-refusals.ts";
 
 /** What people ask when something does not happen. */
 export type Question =
@@ -260,7 +261,8 @@ function refusalsOf({ history, timeMs: nowMs }: ClusterMoment, node: string): re
   )) {
     if (facts["candidateId"] !== node) continue;
     if (event === "vote.granted") latest.delete(voter);
-    if (event === "vote.refused") latest.set(voter, `${voter}: ${String(facts["reason"])}.`);
+    if (event === "vote.refused")
+      latest.set(voter, `${voter} refused: ${refusalText(String(facts["reason"]), node)}.`);
   }
   return [...latest.values()];
 }

@@ -96,7 +96,7 @@ describe("The commands", () => {
       highWatermark: 2,
       settings: { "retention.ms": "1h" },
     });
-    expect(status.stdout).toMatch(/RECORDS 0[^]*`balsa log list` shows \d others/);
+    expect(status.stdout).toMatch(/END OFFSET 0[^]*`balsa log list` shows \d others/);
     expect(hinted.stderr).toContain("cleanup.policy=compact --log orders`");
     expect(refused).toMatchObject({ code: 3, stderr: expect.stringContaining("--yes") });
     expect((await run("log delete orders --yes")).code).toBe(0);

@@ -55,11 +55,13 @@ describe("the table of nodes", () => {
   it("shows when the cluster version can be raised", () => {
     const headline = (changes: Partial<WireNodeStatus>) =>
       statusText([node("n1", changes), node("n2", {})]).split("\n")[0];
-    expect(headline({})).toMatch(/RECORDS 90$/);
-    expect(headline({ supportedVersion: 3 })).toMatch(/RECORDS 90$/);
+    expect(headline({})).toMatch(/END OFFSET 90$/);
+    expect(headline({ supportedVersion: 3 })).toMatch(/END OFFSET 90$/);
     const older = { clusterVersion: 1, supportedVersion: 2 };
     const text = statusText([node("n1", older), node("n2", older)]);
-    expect(text).toMatch(/RECORDS 90 {2}VERSION 1 \(`balsa upgrade` raises it to 2 for good\)\n/);
+    expect(text).toMatch(
+      /END OFFSET 90 {2}VERSION 1 \(`balsa upgrade` raises it to 2 for good\)\n/,
+    );
   });
 
   it("shows the log start, the newest snapshot, and running transfers", () => {
@@ -77,7 +79,7 @@ describe("the table of nodes", () => {
       }),
     ]).split("\n");
     expect(lines[1]).toMatch(/ LOG START +END +SEGMENTS +SNAPSHOT +UP +CLIENTS +NOTE$/);
-    expect(lines[2]).toMatch(/ 40 +90 .* @7 .* sending snapshot to n3 61 %$/);
+    expect(lines[2]).toMatch(/ 40 +90 .* #7 .* sending snapshot to n3 61 %$/);
     expect(lines[3]).toMatch(/ 40 +90 .* - .* installing snapshot 61 %$/);
   });
 
@@ -89,7 +91,7 @@ describe("the table of nodes", () => {
         "a",
       );
     };
-    expect(text(211)).toContain("@403 (replaces 1-210)");
+    expect(text(211)).toContain("#403 (replaces 1-210)");
     expect(text(211)).toContain("keeps 211 to 403; `balsa segments list n1 --log a` says why");
     expect(text(1)).toContain("needs no snapshot");
     expect(text(404)).not.toContain("replaces");

@@ -96,6 +96,23 @@ describe("the scene of running nodes", () => {
     ]);
   });
 
+  it("dates a kill by the supervisor's clock, and not by the poll that finds it", async () => {
+    await using cluster = await startFakeCluster(1);
+    const known: { state: ProcessState; endedAtMs?: number } = { state: "up" };
+    const process = () => ({ ...known, wasKilled: true });
+    const { now, history } = watch([{ nodeId: "n1", address: cluster.addressOf("n1"), process }]);
+    await until(() => now("n1")?.process === "up");
+    const [killedAtMs, seenMs] = [Date.now(), history.endMs];
+    // The scene goes on, as it does with an election, before the page learns of the kill.
+    await until(() => history.endMs > seenMs + 300);
+    const laterMs = history.endMs;
+    Object.assign(known, { state: "down", endedAtMs: killedAtMs });
+    await until(() => now("n1")?.process === "down");
+    expect(history.events.find(({ event }) => event === "world.kill")?.timeMs).toBeLessThan(
+      laterMs,
+    );
+  });
+
   it("tells of no kill or start that happened while nobody watched", async () => {
     await using cluster = await startFakeCluster(2);
     const states: Record<string, ProcessState> = { n1: "down", n2: "up" };

@@ -10,7 +10,7 @@ import {
   serveFolder,
   valueWhenThere,
 } from "./support/chromium.ts";
-import { hiddenLabels, showNodes } from "./support/crowded-stage.ts";
+import { cutOffTexts, hiddenLabels, showNodes } from "./support/crowded-stage.ts";
 import { manageQueue } from "./support/manage-queue.ts";
 import { clickAtRandom } from "./support/random-clicks.ts";
 import { readRecords } from "./support/read-records.ts";
@@ -129,6 +129,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
       for (const count of [1, 4, 5, 7]) {
         await showNodes(page, count, count === 7 ? "frankfurt-rack-12-node-" : "n");
         expect(await hiddenLabels(page), `${count} nodes at ${width} px`).toEqual([]);
+        expect(await cutOffTexts(page), `${count} nodes at ${width} px`).toEqual([]);
       }
     }
   });
@@ -152,8 +153,8 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     const details = page.getByRole("region", { name: "Entry 6 on n1" });
     await details.getByText("Frame in the .log file").waitFor();
     const text = await details.innerText();
-    expect(text).toMatch(/index\s+6: its place in the Raft log/);
-    expect(text).toMatch(/offset\s+\d+: its place for readers/);
+    expect(text).toMatch(/index\s+#6: its place in the Raft log/);
+    expect(text).toMatch(/offset\s+@\d+: its place for readers/);
     expect(text).toMatch(/order \d+/);
     expect(text).toContain("06 00 00 00 00 00 00 00");
   });
@@ -181,6 +182,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await student.lesson.getByText("Hint").click();
     await student.click("Do it for me");
     await student.until(2);
+    await student.click("All controls");
     await student.click("More: n1");
     for (const part of [".steps .now", "#inspector h2", ".story li"]) {
       const { y = Infinity, height = 0 } = (await page.locator(part).first().boundingBox()) ?? {};
@@ -189,6 +191,30 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await student.click("Restart");
     await student.lesson.getByRole("radio").first().waitFor();
     expect(page.url()).not.toContain("do=");
+  });
+
+  it("shows a lesson's few controls, fits it on a phone, and grows with the window", async () => {
+    await page.setViewportSize({ width: 390, height: 664 });
+    await page.goto(`${url}#lesson=kill`);
+    const bottomOf = (part: string) =>
+      valueOf(`document.querySelector("${part}").getBoundingClientRect().bottom`);
+    await student.lesson.getByRole("radio").first().waitFor();
+    await page.getByRole("button", { name: "Kill: n3" }).waitFor();
+    expect(await bottomOf("#stage")).toBeLessThan(620);
+    await student.lesson.getByRole("radio").first().check();
+    await student.click("Begin");
+    await student.lesson.getByText("Hint").waitFor();
+    await valueOf("scrollTo(0, 0)");
+    expect(await bottomOf("#stage")).toBeLessThan(620);
+    expect(await page.locator("#tools button, #stage button").allInnerTexts()).toEqual([
+      ...["All controls", "Restart", "Kill", "Kill", "Kill"],
+    ]);
+    await student.click("Pause");
+    await page.setViewportSize({ width: 1920, height: 1080 });
+    await until(`document.querySelector("#timeline").clientHeight === 1.5 * 112`);
+    await until(`!viewer.isDirty && stage.layout.logRight > 800 && stage.layout.logRight < 1000`);
+    await student.point("Entry 20, term 1, on n3");
+    await page.getByRole("region", { name: "Entry 20 on n3" }).waitFor();
   });
 
   it("judges the link of a finished run without playing it, also without an answer", async () => {
@@ -251,9 +277,10 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     );
     await page.goto((await run("view")).trim());
     await until(`globalThis.viewer?.history.at("n1", viewer.nowMs)?.highWatermark === 20000`);
+    await until(`stage.spots.some(({ text }) => /It has \\d+ records, at the offsets/.test(text))`);
     await student.click("Records");
     await student.click("Last");
-    await student.click("19999");
+    await student.click("@19999");
     await student.click(/^Look at entry/);
     await student.details.getByText("Frame in the .log file").waitFor();
     await readRecords(page, run);
@@ -267,15 +294,15 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await page.locator(".log-choice select").selectOption("orders");
     await until(`viewer.history.at("n1", viewer.nowMs)?.highWatermark === 2`);
     await student.click("Records");
-    await student.details.getByRole("button", { name: "1", exact: true }).click();
+    await student.details.getByRole("button", { name: "@1", exact: true }).click();
     await student.click(/^Look at entry/);
     await student.details.getByText("Frame in the .log file").waitFor();
     // The lag of a group counts the records of its source.
     await run("group seek billing --log orders --source default --to 19990");
     await student.click("Groups");
-    await page.getByRole("row", { name: /^billing default 19990 11\b/ }).waitFor();
+    await page.getByRole("row", { name: /^billing default @19990 11\b/ }).waitFor();
     await run("append another");
-    await page.getByRole("row", { name: /^billing default 19990 12\b/ }).waitFor();
+    await page.getByRole("row", { name: /^billing default @19990 12\b/ }).waitFor();
     // A sign leads to the overview, and the overview to the log of the group that lost records.
     await run("group seek late --log orders --to 0");
     await run("segments trim --before-offset 1 --log orders --yes");
@@ -290,8 +317,13 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await page.getByRole("status").getByText("there is no log orders").waitFor();
     await until(`viewer.history.at("n1", viewer.nowMs) === undefined`);
     await page.locator(".log-choice select").selectOption("default");
+    // A long answer is shown whole.
+    await student.click("Isolate: n1");
+    await page.getByText(/needs.*--proxies.*the data stays/).waitFor();
+    expect(await cutOffTexts(page)).toEqual([]);
     // Lessons from the printed address have all their buttons.
     await student.click("Begin with lesson 1");
+    await student.click("All controls");
     await page.getByRole("button", { name: "Isolate: n1" }).waitFor();
   });
 

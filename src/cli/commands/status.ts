@@ -152,7 +152,7 @@ export function statusText(nodes: Nodes, log?: string): string {
     `TERM ${term}`,
     `LEADER ${leader ?? "none"}`,
     `UP ${up.length}/${nodes.length}`,
-    `RECORDS ${Math.max(...nodes.map(({ highWatermark }) => highWatermark))}`,
+    `END OFFSET ${Math.max(...nodes.map(({ highWatermark }) => highWatermark))}`,
   ];
   const version = Math.max(...up.map(({ clusterVersion }) => clusterVersion));
   const supported = Math.min(...up.map(({ supportedVersion }) => supportedVersion));
@@ -221,8 +221,8 @@ function columnsFor(leader: WireNodeStatus | undefined): readonly Column<WireNod
 function snapshotText({ segments, snapshotIndex }: WireNodeStatus): string {
   if (snapshotIndex === 0) return "-";
   const replaced = replacedUpTo(snapshotIndex, segments);
-  if (replaced === snapshotIndex) return `@${snapshotIndex}`;
-  return `@${snapshotIndex} (replaces ${replaced === 0 ? "none" : `1-${replaced}`})`;
+  if (replaced === snapshotIndex) return `#${snapshotIndex}`;
+  return `#${snapshotIndex} (replaces ${replaced === 0 ? "none" : `1-${replaced}`})`;
 }
 
 function segmentsText(segments: WireNodeStatus["segments"]): string {

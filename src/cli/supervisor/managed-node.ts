@@ -46,6 +46,7 @@ export class ManagedNode {
   #starts = 0;
   #reason: string | undefined;
   #ending: Ending | undefined;
+  #endedAtMs: number | undefined;
   #expected = false;
   /** The first line on stderr that is not a JSON log line. */
   #firstError = "";
@@ -110,6 +111,7 @@ export class ManagedNode {
     this.#expected = false;
     this.#reason = undefined;
     this.#ending = undefined;
+    this.#endedAtMs = undefined;
     this.#firstError = "";
     this.exitCode = undefined;
     this.#enter("running");
@@ -139,6 +141,7 @@ export class ManagedNode {
     this.#expected = true;
     this.#reason = reason;
     this.#ending = "killed";
+    this.#endedAtMs ??= Date.now();
     signalGroup(pid, signal);
     if (signal !== "SIGKILL") signalGroup(pid, "SIGCONT");
     await this.#ended;
@@ -159,6 +162,11 @@ export class ManagedNode {
   /** How the last process ended. Undefined before the first start, and while it runs. */
   get ending(): Ending | undefined {
     return this.#ending;
+  }
+
+  /** When the last process was killed, or was seen to end, in milliseconds since 1970. */
+  get endedAtMs(): number | undefined {
+    return this.#endedAtMs;
   }
 
   closeLog(): Promise<void> {
@@ -225,6 +233,7 @@ export class ManagedNode {
       this.#reason = error.message;
       this.#ending = "exited";
     });
+    this.#endedAtMs ??= Date.now();
     // Somebody may delete the data directory now. The next start makes a new file.
     await this.#log.close();
     // If a failpoint has ended the process, this calls `kill` with the reason.

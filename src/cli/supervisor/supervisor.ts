@@ -381,11 +381,12 @@ function liveNodeOf(node: ManagedNode): LiveNode {
     const { state, reason } = node.report();
     if (state === "running") return { state: "up" };
     if (state === "paused") return { state };
-    const { ending } = node;
+    const { ending, endedAtMs } = node;
     return {
       state: ending === "exited" ? "halted" : "down",
       reason,
       wasKilled: ending === "killed",
+      endedAtMs,
     };
   };
   return { nodeId, address, process, isIsolated: () => node.isIsolated };

@@ -1,5 +1,6 @@
 import type { LogIndex, Offset } from "../../common/brand.ts";
 import type { LogId } from "../../common/log-id.ts";
+import type { BatchRun } from "../../common/scene.ts";
 import type { RaftStatus } from "../../raft/status.ts";
 import type { LogTerms } from "../../raft/types.ts";
 import type { LogSettings } from "../../statemachine/settings.ts";
@@ -29,6 +30,8 @@ export interface ReplicaApi {
   readonly fileServer: FileServerApi;
   /** Returns the terms of all entries in the log. */
   terms(): LogTerms;
+  /** Returns the offsets of the newest entries from the index `from` on, for the page. */
+  newestBatches(from?: number): readonly BatchRun[];
   /** Returns the cluster version of this log, according to the applied entries. */
   clusterVersion(): number;
 }

@@ -2,6 +2,7 @@ import type { LogIndex, NodeId, Term } from "../../common/brand.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import type { FatalError, LogError } from "../../common/errors.ts";
 import { membersOf } from "../../common/membership.ts";
+import type { BatchRun } from "../../common/scene.ts";
 import { Raft } from "../../raft/index.ts";
 import type { Configuration, EntryId, LogTerms } from "../../raft/types.ts";
 import { decodeStateImage, type KeyInForce, type LogState } from "../../statemachine/log-state.ts";
@@ -426,6 +427,10 @@ export class Replica implements ReplicaApi {
 
   terms(): LogTerms {
     return this.#context.log.terms();
+  }
+
+  newestBatches(from = 1): readonly BatchRun[] {
+    return this.#context.log.newestBatches(from);
   }
 
   /** Returns the values from which the metrics of the replica are computed. */

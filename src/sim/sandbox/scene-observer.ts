@@ -38,6 +38,7 @@ export class SceneObserver {
   readonly #aheadMs: (nodeId: NodeId) => number;
   /** The nodes that have started, and have not opened their log yet. */
   readonly #recovering = new Set<NodeId>();
+  readonly #batchesToTell: (() => void)[] = [];
   #showsStreams = false;
   #eventsTold = 0;
   #lookAtMs = 0;
@@ -65,7 +66,10 @@ export class SceneObserver {
     watchers.push({
       stepped: (host, _, after) => this.#stepped(host, after),
       started: (host) => this.#watchRecovery(host),
-      traced: ({ event, node }) => event === "log.opened" && this.#recovering.delete(node),
+      traced: ({ event, node, facts }, host) => {
+        if (event === "log.opened") this.#recovering.delete(node);
+        if (event === "entry.appended") this.#appending(host, Number(facts["first"]));
+      },
     });
     for (const { nodeId } of hosts) this.#change(nodeId, { process: "down" });
   }
@@ -131,6 +135,16 @@ export class SceneObserver {
     if (this.#nowMs >= this.#lookAtMs) this.look();
   }
 
+  /** The event comes just before the log has the entries, so they are looked up afterwards. */
+  #appending({ nodeId, node }: SimHost, first: number): void {
+    const replica = node?.defaultLog.recoveredReplica;
+    const timeMs = this.#nowMs;
+    if (replica !== undefined)
+      this.#batchesToTell.push(() =>
+        this.#change(nodeId, { batches: replica.newestBatches(first) }, timeMs),
+      );
+  }
+
   #tellStreams(node: NodeId, before: Partial<NodePicture>): void {
     this.#change(node, { maxInflightMessages: this.#simulation.options.maxInflightMessages });
     for (const event of streamEvents(before, this.#pictures.of(node)))
@@ -172,6 +186,7 @@ export class SceneObserver {
       const event = events[this.#eventsTold];
       if (event !== undefined) this.#tell(event);
     }
+    for (const tell of this.#batchesToTell.splice(0)) tell();
   }
 
   #tell(happened: SimulationEvent): void {

@@ -1,6 +1,7 @@
 import { assert } from "../../common/assert.ts";
 import type { LogIndex, Offset } from "../../common/brand.ts";
 import { type EntryType, type Frame, FrameBlock } from "../../common/frame.ts";
+import type { BatchRun } from "../../common/scene.ts";
 import type { EntryId, LogTerms } from "../../raft/types.ts";
 import type { LogJournal } from "../journal/log-journal.ts";
 import type { LookupTrail } from "../lookup-trail.ts";
@@ -16,6 +17,7 @@ import type {
   RecordLocation,
   SegmentStatus,
 } from "../types.ts";
+import { newestBatches } from "./batch-runs.ts";
 import { EntryRewriter } from "./entry-rewriter.ts";
 import { FrameReader } from "./frame-reader.ts";
 import { IndexEntryPages } from "./index-pages.ts";
@@ -126,6 +128,10 @@ export class WriteAheadLog {
 
   terms(): LogTerms {
     return this.#contents.terms.toLogTerms();
+  }
+
+  newestBatches(from: number): readonly BatchRun[] {
+    return newestBatches(this.#contents.segments.all, from);
   }
 
   /** Lists the segments, oldest first. With `upTo`, lists only those that end at or before it. */

@@ -69,6 +69,7 @@ export const READER: Lesson = {
   ],
   scenario: { seed: 8, nodes: 3, actions: [], variant: "kept" },
   startMs: 4000,
+  controls: ["isolate"],
   onRealNodes: false,
   sources: [{ file: "src/runtime/replica/reads/log-reader.ts" }],
 };
@@ -145,6 +146,7 @@ export const EXACTLY_ONCE: Lesson = {
   ],
   scenario: { seed: 8, nodes: 3, actions: [], variant: "retry" },
   startMs: 3000,
+  controls: ["kill"],
   onRealNodes: false,
   sources: [{ file: "src/client/producer-session.ts" }, { file: "docs/internals/wire.md" }],
 };

@@ -82,6 +82,7 @@ export const LOOKUP: Lesson = {
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "batches" },
   startMs: 3600,
+  controls: ["records", "find"],
   onRealNodes: false,
   sources: [{ file: "src/storage/log/lookup.ts" }, { file: "src/storage/log/search.ts" }],
 };
@@ -162,6 +163,7 @@ export const RECOVERY: Lesson = {
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "batches" },
   startMs: 3600,
+  controls: ["recovery"],
   onRealNodes: false,
   sources: [
     { file: "src/storage/recovery/recover-log.ts" },

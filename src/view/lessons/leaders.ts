@@ -31,6 +31,8 @@ export const WHO_LEADS: Lesson = {
     "The circle at the left is the node. The ring around it is the time that it still waits.",
     "When a ring has run out, that node asks for votes: first on trial, then for real.",
     "The leader's circle is filled. Its colour is the colour of the term.",
+    "Each box is an entry of the log, counted from #1. A tall box holds a record, and records " +
+      "are counted from @0. A low box is a note that the nodes wrote for themselves.",
   ],
   question: {
     text: "All three nodes start at the same moment. Which one will lead?",
@@ -59,7 +61,7 @@ export const WHO_LEADS: Lesson = {
       watch: () => (now) => now.leader !== undefined,
     },
     {
-      text: "Wait until five records are committed: their boxes are full.",
+      text: "Wait until five records are committed: five tall boxes are in full colour.",
       commands: ["seq 5 | balsa append"],
       hint:
         "A client appends by itself, as soon as there is a leader. Press Play if time stands " +
@@ -69,6 +71,7 @@ export const WHO_LEADS: Lesson = {
   ],
   scenario: { seed: 1, nodes: 3, actions: [] },
   startMs: 1200,
+  controls: [],
   onRealNodes: true,
   sources: [{ file: "src/raft/election.ts", section: "5.2" }],
 };
@@ -140,6 +143,7 @@ export const KILL_THE_LEADER: Lesson = {
   ],
   scenario: { seed: 1, nodes: 3, actions: [] },
   startMs: 4900,
+  controls: ["kill"],
   onRealNodes: true,
   sources: [
     { file: "src/raft/election.ts", section: "5.2" },
@@ -222,6 +226,7 @@ export const TWO_OF_THREE: Lesson = {
   ],
   scenario: { seed: 4, nodes: 3, actions: [] },
   startMs: 4000,
+  controls: ["kill"],
   onRealNodes: true,
   sources: [{ file: "src/raft/commit.ts", section: "5.3" }],
 };
@@ -290,6 +295,7 @@ export const UNHEARD_LEADER: Lesson = {
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "kept" },
   startMs: 5900,
+  controls: ["append", "isolate"],
   onRealNodes: false,
   sources: [
     { file: "src/raft/append-entries.ts", section: "5.3" },
@@ -361,6 +367,7 @@ export const SLOW_IS_NOT_DEAD: Lesson = {
   ],
   scenario: { seed: 5, nodes: 3, actions: [] },
   startMs: 4000,
+  controls: ["pause"],
   onRealNodes: true,
   sources: [{ file: "src/raft/transitions.ts", section: "5.1" }],
 };
@@ -441,6 +448,7 @@ export const SPLIT_VOTE: Lesson = {
   },
   startMs: 2500,
   speed: "1/50",
+  controls: [],
   onRealNodes: false,
   sources: [{ file: "src/raft/election.ts", section: "5.2" }],
 };

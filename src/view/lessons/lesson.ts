@@ -1,5 +1,9 @@
 import type { SandboxVerb, Scenario } from "../../sim/sandbox/scenario.ts";
 import type { Moment } from "../moment.ts";
+import type { Tool } from "../page/selection.ts";
+
+/** A button of the page: an action, a panel, or `more` for the details of a node. */
+export type Control = SandboxVerb | Tool | "more";
 
 /** One lesson of the course. Its checks read the scene alone, so they work for every source. */
 export interface Lesson {
@@ -27,6 +31,8 @@ export interface Lesson {
   readonly speed?: "1/50" | "1/20" | undefined;
   /** The panel that the sandbox opens when the learner begins. */
   readonly panel?: "compaction" | undefined;
+  /** The buttons that the lesson needs. The page shows the others only on request. */
+  readonly controls: readonly Control[];
   /** Whether the lesson can be done with real processes, too. */
   readonly onRealNodes: boolean;
   readonly sources: readonly LessonSource[];

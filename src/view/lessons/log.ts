@@ -19,7 +19,7 @@ export const WAY_OF_AN_ENTRY: Lesson = {
     "Dashed outline: the node has received the entry.",
     "Pale: the entry is synced, so it is on this node's disk even after a power cut.",
     "Full: the node knows that the entry is committed. It stays.",
-    "The first entries have no record: the nodes wrote them for themselves.",
+    "The low boxes are entries without records. They have an index (#), but no offset (@).",
   ],
   question: {
     text: "When does the client hear that its record is safe?",
@@ -58,6 +58,7 @@ export const WAY_OF_AN_ENTRY: Lesson = {
   scenario: { seed: 1, nodes: 3, actions: [], variant: "quiet" },
   startMs: 2600,
   speed: "1/50",
+  controls: ["append"],
   onRealNodes: true,
   sources: [
     { file: "src/raft/replication.ts", section: "5.3" },
@@ -117,6 +118,7 @@ export const POWER_CUT: Lesson = {
   ],
   scenario: { seed: 6, nodes: 3, actions: [] },
   startMs: 4000,
+  controls: ["power-loss"],
   onRealNodes: false,
   sources: [{ file: "src/raft/outbox.ts" }, { file: "src/storage/log/writer.ts" }],
 };
@@ -206,6 +208,7 @@ export const SEGMENTS: Lesson = {
   ],
   scenario: { seed: 7, nodes: 3, actions: [], variant: "quiet" },
   startMs: 2800,
+  controls: ["append", "segments", "settings"],
   onRealNodes: true,
   sources: [{ file: "src/storage/log/segment.ts" }, { file: "docs/internals/formats.md" }],
 };
@@ -270,6 +273,7 @@ export const RETENTION: Lesson = {
   ],
   scenario: { seed: 2, nodes: 3, actions: [], variant: "quiet" },
   startMs: 2800,
+  controls: ["append", "segments", "settings"],
   onRealNodes: true,
   sources: [
     { file: "src/runtime/replica/maintenance/retention.ts" },
@@ -355,6 +359,7 @@ export const SNAPSHOT: Lesson = {
   ],
   scenario: { seed: 2, nodes: 3, actions: [], variant: "quiet" },
   startMs: 2800,
+  controls: ["append", "kill"],
   onRealNodes: true,
   sources: [
     { file: "src/raft/snapshots.ts", section: "7" },
@@ -430,6 +435,7 @@ export const COMPACTION: Lesson = {
   scenario: { seed: 1, nodes: 3, actions: [], variant: "compact" },
   startMs: 2800,
   panel: "compaction",
+  controls: ["append", "compaction", "records", "segments"],
   onRealNodes: true,
   sources: [
     { file: "src/storage/compaction/merge.ts" },
@@ -502,6 +508,7 @@ export const ONE_BIT: Lesson = {
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "scrubbed" },
   startMs: 3600,
+  controls: ["more"],
   onRealNodes: false,
   sources: [
     { file: "src/runtime/replica/repair/entry-repair.ts" },

@@ -103,6 +103,7 @@ export const LOG_MATCHING: Lesson = {
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "kept" },
   startMs: 3000,
+  controls: ["kill", "isolate", "more"],
   onRealNodes: false,
   sources: [
     { file: "src/raft/append-entries.ts", section: "5.3" },
@@ -235,6 +236,7 @@ export const FIGURE_8: Lesson = {
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "figure8" },
   startMs: 3000,
+  controls: ["kill", "isolate"],
   onRealNodes: false,
   sources: [{ file: "src/raft/commit.ts", section: "5.4.2" }],
 };
@@ -344,6 +346,7 @@ export const MEMBERSHIP: Lesson = {
   ],
   scenario: { seed: 1, nodes: 3, actions: [] },
   startMs: 3000,
+  controls: ["add", "kill", "more"],
   onRealNodes: false,
   sources: [{ file: "src/raft/reconfiguration.ts", section: "6" }],
 };

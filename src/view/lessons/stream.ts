@@ -108,6 +108,7 @@ export const STREAM: Lesson = {
   scenario: { seed: 1, nodes: 3, actions: [], variant: "stream" },
   startMs: 2800,
   speed: "1/20",
+  controls: ["append", "more"],
   onRealNodes: false,
   sources: [
     { file: "src/raft/progress.ts" },

@@ -110,16 +110,19 @@ function diskActionsFor(view: NodeView): readonly Action[] {
 /** The buttons of a lane. */
 export function NodeActions({ viewer, node }: Props) {
   const actions = actionsFor(new Moment(viewer.history, viewer.nowMs), node);
+  const offered = actions.filter(({ verb }) => viewer.offers(verb));
   return (
     <span class="buttons">
-      <Buttons viewer={viewer} node={node} actions={actions} />
-      <button
-        type="button"
-        aria-label={`More: ${node}`}
-        onClick={() => viewer.select({ kind: "node", node })}
-      >
-        More
-      </button>
+      <Buttons viewer={viewer} node={node} actions={offered} />
+      {viewer.offers("more") && (
+        <button
+          type="button"
+          aria-label={`More: ${node}`}
+          onClick={() => viewer.select({ kind: "node", node })}
+        >
+          More
+        </button>
+      )}
     </span>
   );
 }

@@ -7,7 +7,8 @@ import { Details } from "./details.tsx";
 import { ForeignDetails } from "./foreign-details.tsx";
 import { Icon } from "./icon.tsx";
 import { isDown, type Lane, stateText } from "./layout.ts";
-import { LessonPanel } from "./lesson-panel.tsx";
+import { Legend } from "./legend.tsx";
+import { LessonButtons, LessonPanel } from "./lesson-panel.tsx";
 import { LogChoice } from "./log-choice.tsx";
 import { MessageNote } from "./message-marks.tsx";
 import { Part, shortNames } from "./panel.tsx";
@@ -33,7 +34,7 @@ interface AppProps {
 
 /** The whole page. It is drawn again whenever something has changed. */
 export function App({ viewer, state, stage }: AppProps) {
-  const { banner, selected } = viewer;
+  const { banner, failure, selected } = viewer;
   const Inspector = viewer.head?.isForeign === true ? ForeignDetails : Details;
   const lanes = stage?.lanes ?? [];
   return (
@@ -41,6 +42,9 @@ export function App({ viewer, state, stage }: AppProps) {
       <Part name="its first line">
         <Header viewer={viewer} state={state} />
       </Part>
+      <p role="status" class="banner broken" hidden={failure === undefined}>
+        {failure}
+      </p>
       {banner !== undefined && (
         <p role="alert" class={banner.isBroken ? "banner broken" : "banner"}>
           {banner.text}
@@ -88,6 +92,7 @@ export function App({ viewer, state, stage }: AppProps) {
           </Part>
         </aside>
         <section id="time" aria-label="Time">
+          <Legend lanes={lanes} />
           <Part name="the controls">
             <Controls viewer={viewer} state={state} />
           </Part>
@@ -121,11 +126,7 @@ function LaneHead({ viewer, lane, left, isTitleCovered }: LaneProps) {
   const drawn = [snapshotText(node, view), ...incoming.map(transferText), window].join(" ").trim();
   return (
     <div class="lane-head" style={{ top: `${top}px`, left: `${left}px` }}>
-      <b
-        class={isCutOff || isMissed ? "failure" : ""}
-        title={title}
-        style={{ opacity: isTitleCovered ? 0 : 1 }}
-      >
+      <b class={isCutOff || isMissed ? "failure" : ""} style={{ opacity: isTitleCovered ? 0 : 1 }}>
         {title}
       </b>
       {drawn !== "" && <span class="hidden">{drawn}</span>}
@@ -141,7 +142,8 @@ function Toolbar({ viewer }: { readonly viewer: Viewer }) {
   const { running, known } = new Moment(history, nowMs);
   const node = selected && "node" in selected ? selected.node : (running[0] ?? known[0]);
   const action = (verb: "append" | "add" | "reconnect", label: string, title: string) =>
-    viewer.can(verb) && (
+    viewer.can(verb) &&
+    viewer.offers(verb) && (
       <button type="button" title={title} onClick={() => viewer.act({ verb })}>
         {label}
       </button>
@@ -153,7 +155,7 @@ function Toolbar({ viewer }: { readonly viewer: Viewer }) {
       {history.cutLinksAt(nowMs).size > 0 &&
         action("reconnect", "Reconnect all", "All links work again (M)")}
       <span class="gap" />
-      {TOOLS.map((kind) => (
+      {TOOLS.filter((kind) => viewer.offers(kind) || selected?.kind === kind).map((kind) => (
         <button
           type="button"
           key={kind}
@@ -166,12 +168,13 @@ function Toolbar({ viewer }: { readonly viewer: Viewer }) {
           {TOOL_VIEWS[kind].title}
         </button>
       ))}
+      {viewer.lesson !== undefined && <LessonButtons viewer={viewer} />}
     </nav>
   );
 }
 
 function Header({ viewer, state }: { readonly viewer: Viewer; readonly state: PageState }) {
-  const { failure, head, shown, hasServer } = viewer;
+  const { head, shown, hasServer } = viewer;
   const headline = viewer.isWaiting
     ? "The simulation is on its way to this moment …"
     : head?.disk === undefined
@@ -188,9 +191,7 @@ function Header({ viewer, state }: { readonly viewer: Viewer; readonly state: Pa
       </nav>
       <ViewChoice viewer={viewer} />
       <LogChoice viewer={viewer} />
-      <p role="status" class={failure === undefined ? "" : "failure"} title={failure ?? headline}>
-        {failure ?? headline}
-      </p>
+      <p role="status">{headline}</p>
       <span class="title">{head?.title}</span>
       {!(head?.isLive ?? false) && head?.disk === undefined && (
         <CopyButton

@@ -1,4 +1,5 @@
 import { listed } from "../../common/event-text.ts";
+import { indexRangeText, indexText, offsetText } from "../numbers.ts";
 import { replacedIndexOf, snapshotText } from "../snapshots.ts";
 import type { Lane, Layout } from "./layout.ts";
 import type { LogSpan } from "./log-axis.ts";
@@ -67,7 +68,7 @@ export function drawCursors(pen: Pen, layout: Layout, axis: LogSpan, lane: Lane)
       const y = yOf(row);
       const fill = row === 0 ? pen.theme.ink : pen.theme.quiet;
       for (const x of xs) pen.line([x, y - 9], [x - 4.5, y - 2], [x + 4.5, y - 2]).fill(fill);
-      pen.text(label, labelX, y, { size, fill, maxWidth: pen.width - labelX });
+      pen.numbered(label, labelX, y, { size, fill, maxWidth: pen.width - labelX });
       const area = { x: left, y: y - HALF_LINE_PX, width: right - left, height: 2 * HALF_LINE_PX };
       return { ...area, text, selection: { kind: "node", node: lane.node } };
     }),
@@ -122,7 +123,7 @@ function commitOf({ node, view: { commitIndex = 0, highWatermark = 0 } }: Lane):
       : `\nTheir records have the offsets 0 to ${highWatermark - 1}. ` +
         "Entries without records have none.";
   const text = `${node} knows that all entries up to index ${commitIndex} are committed.${offsets}`;
-  return [{ indexes: [commitIndex], label: `committed: ${commitIndex}`, text }];
+  return [{ indexes: [commitIndex], label: `committed: ${indexText(commitIndex)}`, text }];
 }
 
 /**
@@ -132,7 +133,7 @@ function commitOf({ node, view: { commitIndex = 0, highWatermark = 0 } }: Lane):
 function newestSnapshotOf({ node, view }: Lane): readonly Cursor[] {
   const { snapshotIndex = 0 } = view;
   if (snapshotIndex <= replacedIndexOf(view)) return [];
-  const label = `newest snapshot covers 1–${snapshotIndex}`;
+  const label = `newest snapshot covers ${indexRangeText(1, snapshotIndex)}`;
   return [{ indexes: [snapshotIndex], label, text: snapshotText(node, view) }];
 }
 
@@ -144,7 +145,9 @@ function readerOf({ node, view }: Lane): readonly Cursor[] {
   const others = readers.length > 1 ? ` and ${readers.length - 1} more` : "";
   const index = commitIndex - Math.max(0, highWatermark - nextOffset);
   const text = `${name} reads through ${node}. It has all records before offset ${nextOffset}.`;
-  return [{ indexes: [index], label: `${name}${others} at offset ${nextOffset}`, text }];
+  return [
+    { indexes: [index], label: `${name}${others} reads ${offsetText(nextOffset)} next`, text },
+  ];
 }
 
 /** Returns a cursor for each `matchIndex` that the leader knows of its followers. */
@@ -158,7 +161,7 @@ function followersOf({ view: { peers = [] } }: Lane): readonly Cursor[] {
       return { indexes: [index], label: `${names}: not known yet`, text };
     }
     const text = `The leader knows that ${names} synced all entries up to ${index}.`;
-    return { indexes: [index], label: `${names} ${has} ${index}`, text };
+    return { indexes: [index], label: `${names} ${has} ${indexText(index)}`, text };
   });
 }
 
@@ -166,7 +169,7 @@ function followersOf({ view: { peers = [] } }: Lane): readonly Cursor[] {
 function summaryOf(followers: readonly Cursor[]): Cursor {
   const indexes = followers.flatMap((cursor) => cursor.indexes);
   const [least = 0, most = 0] = [indexes[0], indexes.at(-1)];
-  const range = least === most ? `${most}` : `${least === 0 ? "up" : least} to ${most}`;
+  const range = least === 0 ? `up to ${indexText(most)}` : indexRangeText(least, most);
   const label = most === 0 ? "followers: not known yet" : `followers have ${range}`;
   return { indexes, label, text: followers.map(({ text }) => text).join("\n") };
 }

@@ -13,6 +13,7 @@ import { decodeRecordBatch } from "../../wire/records/record-batch.ts";
 import { bytesText } from "../../wire/answers/record-text.ts";
 import type { NodeView } from "../history.ts";
 import { Moment } from "../moment.ts";
+import { indexRangeText, indexText, offsetRangeText } from "../numbers.ts";
 import { snapshotText } from "../snapshots.ts";
 import { visible } from "../value-formats.ts";
 import { type Question, why } from "../why.ts";
@@ -21,9 +22,9 @@ import { FailpointForm } from "./failpoint-form.tsx";
 import type { Answer } from "./answers.ts";
 import { stateText, termOf } from "./layout.ts";
 import { messageText } from "./message-drawing.ts";
-import { Facts, Panel, Pending, type Row } from "./panel.tsx";
+import { Facts, numbered, Panel, Pending, type Row, shownIndex, shownOffset } from "./panel.tsx";
 import type { Selection } from "./selection.ts";
-import { offsetsText, RecordRows } from "./tables.tsx";
+import { indexesText, offsetsText, RecordRows } from "./tables.tsx";
 import { ToolPanel } from "./tools.tsx";
 import type { Viewer } from "./viewer.ts";
 
@@ -88,16 +89,13 @@ function NodeDetails({ viewer, node, view }: NodeProps) {
     ["voters before the change", members?.outgoing && listed(members.outgoing)],
     ["learners", members?.learners?.length ? listed(members.learners) : undefined],
     ["named by", members && members.index > 0 ? `entry ${members.index}` : undefined],
-    ["last entry", lastIndex],
-    ["synced up to", view.durableIndex],
-    ["commitIndex", view.commitIndex],
-    ["lastApplied", view.appliedIndex],
-    ["high watermark", view.highWatermark && `offset ${view.highWatermark}`],
-    [
-      "log begins at",
-      view.logStartOffset !== undefined ? `offset ${view.logStartOffset}` : undefined,
-    ],
-    ["first corrupt entry", view.firstFaulty],
+    ["last entry", shownIndex(lastIndex)],
+    ["synced up to", shownIndex(view.durableIndex)],
+    ["commitIndex", shownIndex(view.commitIndex)],
+    ["lastApplied", shownIndex(view.appliedIndex)],
+    ["high watermark", shownOffset(view.highWatermark)],
+    ["log begins at", shownOffset(view.logStartOffset)],
+    ["first corrupt entry", shownIndex(view.firstFaulty)],
     ["waits because", view.reason],
     ["needs attention", view.problems],
     ...readers.map(({ name, nextOffset }): Row => [name, `reads offset ${nextOffset} next`]),
@@ -148,8 +146,8 @@ function Followers({ peers }: Pick<NodePicture, "peers">) {
         {peers.map((peer) => (
           <tr key={peer.node}>
             <td>{peer.node}</td>
-            <td>{peer.matchIndex}</td>
-            <td>{peer.nextIndex}</td>
+            <td>{shownIndex(peer.matchIndex)}</td>
+            <td>{shownIndex(peer.nextIndex)}</td>
             <td>{peer.state}</td>
           </tr>
         ))}
@@ -179,13 +177,16 @@ function EntryDetails({ viewer, node, index, view }: EntryProps) {
   const field = (name: string) => frame?.fields.find((each) => each.name === name)?.value;
   const recordCount = Number(field("recordCount") ?? 0);
   const baseOffset = Number(field("baseOffset") ?? 0);
-  const offsets = recordCount > 1 ? `${baseOffset} to ${baseOffset + recordCount - 1}` : baseOffset;
+  const offsets = offsetRangeText(baseOffset, baseOffset + recordCount - 1);
   const go = (to: number) => viewer.select({ kind: "entry", node, index: to });
   const rows: readonly Row[] = [
-    ["index", `${index}: its place in the Raft log`],
+    ["index", numbered(`${indexText(index)}: its place in the Raft log`)],
     [
       "offset",
-      frame && (recordCount > 0 ? `${offsets}: its place for readers` : "none: it has no records"),
+      frame &&
+        (recordCount > 0
+          ? numbered(`${offsets}: its place for readers`)
+          : "none: it has no records"),
     ],
     ["term", isHeld ? termOf(view, index) : undefined],
     ["type", field("type")],
@@ -276,8 +277,8 @@ function SegmentDetails({ viewer, node, clicked, view }: SegmentProps) {
   const { state, bytes, storedBytes } = segment;
   const rows: readonly Row[] = [
     ["state", state],
-    ["entries", `${segment.firstIndex} to ${segment.lastIndex}`],
-    ["offsets", offsetsText(segment)],
+    ["entries", numbered(indexesText(segment))],
+    ["offsets", numbered(offsetsText(segment))],
     ["bytes", bytes],
     ["compressed to", storedBytes],
   ];
@@ -337,7 +338,7 @@ function MessageDetails({ viewer, message }: MessageProps) {
     ["from", from],
     ["to", to],
     ["term", term],
-    ["entries", entries && `${entries[0]} to ${entries[1]}`],
+    ["entries", entries && numbered(indexRangeText(...entries))],
     ...Object.entries(fields).map(
       ([name, value]): Row => [name, value === undefined ? undefined : String(value)],
     ),

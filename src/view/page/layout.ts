@@ -1,5 +1,6 @@
 import { COPY_CLOSED } from "../../common/event-text.ts";
 import type { SegmentPicture } from "../../common/scene.ts";
+import { batchAt } from "../batches.ts";
 import type { NodeView } from "../history.ts";
 import type { Moment } from "../moment.ts";
 import { isReplaced } from "../snapshots.ts";
@@ -51,7 +52,7 @@ export function layoutOf({ width, height }: Pen, nodes: number): Layout {
   const isSmall = width < SMALL_PX;
   const laneHeight = height / Math.max(1, nodes);
   const isLow = laneHeight < LOW_PX;
-  const cellHeight = isLow ? 22 : isSmall ? 24 : 32;
+  const cellHeight = isLow || isSmall ? 26 : 36;
   return {
     isSmall,
     laneHeight,
@@ -60,11 +61,11 @@ export function layoutOf({ width, height }: Pen, nodes: number): Layout {
     logLeft: width < NARROW_PX ? 94 : 148,
     logRight: width - 16,
     snapshotWidth: isSmall ? 64 : 124,
-    cellWidth: isSmall ? 13 : 23,
+    cellWidth: isSmall ? 13 : 31,
     cellHeight,
     // On a phone the title and the buttons of a lane take two lines.
-    cellY: laneHeight / 2 - (isSmall && !isLow ? 2 : 6),
-    labelGap: isLow ? 11 : 15,
+    cellY: laneHeight / 2 - (isSmall ? 2 : isLow ? 9 : 10),
+    labelGap: isLow ? 12 : 15,
     cursorGaps: isLow ? [14, 27] : isSmall ? [17, 32] : [19, 36],
   };
 }
@@ -99,9 +100,11 @@ export function segmentsOf(view: NodeView): readonly SegmentPicture[] {
   const segments = view.segments?.filter((segment) => !isReplaced(segment, view)) ?? [];
   const last = segments.at(-1);
   if (last === undefined || last.state !== "active") return segments;
+  const batch = batchAt(view.batches, lastIndex);
+  const nextOffset = batch === undefined ? last.nextOffset : batch.offset + batch.records;
   return [
     ...segments.slice(0, -1),
-    { ...last, lastIndex: Math.max(lastIndex, last.firstIndex - 1) },
+    { ...last, lastIndex: Math.max(lastIndex, last.firstIndex - 1), nextOffset },
   ];
 }
 

@@ -25,15 +25,10 @@ export function LessonPanel({ viewer }: { readonly viewer: Viewer }) {
           <option value="">Choose a lesson</option>
           {course.map(({ id, title, minutes }, at) => (
             <option key={id} value={id}>
-              {at + 1}. {title} ({minutes} min)
+              {at + 1}. {title} {id !== run?.lesson.id && `(${minutes} min)`}
             </option>
           ))}
         </select>
-        {run !== undefined && (
-          <button type="button" title="Begin this lesson again" onClick={() => viewer.restart()}>
-            Restart
-          </button>
-        )}
       </header>
       {viewer.isOfOtherEdition && <OtherEdition viewer={viewer} />}
       {run === undefined && !viewer.isOfOtherEdition && <Welcome viewer={viewer} />}
@@ -47,6 +42,29 @@ export function LessonPanel({ viewer }: { readonly viewer: Viewer }) {
         <Result viewer={viewer} run={run} />
       )}
     </section>
+  );
+}
+
+/** The buttons of a lesson that stand above the nodes. */
+export function LessonButtons({ viewer }: { readonly viewer: Viewer }) {
+  const toggle = (): void => {
+    viewer.showsAllControls = !viewer.showsAllControls;
+    viewer.isDirty = true;
+  };
+  return (
+    <>
+      <button
+        type="button"
+        title="A lesson shows only the buttons that it needs"
+        aria-pressed={viewer.showsAllControls}
+        onClick={toggle}
+      >
+        All controls
+      </button>
+      <button type="button" title="Begin this lesson again" onClick={() => viewer.restart()}>
+        Restart
+      </button>
+    </>
   );
 }
 

@@ -43,6 +43,17 @@ function spanMs(): number {
   return leastMs * 150 ** (state.zoom / 100);
 }
 
+function fitToWindow(): void {
+  const { style } = document.documentElement;
+  const zoom = zoomOfPage();
+  style.setProperty("--zoom", String(zoom));
+  // Browsers disagree on what `vw` means in a zoomed element.
+  style.setProperty("--vw", `${innerWidth / zoom / 100}px`);
+  viewer.isDirty = true;
+}
+
+fitToWindow();
+addEventListener("resize", fitToWindow);
 document.querySelector("#not-started")?.remove();
 render(<App viewer={viewer} state={state} stage={undefined} />, document.body);
 const [lanes, strip, tip] = [canvas("lanes"), canvas("timeline"), document.querySelector("#tip")];

@@ -1,5 +1,6 @@
 import type { MessageRecord } from "../../common/scene.ts";
 import { marksOf } from "../lab-messages.ts";
+import { indexRangeText } from "../numbers.ts";
 import type { LogSpan } from "./log-axis.ts";
 import { type Pen, termColour } from "./pen.ts";
 import type { Spot } from "./selection.ts";
@@ -72,8 +73,8 @@ function drawEntries(
   pen.lifted(() => pen.box(left, y, width, layout.cellHeight, 3.5).fill(colour));
   pen.stroke(theme.panel, { width: 1.5 });
   const middle = [left + width / 2, y + layout.cellHeight / 2] as const;
-  const style = { size: 11, weight: 700, align: "center", fill: theme.on } as const;
-  if (width > 15) pen.text(last > first ? `${first}–${last}` : String(last), ...middle, style);
+  const style = { size: last > 99 ? 9 : 11, align: "center", fill: theme.on } as const;
+  if (width > 15) pen.text(indexRangeText(first, last), ...middle, style);
   return [...middle, Math.max(10, width / 2)];
 }
 

@@ -1,4 +1,5 @@
 import { Component, type ComponentChildren } from "preact";
+import { indexText, numberedParts, offsetText } from "../numbers.ts";
 import { type Answer, messageOf } from "./answers.ts";
 import { Icon } from "./icon.tsx";
 import type { ToolSelection } from "./selection.ts";
@@ -120,7 +121,25 @@ export function FieldForm({ label, button, initial, onSubmit }: FieldProps) {
   );
 }
 
-/** Shortens the names of segments, which are mostly zeros. U+2060 keeps a name on one line. */
-export function shortNames(text: string): string {
-  return text.replaceAll(/\b0{6,}(?=\d{4})/g, "…\u2060");
+/** Shows one of the page's own texts, with its indexes and offsets in their colours. */
+export function numbered(text: string): ComponentChildren {
+  return numberedParts(text).map(({ kind, part }, at) =>
+    kind ? (
+      <span key={at} class={kind}>
+        {part}
+      </span>
+    ) : (
+      part
+    ),
+  );
 }
+
+export function shownIndex(index: number | undefined): ComponentChildren {
+  return index === undefined ? undefined : numbered(indexText(index));
+}
+
+export function shownOffset(offset: number | undefined): ComponentChildren {
+  return offset === undefined ? undefined : numbered(offsetText(offset));
+}
+
+export { shortNames } from "../numbers.ts";

@@ -1,3 +1,5 @@
+import { numberedParts } from "../numbers.ts";
+
 /** Colours of the page's theme; `page.css` defines them. */
 export interface Theme {
   readonly ground: string;
@@ -11,6 +13,9 @@ export interface Theme {
   /** The colour of text on a filled shape. */
   readonly on: string;
   readonly focus: string;
+  /** The colours of an entry's index and of a record's offset. */
+  readonly index: string;
+  readonly offset: string;
   /** Seven colours for terms, used in turn. */
   readonly terms: readonly string[];
   /** The colour for a term that is not known. */
@@ -31,6 +36,8 @@ export function readTheme(): Theme {
     good: colour("good"),
     on: colour("on"),
     focus: colour("focus"),
+    index: colour("index"),
+    offset: colour("offset"),
     terms: [1, 2, 3, 4, 5, 6, 7].map((number) => colour(`term-${number}`)),
     noTerm: colour("term-0"),
   };
@@ -58,10 +65,16 @@ interface Stroke {
 
 const FONT = 'system-ui, "Noto Sans", sans-serif';
 
-/** On very large screens everything is drawn larger, as `page.css` does with the rest. */
+/** The page is laid out for a window of this size. */
+const [USUAL_WIDTH, USUAL_HEIGHT] = [1280, 680];
+
+/**
+ * Returns how much larger everything is drawn in a larger window, so that a projector shows large
+ * text and not empty space. It grows in eighths. `page.css` gets it as `--zoom`.
+ */
 export function zoomOfPage(): number {
-  if (innerWidth >= 3400) return 2;
-  return innerWidth >= 2400 ? 1.5 : 1;
+  const fitting = Math.min(innerWidth / USUAL_WIDTH, innerHeight / USUAL_HEIGHT);
+  return Math.max(1, Math.floor(fitting * 8) / 8);
 }
 
 /** Draws on one canvas, in CSS pixels before {@link zoomOfPage}. */
@@ -105,6 +118,15 @@ export class Pen {
     context.textBaseline = "middle";
     context.fillText(shown, x, y);
     return context.measureText(shown).width;
+  }
+
+  /** Draws a text from the left, with its indexes and offsets in their colours. */
+  numbered(text: string, x: number, y: number, style: TextStyle): void {
+    if (this.widthOf(text, style) > (style.maxWidth ?? Infinity))
+      return void this.text(text, x, y, style);
+    let left = x;
+    for (const { kind, part } of numberedParts(text))
+      left += this.text(part, left, y, kind ? { ...style, fill: this.theme[kind] } : style);
   }
 
   /** Chooses the font of `style`, and returns the width of the text in it. */

@@ -1,5 +1,6 @@
 import { sizeText } from "../../common/event-text.ts";
 import type { NodeView } from "../history.ts";
+import { indexRangeText } from "../numbers.ts";
 import {
   isReplaced,
   replacedIndexOf,
@@ -109,7 +110,8 @@ function drawName(pen: Pen, layout: Layout, y: number, width: number, index: num
   const size = Math.min(12, cellHeight / 2 - 1);
   const style = { size, align: "center", fill: pen.theme.panel } as const;
   const fits = (text: string): boolean => pen.widthOf(text, style) < room - 6;
-  const lines = [["snapshot"], [`replaces 1–${index}`, `1–${index}`]].flatMap(
+  const range = indexRangeText(1, index);
+  const lines = [["snapshot"], [`replaces ${range}`, range]].flatMap(
     (texts) => texts.find(fits) ?? [],
   );
   for (const [row, text] of lines.entries()) {

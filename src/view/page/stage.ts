@@ -1,9 +1,11 @@
 import { sizeText } from "../../common/event-text.ts";
 import type { SegmentPicture } from "../../common/scene.ts";
-import type { NodeView, SceneHistory } from "../history.ts";
+import type { SceneHistory } from "../history.ts";
 import { Moment } from "../moment.ts";
+import { indexRangeText, offsetRangeText, shortNames } from "../numbers.ts";
 import { transfersAt } from "../snapshots.ts";
 import { drawCursors } from "./cursors.ts";
+import { cellText, drawCell } from "./entry-drawing.ts";
 import { LogAxis, type LogSpan } from "./log-axis.ts";
 import { drawMessage } from "./message-drawing.ts";
 import {
@@ -15,9 +17,7 @@ import {
   layoutOf,
   segmentsOf,
   showsStreams,
-  stageText,
   stateText,
-  termOf,
   wayBetween,
 } from "./layout.ts";
 import { Pen, termColour, type Theme } from "./pen.ts";
@@ -205,24 +205,19 @@ export class Stage {
     const dash = state === "remote" ? [3, 3] : [];
     pen.fill(isClosed ? theme.soft : theme.panel);
     pen.stroke(isClosed ? theme.quiet : theme.line, { dash });
-    const range = `${firstIndex}–${lastIndex}`;
-    const full = `${Math.round(100 * share)} % full`;
-    const word = segment.storedBytes === undefined ? state : "compressed";
-    const style = { size: 11.5, fill: theme.quiet };
-    const labels =
-      state === "compacted"
-        ? [`${state}, ${sizeText(bytes)}`, state]
-        : [`${range}, ${isClosed ? word : full}`, range];
-    const label = labels.find((text) => pen.widthOf(text, style) < width - 4);
+    const style = { size: 12, fill: theme.quiet };
+    // Nothing follows the active segment, so its label may be wider than its frame.
+    const room = isClosed ? width - 4 : pen.width - left - 4;
+    const label = labelsOf(segment, share).find((text) => pen.widthOf(text, style) < room);
     // The label is left out if disk syncs are shown, because the brackets that mark them are drawn
     // in the same place.
     if (label !== undefined && lastIndex >= firstIndex && !showsStreams(view))
-      pen.text(label, left + 1, cellY - layout.labelGap, style);
+      pen.numbered(label, left + 1, cellY - layout.labelGap, style);
     if (!isClosed || state === "compacted")
       pen
         .box(left + 3, cellY + layout.cellHeight + 2, (width - 6) * share, 1.5, 0)
         .fill(theme.quiet);
-    const size = `entries ${range}, ${bytes} bytes`;
+    const size = `${contentsText(segment)}, ${bytes} bytes`;
     this.spots.push({
       x: left,
       y: cellY - layout.labelGap - 9,
@@ -252,7 +247,7 @@ export class Stage {
         y: cellY,
         width: axis.cellWidth,
         height: layout.cellHeight,
-        text: `Entry ${index}, term ${termOf(view, index)}, on ${node}.\n${stageText(view, index)}`,
+        text: cellText(node, view, index),
         selection: { kind: "entry", node, index },
       });
     }
@@ -292,6 +287,25 @@ export class Stage {
   }
 }
 
+/** Returns the indexes and the offsets of a segment, such as `#39–#51, @36–@48`. */
+function contentsText({ firstIndex, lastIndex, baseOffset, nextOffset }: SegmentPicture): string {
+  if (lastIndex < firstIndex) return "no entries";
+  const indexes = indexRangeText(firstIndex, lastIndex);
+  if (nextOffset <= baseOffset) return indexes;
+  return `${indexes}, ${offsetRangeText(baseOffset, nextOffset - 1)}`;
+}
+
+/** Returns the labels of a segment, the longest first. `share` says how full it is. */
+function labelsOf(segment: SegmentPicture, share: number): readonly string[] {
+  const { state, bytes, storedBytes, file, firstIndex, lastIndex } = segment;
+  if (state === "compacted") return [`${state}, ${sizeText(bytes)}`, state];
+  const word = storedBytes === undefined ? state : "compressed";
+  const contents = contentsText(segment);
+  const named = `${shortNames(file)}: ${contents}`;
+  const whole = `${named}, ${state === "active" ? `${Math.round(100 * share)} % full` : word}`;
+  return [whole, named, contents, indexRangeText(firstIndex, lastIndex)];
+}
+
 function lingerOf({ isLive }: Scene): number {
   return isLive ? LIVE_LINGER_MS : LINGER_MS;
 }
@@ -313,44 +327,4 @@ function drawLinks(
       if (there) pen.cross(...way(back ? 0.5 : 0.7), 5, pen.theme.bad);
       else if (back) pen.cross(...way(0.3), 5, pen.theme.bad);
     }
-}
-
-interface Cell {
-  readonly view: NodeView;
-  readonly index: number;
-  readonly x: number;
-  readonly y: number;
-  readonly width: number;
-  readonly isSelected: boolean;
-}
-
-/** Draws one entry: with a dashed outline if received, pale if synced, and filled if committed. */
-function drawCell(pen: Pen, { cellHeight }: Layout, cell: Cell): void {
-  const { theme } = pen;
-  const { view, index, x, y, width, isSelected } = cell;
-  const colour = termColour(theme, termOf(view, index));
-  const middle = [x + 1.5 + width / 2, y + cellHeight / 2] as const;
-  const isSynced = index <= (view.durableIndex ?? 0);
-  const isCommitted = isSynced && index <= (view.commitIndex ?? 0);
-  const isCorrupt = view.firstFaulty === index;
-  pen.box(x + 1.5, y, width, cellHeight, 3.5);
-  if (isCorrupt)
-    pen
-      .fill(theme.panel)
-      .stroke(theme.bad, { width: 1.5 })
-      .cross(...middle, 5, theme.bad);
-  else if (isCommitted) pen.fill(colour);
-  else {
-    pen.fill(theme.panel);
-    if (isSynced) pen.fill(colour, 0.3);
-    pen.stroke(colour, { width: 1.5, dash: isSynced ? [] : [3, 2.5] });
-  }
-  if (width > 15 && !isCorrupt)
-    pen.text(String(index), middle[0], middle[1] + 0.5, {
-      size: index > 999 ? 8 : index > 99 ? 9.5 : 11,
-      align: "center",
-      fill: isCommitted ? theme.on : theme.ink,
-    });
-  if (isSelected)
-    pen.box(x - 0.5, y - 2, width + 4, cellHeight + 4, 5).stroke(theme.focus, { width: 2 });
 }

@@ -3,6 +3,7 @@ import type { GroupPicture, RecordPicture, SegmentPicture } from "../../common/s
 import { GROUP } from "../../sim/sandbox/scenario.ts";
 import { lagAgeText, lagText, membersText, sourceText } from "../../wire/answers/group-position.ts";
 import { PAGE_ROWS } from "../../wire/answers/record-pages.ts";
+import { indexRangeText, offsetRangeText, offsetText, shortNames } from "../numbers.ts";
 import { visible } from "../value-formats.ts";
 import { FieldForm, Pending, type ToolProps, UnderWay } from "./panel.tsx";
 import type { Viewer } from "./viewer.ts";
@@ -80,12 +81,12 @@ export function RecordRows({ viewer, node, from, to, records }: RowsProps) {
     after > first && (
       <tr class="hole">
         <td colSpan={4}>
-          {after - first === 1 ? first : `${first} to ${after - 1}`}: removed by compaction
+          <span class="offset">{offsetRangeText(first, after - 1)}</span>: removed by compaction
         </td>
       </tr>
     );
-  const finder = (text: string, target: string) => (
-    <button type="button" class="link" onClick={() => viewer.find(node, target)}>
+  const finder = (text: string, target: string, style = "link") => (
+    <button type="button" class={style} onClick={() => viewer.find(node, target)}>
       {text}
     </button>
   );
@@ -104,7 +105,7 @@ export function RecordRows({ viewer, node, from, to, records }: RowsProps) {
         <tbody key={offset}>
           {hole(endOf(at - 1), offset)}
           <tr class={supersededBy === undefined ? "" : "superseded"}>
-            <td>{finder(String(offset), String(offset))}</td>
+            <td>{finder(offsetText(offset), String(offset), "link offset")}</td>
             <td>{finder(timeText(timestamp).slice(11, -1), `@${timestamp}`)}</td>
             {hasKeys && (
               <td class="key" title={key && visible(key)}>
@@ -154,7 +155,7 @@ export function Segments({ viewer, node, from = 0 }: ToolProps) {
       <table>
         <thead>
           <tr>
-            <th>offsets</th>
+            <th>segment</th>
             <th>bytes</th>
             <th>state</th>
             <th>stays because</th>
@@ -170,9 +171,14 @@ export function Segments({ viewer, node, from = 0 }: ToolProps) {
   );
 }
 
-/** Formats the offsets of a segment as `3 to 17`, or as `none` if it has no records. */
+/** Formats the offsets of a segment as `@3–@17`, or as `none` if it has no records. */
 export function offsetsText({ baseOffset, nextOffset }: SegmentPicture): string {
-  return nextOffset > baseOffset ? `${baseOffset} to ${nextOffset - 1}` : "none";
+  return nextOffset > baseOffset ? offsetRangeText(baseOffset, nextOffset - 1) : "none";
+}
+
+/** Formats the indexes of a segment as `#5–#19`, or as `none` if it has no entries. */
+export function indexesText({ firstIndex, lastIndex }: SegmentPicture): string {
+  return lastIndex >= firstIndex ? indexRangeText(firstIndex, lastIndex) : "none";
 }
 
 function SegmentRow({ viewer, node, segment }: ToolProps & { readonly segment: SegmentPicture }) {
@@ -182,8 +188,10 @@ function SegmentRow({ viewer, node, segment }: ToolProps & { readonly segment: S
     <tr>
       <td>
         <button type="button" class="link" title={file} onClick={select}>
-          {offsetsText(segment)}
+          {shortNames(file)}
         </button>
+        <small class="index">{indexesText(segment)}</small>
+        <small class="offset">{offsetsText(segment)}</small>
       </td>
       <td>
         {bytes}
@@ -229,7 +237,7 @@ export function Groups({ viewer, node }: ToolProps) {
           <tr key={`${row.name} ${row.source}`}>
             <td>{row.name}</td>
             {hasSources(rows) && <td>{sourceText(row)}</td>}
-            <td>{row.nextOffset}</td>
+            <td class="offset">{offsetText(row.nextOffset)}</td>
             <td>{lagText(row)}</td>
             {hasMembers(rows) && <td>{lagAgeText(row)}</td>}
             {hasMembers(rows) && <td>{membersText(row)}</td>}

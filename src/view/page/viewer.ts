@@ -3,7 +3,7 @@ import type { Query, SceneHead, StructurePicture, Subject, Tables } from "../../
 import type { SandboxAction, SandboxVerb, Scenario } from "../../sim/sandbox/scenario.ts";
 import { SceneHistory } from "../history.ts";
 import type { LessonRun, WayBack } from "../lessons/course.ts";
-import type { Lesson } from "../lessons/lesson.ts";
+import type { Control, Lesson } from "../lessons/lesson.ts";
 import { Moment } from "../moment.ts";
 import type { BrokenRule, Request } from "../sandbox/messages.ts";
 import { transfersAt } from "../snapshots.ts";
@@ -46,6 +46,7 @@ const LIVE_DELAY_MS = 120;
  */
 const LONGEST_FRAME_MS = 100;
 const SMALL_STEP_MS = 5;
+const UNDOING: readonly Control[] = ["start", "resume", "reconnect"];
 const TOKEN_KEY = "balsa-token";
 
 /** The state of the page, and the user's operations on it. */
@@ -71,6 +72,8 @@ export class Viewer {
   lesson: LessonRun | undefined;
   /** True once the learner has answered the question, or if the link is to a run in progress. */
   hasBegun = false;
+  /** True if the learner has asked for the controls that the lesson does not need. */
+  showsAllControls = false;
   /** The user's last action. */
   #acted: SandboxAction | undefined;
   #LessonRun: typeof LessonRun | undefined;
@@ -183,6 +186,7 @@ export class Viewer {
     const lesson = this.course?.find(({ id }) => id === this.shown.lesson);
     this.isDirty = true;
     if (isAnother) this.speed = lesson?.speed ?? "auto";
+    if (isAnother) this.showsAllControls = false;
     if (lesson === undefined || this.#LessonRun === undefined) return;
     // On running nodes nothing counts before the learner has answered.
     if (!this.isSandbox) this.shown = { ...this.shown, answer: undefined };
@@ -272,6 +276,14 @@ export class Viewer {
 
   can(verb: SandboxVerb): boolean {
     return this.head?.verbs.includes(verb) === true;
+  }
+
+  /** Whether the page shows this button. The button that undoes a fault is never hidden. */
+  offers(control: Control): boolean {
+    if (this.showsAllControls || UNDOING.includes(control)) return true;
+    // While the lessons load, the buttons must not flash up.
+    if (this.course === undefined) return this.shown.lesson === undefined;
+    return this.lesson?.lesson.controls.includes(control) ?? true;
   }
 
   /**

@@ -1039,6 +1039,16 @@ export interface WireNodeView {
   readonly events: readonly WireTraceEvent[];
   /** The members in the newest configuration of this node's log. */
   readonly members?: WireViewedMembers | null | undefined;
+  /** The records of the newest entries that are not sealed yet, oldest first. */
+  readonly batches?: readonly WireBatchRun[] | undefined;
+}
+
+/** Consecutive entries that have the same number of records each, which may be none. */
+export interface WireBatchRun {
+  readonly firstIndex: number;
+  readonly lastIndex: number;
+  readonly baseOffset: number;
+  readonly recordCount: number;
 }
 
 export interface WireViewedMembers {

@@ -97,7 +97,7 @@ describe("the sandbox", () => {
       [{ atMs: 2600, verb: "time-out", node: "n3" }],
       3000,
     );
-    expect(story).toContain("would not vote for n3: has a leader");
+    expect(story).toContain("would not vote for n3: the leader still seems to be alive");
     expect(now.readyLeader).toBe("n2");
     expect(now.of("n3").electionDeadline?.[1]).toBeLessThanOrEqual(4000);
   });

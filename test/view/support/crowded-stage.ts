@@ -54,3 +54,10 @@ export function hiddenLabels(page: Page): Promise<readonly string[]> {
     }).map(({ text }) => text);
   }`);
 }
+
+/** Returns the messages and titles that do not fit into their place. */
+export function cutOffTexts(page: Page): Promise<readonly string[]> {
+  return page.evaluate(`[...document.querySelectorAll("[role=status], .banner, .lane-head b")]
+    .filter((one) => one.scrollWidth > one.clientWidth + 1)
+    .map((one) => one.textContent)`);
+}

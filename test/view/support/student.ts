@@ -37,7 +37,11 @@ export class Student {
   async point(words: string): Promise<void> {
     const spot = `stage.spots.findLast(({ text }) => text.includes(${JSON.stringify(words)}))`;
     const { x, y, width } = await valueWhenThere<Spot>(this.page, spot);
-    await this.page.locator("#lanes").click({ position: { x: x + width / 2, y: y + 5 } });
+    const zoom = Number(
+      await this.page.evaluate("getComputedStyle(document.body).getPropertyValue('--zoom')"),
+    );
+    const position = { x: (x + width / 2) * zoom, y: (y + 5) * zoom };
+    await this.page.locator("#lanes").click({ position });
   }
 
   /**

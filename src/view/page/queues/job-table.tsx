@@ -1,3 +1,4 @@
+import { offsetText } from "../../numbers.ts";
 import type { JobRow, QueueChange } from "../../../common/queue-page.ts";
 
 interface Props {
@@ -31,7 +32,9 @@ export function JobTable({ jobs, act }: Props) {
         {jobs.map(({ attempt, error, key, offset, state, timestamp, worker }) => (
           <tbody key={offset}>
             <tr>
-              <th scope="row">{offset}</th>
+              <th scope="row" class="offset">
+                {offsetText(offset)}
+              </th>
               <td>
                 {state}{" "}
                 <small>

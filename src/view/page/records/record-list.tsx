@@ -1,6 +1,7 @@
 import { useMemo, useState } from "preact/hooks";
 import { timeText } from "../../../common/event-text.ts";
 import type { RecordPicture, WholeRecord } from "../../../common/scene.ts";
+import { offsetText } from "../../numbers.ts";
 import { splitAtMatches, visible } from "../../value-formats.ts";
 import { Whole } from "./whole-record.tsx";
 
@@ -77,7 +78,7 @@ function Row({ record, marked, isOpen, toggle }: RowProps) {
     );
   return (
     <button type="button" class="row" aria-expanded={isOpen} onClick={() => toggle(offset)}>
-      <span class="offset">{offset}</span>{" "}
+      <span class="offset">{offsetText(offset)}</span>{" "}
       <time class="quiet">{timeText(timestamp).slice(0, -1).replace("T", " ")}</time>{" "}
       <code class="key">{shown(key ?? "")}</code>{" "}
       <code class="value">

@@ -1,0 +1,37 @@
+// This file knows which records each entry of a picture has.
+import type { BatchRun } from "../common/scene.ts";
+
+/** The picture has room for fewer entries than this. */
+const RUNS_MAX = 100;
+
+/** Returns the first offset and the number of records of an entry, if they are known. */
+export function batchAt(
+  runs: readonly BatchRun[] | undefined,
+  index: number,
+): { readonly offset: number; readonly records: number } | undefined {
+  const run = runs?.findLast(({ firstIndex }) => firstIndex <= index);
+  if (run === undefined || index > run.lastIndex) return undefined;
+  const { firstIndex, baseOffset, recordCount: records } = run;
+  return { offset: baseOffset + (index - firstIndex) * records, records };
+}
+
+/**
+ * Adds the newest runs to the known ones, and replaces what they overlap. If the known runs do not
+ * lead up to them, those are dropped, because the log may have changed in between.
+ */
+export function withNewest(
+  known: readonly BatchRun[] = [],
+  newest: readonly BatchRun[],
+): readonly BatchRun[] {
+  const [first, ...rest] = newest;
+  if (first === undefined) return known;
+  const before = batchAt(known, first.firstIndex - 1);
+  const kept = known.filter(({ firstIndex }) => firstIndex < first.firstIndex);
+  const last = kept.pop();
+  if (!last || !before || before.offset + before.records !== first.baseOffset) return newest;
+  const joined =
+    last.recordCount === first.recordCount
+      ? [{ ...last, lastIndex: first.lastIndex }]
+      : [{ ...last, lastIndex: first.firstIndex - 1 }, first];
+  return [...kept, ...joined, ...rest].slice(-RUNS_MAX);
+}

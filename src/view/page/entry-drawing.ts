@@ -1,0 +1,68 @@
+import { batchAt } from "../batches.ts";
+import type { NodeView } from "../history.ts";
+import { indexText, offsetText } from "../numbers.ts";
+import { type Layout, stageText, termOf } from "./layout.ts";
+import { type Pen, termColour } from "./pen.ts";
+
+/** The box of an entry without records has this share of the usual height. */
+const LOW_SHARE = 0.5;
+/** Smaller digits cannot be read, so they are left out. */
+const TEXT_PX_MIN = 7;
+
+interface Cell {
+  readonly view: NodeView;
+  readonly index: number;
+  readonly x: number;
+  readonly y: number;
+  readonly width: number;
+  readonly isSelected: boolean;
+}
+
+/**
+ * Draws one entry: with a dashed outline if received, pale if synced, and filled if committed. The
+ * box has the entry's index and its first offset. It is low and round if it has no records.
+ */
+export function drawCell(pen: Pen, { cellHeight }: Layout, cell: Cell): void {
+  const { theme } = pen;
+  const { view, index, x, y, width, isSelected } = cell;
+  const colour = termColour(theme, termOf(view, index));
+  const [middleX, middleY] = [x + 1.5 + width / 2, y + cellHeight / 2];
+  const isSynced = index <= (view.durableIndex ?? 0);
+  const isCommitted = isSynced && index <= (view.commitIndex ?? 0);
+  const isCorrupt = view.firstFaulty === index;
+  const batch = batchAt(view.batches, index);
+  const isLow = batch?.records === 0;
+  const height = isLow ? cellHeight * LOW_SHARE : cellHeight;
+  pen.box(x + 1.5, middleY - height / 2, width, height, isLow ? height / 2 : 3.5);
+  if (isCorrupt)
+    pen.fill(theme.panel).stroke(theme.bad, { width: 1.5 }).cross(middleX, middleY, 5, theme.bad);
+  else if (isCommitted) pen.fill(colour);
+  else {
+    pen.fill(theme.panel);
+    if (isSynced) pen.fill(colour, 0.3);
+    pen.stroke(colour, { width: 1.5, dash: isSynced ? [] : [3, 2.5] });
+  }
+  const write = (text: string, down: number, ink: string): void => {
+    const size = Math.min(11.5, (10 * (width - 2)) / pen.widthOf(text, { size: 10 }));
+    const style = { size, align: "center", fill: isCommitted ? theme.on : ink } as const;
+    if (size >= TEXT_PX_MIN && !isCorrupt) pen.text(text, middleX, middleY + 0.5 + down, style);
+  };
+  const hasOffset = batch !== undefined && !isLow;
+  write(indexText(index), hasOffset ? -0.22 * cellHeight : 0, theme.index);
+  if (hasOffset) write(offsetText(batch.offset), 0.22 * cellHeight, theme.offset);
+  if (isSelected)
+    pen.box(x - 0.5, y - 2, width + 4, cellHeight + 4, 5).stroke(theme.focus, { width: 2 });
+}
+
+/** Returns the tooltip of an entry. */
+export function cellText(node: string, view: NodeView, index: number): string {
+  const head = `Entry ${index}, term ${termOf(view, index)}, on ${node}.`;
+  const batch = batchAt(view.batches, index);
+  return [head, ...(batch ? [recordsText(batch)] : []), stageText(view, index)].join("\n");
+}
+
+function recordsText({ offset, records }: { offset: number; records: number }): string {
+  if (records === 0) return "It has no records, and so no offset: it is a note for the nodes.";
+  if (records === 1) return `It has one record, at offset ${offset}.`;
+  return `It has ${records} records, at the offsets ${offset} to ${offset + records - 1}.`;
+}

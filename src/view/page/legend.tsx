@@ -1,0 +1,25 @@
+import type { Lane } from "./layout.ts";
+
+/** Explains the signs and shapes of the logs, as far as the picture has them. */
+export function Legend({ lanes }: { readonly lanes: readonly Lane[] }) {
+  const hasBatches = lanes.some(({ view }) => (view.batches?.length ?? 0) > 0);
+  const hasSegments = lanes.some(({ view }) => (view.segments?.length ?? 0) > 0);
+  return (
+    <ul class="legend" aria-label="Legend">
+      <li class="index">
+        <b>#</b> index of an entry
+      </li>
+      {(hasBatches || hasSegments) && (
+        <li class="offset">
+          <b>@</b> offset of a record
+        </li>
+      )}
+      {hasBatches && (
+        <li>
+          <i /> entry without records
+        </li>
+      )}
+      {hasSegments && <li>A file is named after its first offset.</li>}
+    </ul>
+  );
+}

@@ -1,0 +1,58 @@
+import { describe, expect, it } from "vitest";
+import type { BatchRun } from "../../src/common/scene.ts";
+import { Sandbox } from "../../src/sim/sandbox/sandbox.ts";
+import { batchAt, withNewest } from "../../src/view/batches.ts";
+import { SceneHistory } from "../../src/view/history.ts";
+import { numberedParts } from "../../src/view/numbers.ts";
+
+function run(
+  firstIndex: number,
+  lastIndex: number,
+  baseOffset: number,
+  recordCount: number,
+): BatchRun {
+  return { firstIndex, lastIndex, baseOffset, recordCount };
+}
+
+describe("the records of the entries in the picture", () => {
+  const known = [run(1, 2, 0, 0), run(3, 9, 0, 2)];
+
+  it("are continued, replaced after a conflict, and forgotten after a gap", () => {
+    expect(withNewest(known, [run(10, 11, 14, 2)])).toEqual([run(1, 2, 0, 0), run(3, 11, 0, 2)]);
+    expect(withNewest(known, [run(5, 5, 4, 0)]).slice(1)).toEqual([
+      run(3, 4, 0, 2),
+      run(5, 5, 4, 0),
+    ]);
+    expect(withNewest(known, [run(12, 12, 14, 2)])).toEqual([run(12, 12, 14, 2)]);
+    expect(withNewest(known, [])).toEqual(known);
+  });
+
+  it("agree with what the client was told, also after a truncation", async () => {
+    const history = new SceneHistory();
+    const actions = [
+      { atMs: 2500, verb: "isolate", node: "leader" },
+      { atMs: 4000, verb: "reconnect" },
+    ] as const;
+    await new Sandbox({ seed: 1, nodes: 3, actions }, (record) => history.add(record)).runTo(5500);
+    expect(history.events.map(({ event }) => event)).toContain("log.truncated");
+    const told = history.appends.filter(
+      ({ outcome, timeMs }) => outcome === "acknowledged" && timeMs < 5200,
+    );
+    expect(told.length).toBeGreaterThan(5);
+    for (const node of ["n1", "n2", "n3"]) {
+      const { batches, terms = [] } = history.at(node, Infinity) ?? {};
+      for (const { index = 0, offset } of told)
+        expect(batchAt(batches, index), `${node} ${index}`).toEqual({ offset, records: 1 });
+      expect(terms.map(([first]) => batchAt(batches, first)?.records)).toEqual([0, 0]);
+    }
+  });
+});
+
+it("tells indexes from offsets in a label", () => {
+  expect(numberedParts("0036.log: #39–#51, @36").map(({ kind, part }) => [part, kind])).toEqual([
+    ["0036.log: ", undefined],
+    ["#39–#51", "index"],
+    [", ", undefined],
+    ["@36", "offset"],
+  ]);
+});

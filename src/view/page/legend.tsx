@@ -5,7 +5,7 @@ export function Legend({ lanes }: { readonly lanes: readonly Lane[] }) {
   const hasBatches = lanes.some(({ view }) => (view.batches?.length ?? 0) > 0);
   const hasSegments = lanes.some(({ view }) => (view.segments?.length ?? 0) > 0);
   return (
-    <ul class="legend" aria-label="Legend">
+    <ul id="legend" aria-label="Legend">
       <li class="index">
         <b>#</b> index of an entry
       </li>

@@ -164,6 +164,7 @@ export class FakeNode implements NodeApi, LogApi {
       fitness: { needsSource: () => undefined },
       fileServer: { read: (file, position) => this.readFile(file, position) },
       terms: () => this.terms(),
+      newestBatches: () => [],
       clusterVersion: () => 2,
     };
   }

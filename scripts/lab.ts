@@ -27,7 +27,7 @@ npm run lab -- check NAME [--json]   grades it: compile, examples, simulated clu
 npm run lab -- watch NAME [--scenario NAME | --seed N] [--open] [--port N]
                                      shows a cluster that runs your code in the page
 
-The lab raft also takes --part NAME, and --seeds N and --first-seed N for its random runs.
+The labs raft and log also take --part NAME, and --seeds N and --first-seed N for random runs.
 --dir FOLDER: the working copy is there instead of in labs/. More is in docs/guide/labs.md.`;
 
 const LABS: readonly Assignment[] = [...ALL_LABS, ...WHOLE_LABS];

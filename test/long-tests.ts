@@ -124,6 +124,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/examples/embedding.test.ts",
   "test/examples/examples.test.ts",
   "test/kafka/port.test.ts",
+  "test/labs/log/judge.test.ts",
   "test/labs/raft/commands.test.ts",
   "test/labs/raft/judge.test.ts",
   "test/maelstrom/lies.test.ts",

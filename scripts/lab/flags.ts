@@ -41,7 +41,7 @@ function integerOf(flag: string, text: string, max: number): number {
 export function runOf(lab: Lab, flags: Flags): Run | undefined {
   const { scenario, seed } = flags;
   for (const flag of ["part", "seeds", "first-seed"] as const)
-    if (flags[flag] !== undefined) throw badUsage(`only the lab raft takes --${flag}`);
+    if (flags[flag] !== undefined) throw badUsage(`only the labs raft and log take --${flag}`);
   if (scenario === undefined)
     return seed === undefined ? undefined : integerOf("seed", seed, MAX_SEED);
   if (seed !== undefined) throw badUsage("give --scenario or --seed, not both");

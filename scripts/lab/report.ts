@@ -33,7 +33,9 @@ export interface Failure extends Partial<Mistake> {
   /** What followed from the wrong call in a scenario. */
   readonly damage?: Damage | undefined;
   /** What followed from the wrong call with a seed. */
-  readonly broken?: BrokenRule | undefined;
+  readonly broken?: BrokenRule | Pick<BrokenRule, "rule" | "sentence" | "message"> | undefined;
+  /** In the log lab, the change that was not durable when the power failed. */
+  readonly guilt?: string;
   /** The last events of a failed run of a whole lab, with the lines that the student printed. */
   readonly story?: readonly string[];
 }
@@ -124,7 +126,7 @@ function failureLines(failure: Failure): string[] {
   const details = [call, ...printed.map((line) => `printed: ${line}`), problem];
   const lines = [`  ${message}`, ...details.flatMap((line) => (line ? [`    ${line}`] : []))];
   if (damage !== undefined) return [...lines, ...linesOf(damage).map((line) => `  ${line}`)];
-  if (broken === undefined) return lines;
+  if (broken === undefined || !("timeMs" in broken)) return lines;
   return [
     ...lines,
     `  at ${secondsOf(broken.timeMs)} the cluster breaks the rule ${broken.rule}`,

@@ -15,7 +15,8 @@ export const WHOLE_RAFT: LabInParts<SceneRecord> = {
     const { message, broken } = stage.failures[0] ?? {};
     const { showRun } = await import("../watch.ts");
     const head = { title: `Your Raft, part ${stage.name}`, isForeign: true };
-    const opening = broken && { ...broken, rule: `${message}\n${broken.sentence}` };
+    const rule = `${message}\n${broken?.sentence}`;
+    const opening = broken && "timeMs" in broken ? { ...broken, rule } : undefined;
     await showRun(head, records, opening, page);
   },
 };

@@ -58,7 +58,13 @@ interface NamedPolicy {
   readonly policy: CrashPolicy;
 }
 
-function* powerLosses(disk: SimDisk, bounds: Required<OutcomeLimits>): Iterable<NamedPolicy> {
+type Bounds = Required<Omit<OutcomeLimits, "isTried">>;
+
+/** Yields the ways in which a power loss may treat what is pending on a disk. */
+export function* powerLosses(
+  disk: Pick<SimDisk, "pendingChanges" | "pendingEntries">,
+  bounds: Bounds,
+): Iterable<NamedPolicy> {
   const changes = disk.pendingChanges();
   const entries = disk.pendingEntries();
   if (changes.length === 0 && entries.length === 0) return;
@@ -100,7 +106,7 @@ function subsets<T>(items: readonly T[], maxSubsetOf: number): readonly (readonl
 function* tears(
   change: PendingFileChange,
   rest: CrashPolicy,
-  bounds: Required<OutcomeLimits>,
+  bounds: Bounds,
 ): Iterable<NamedPolicy> {
   const { position, length, number, label } = change;
   if (position === undefined || length === undefined) return;
@@ -132,11 +138,7 @@ function* allTorn(grainBytes: number): Iterable<NamedPolicy> {
 }
 
 /** Returns the numbers of the file's pieces at which to tear the write. */
-function cuts(
-  position: number,
-  length: number,
-  bounds: Required<OutcomeLimits>,
-): readonly number[] {
+function cuts(position: number, length: number, bounds: Bounds): readonly number[] {
   const first = Math.floor(position / bounds.grainBytes);
   const end = Math.ceil((position + length) / bounds.grainBytes);
   const step = Math.max(1, (end - first) / bounds.maxTears);

@@ -143,21 +143,7 @@ export class SimDisk {
   /** Returns the writes and truncations that are not synced. */
   pendingChanges(): readonly PendingFileChange[] {
     const found: PendingFileChange[] = [];
-    forEachFile(this.#root, (inode) => {
-      for (const change of inode.pending) {
-        const { kind } = change;
-        const { number, label } = change.operation;
-        if (kind === "truncate") found.push({ kind, number, label });
-        else
-          found.push({
-            kind,
-            number,
-            label,
-            position: change.position,
-            length: change.bytes.length,
-          });
-      }
-    });
+    forEachFile(this.#root, (inode) => found.push(...pendingChangesOf(inode)));
     return found.sort((a, b) => a.number - b.number);
   }
 
@@ -262,6 +248,15 @@ export interface PendingFileChange extends OperationRecord {
   /** The position and length of a write. Undefined for a truncation. */
   readonly position?: number;
   readonly length?: number;
+}
+
+export function pendingChangesOf(inode: SimInode): PendingFileChange[] {
+  return inode.pending.map((change) => {
+    const { kind } = change;
+    const { number, label } = change.operation;
+    if (kind === "truncate") return { kind, number, label };
+    return { kind, number, label, position: change.position, length: change.bytes.length };
+  });
 }
 
 function forEachDirectory(directory: SimDirectory, visit: (directory: SimDirectory) => void): void {

@@ -68,7 +68,7 @@ it.each([
   ["check raft --part election", "did you mean elections?"],
   ["watch raft --scenario figure8", "did you mean figure-8?"],
   ["check raft --seeds many", "not a whole number"],
-  ["check vote --part 1", "only the lab raft takes --part"],
+  ["check vote --part 1", "only the labs raft and log take --part"],
 ])("refuses %s", (words, text) => {
   expect(lab(words)).toMatchObject({ status: 128, stderr: expect.stringContaining(text) });
 });

@@ -1,21 +1,10 @@
-import { readFileSync } from "node:fs";
 import type { Part } from "../../../scripts/lab/raft/plan.ts";
+import { type Edits, solutionOf } from "../whole-solution.ts";
 
-/** Each key is a piece of a solution, and its value takes its place. Line breaks are spaces. */
-export type Edits = Readonly<Record<string, string>>;
+export type { Edits };
 
-/** Returns a solution as a student's file, which has the types in it and imports nothing. */
 export function solution(name: string, edits: Edits = {}): string {
-  const starter = readFileSync("scripts/lab/raft/starter.ts", "utf8");
-  const types = starter.slice(0, starter.indexOf("/** Starts a node"));
-  let text = readFileSync(`test/labs/raft/solutions/${name}.ts`, "utf8");
-  for (const [right, wrong] of Object.entries(edits)) {
-    const pattern = right.replaceAll(/[^\w ]/g, "\\$&").replaceAll(" ", "\\s+");
-    const pieces = text.split(new RegExp(pattern));
-    if (pieces.length !== 2) throw new Error(`${name} has "${right}" ${pieces.length - 1} times`);
-    text = pieces.join(wrong);
-  }
-  return text.replace(/^import type [^;]*;/m, () => types);
+  return solutionOf("raft", "/** Starts a node", name, edits);
 }
 
 const STALE_RESULT = "if (message.term < this.term) return;";

@@ -1,0 +1,86 @@
+import { type Random, randomInteger, seededRandom } from "#dist/common/ports.js";
+import { emptyDisk, type Moment } from "./life.ts";
+import { ALL_LOST } from "./outcomes.ts";
+import type { Found, Runner } from "./runner.ts";
+import { afterRecovery } from "./scripts.ts";
+import type { Call } from "./steps.ts";
+
+/** At each moment, so many of the outcomes are tried that only lose or keep whole changes. */
+const MAX_UNTORN = 16;
+/** A kill leaves changes unsynced for the next process, so it gets more sequels. */
+const SEQUELS_OF_KILL = 3;
+const SECOND_CRASHES = 2;
+const MAX_CRASHES = 5;
+
+/**
+ * Makes the calls, and crashes at each of their moments in many ways. After each recovery the run
+ * goes on, and crashes again at a few moments.
+ * @param tears how many torn writes are tried at each moment
+ * @param ran is called now and then
+ */
+export function explore(
+  runner: Runner,
+  calls: readonly Call[],
+  { seed, tears }: { readonly seed: number; readonly tears: number },
+  ran: () => void,
+): Found | undefined {
+  let moments: Moment[] = [];
+  let found = runner.attempt(() => {
+    const life = runner.boot(emptyDisk());
+    moments = [...life.open(), ...calls.flatMap((call) => life.take(call))];
+  });
+  for (const [at, moment] of moments.entries()) {
+    found ??= runner.attempt(() => {
+      const random = seededRandom(seed * 7919 + at);
+      const { all, untorn } = moment.outcomes;
+      const outcomes = [
+        ...Array.from({ length: all.length > 1 ? SEQUELS_OF_KILL : 1 }, () => 0),
+        ...(all.length > 1 ? [ALL_LOST] : []),
+        ...sample(random, ALL_LOST + 1, untorn, MAX_UNTORN),
+        ...sample(random, untorn, all.length, tears),
+      ];
+      for (const outcome of outcomes) recover(runner, moment, outcome, random, 1);
+    });
+    ran();
+  }
+  return found;
+}
+
+function recover(
+  runner: Runner,
+  at: Moment,
+  outcome: number,
+  random: Random,
+  crashes: number,
+): void {
+  const life = runner.boot(at.crashed(outcome));
+  const opening = life.open();
+  const calls = afterRecovery(runner.setting.part, at.promised, life.promised, random, crashes);
+  const moments = [...opening, ...calls.flatMap((call) => life.take(call))];
+  const again = (moment: Moment, chosen: number): void =>
+    recover(runner, moment, chosen, random, crashes + 1);
+  if (crashes === 1) {
+    const shown = opening.at(-1) as Moment;
+    if (shown.outcomes.all.length > 1) again(shown, ALL_LOST);
+    again(moments.at(-1) as Moment, ALL_LOST);
+  }
+  const more =
+    crashes === 1 ? SECOND_CRASHES : Number(crashes < MAX_CRASHES && random.next() < 0.15);
+  // A moment at which all is synced has only one outcome, and little to find.
+  for (let left = more, draws = 0; left > 0 && draws < 3 * more; draws++) {
+    const moment = moments[randomInteger(random, 0, moments.length - 1)] as Moment;
+    const { all, untorn } = moment.outcomes;
+    if (all.length === 1) continue;
+    again(moment, randomInteger(random, 0, (random.next() < 0.7 ? untorn : all.length) - 1));
+    left--;
+  }
+}
+
+/** Returns up to `count` different numbers from `from` to below `to`. */
+function sample(random: Random, from: number, to: number, count: number): number[] {
+  const left = Array.from({ length: Math.max(0, to - from) }, (_, at) => from + at);
+  if (left.length <= count) return left;
+  return Array.from({ length: count }).flatMap(() =>
+    left.splice(randomInteger(random, 0, left.length - 1), 1),
+  );
+}

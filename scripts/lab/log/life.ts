@@ -1,0 +1,227 @@
+import { crc32 } from "node:zlib";
+import { types } from "node:util";
+import { SimDirectory } from "#dist/sim/disk/sim-directory.js";
+import { shown } from "../lab.ts";
+import { addPrinted, failureOf, placeOf } from "../student-code.ts";
+import { Misuse, type StudentProgram } from "../student-program.ts";
+import { LabDisk, MissingFile } from "./disk.ts";
+import { type Outcomes, outcomesOf } from "./outcomes.ts";
+import {
+  answerText,
+  type Ask,
+  inspect,
+  legal,
+  NOTHING,
+  type Promised,
+  promisesOf,
+} from "./promised.ts";
+import type { Recorder } from "./recorder.ts";
+import { Broken } from "./rules.ts";
+import type { Log } from "./starter.ts";
+import { type Call, callText, includes, type Part, type Step } from "./steps.ts";
+
+/** A call that changes the disk more often is taken for an endless loop. */
+const MAX_CHANGES = { small: 2000, large: 100_000 };
+
+/** What stays the same through all crashes of a run. */
+export interface Setting {
+  readonly program: StudentProgram;
+  readonly part: Part;
+  readonly segmentBytes: number;
+  /** A run that measures bytes has no crashes in its calls, and asks for the records itself. */
+  readonly isLarge?: boolean;
+  readonly recorder?: Recorder | undefined;
+}
+
+/** The disk at one point of a run, and what the log has promised by then. */
+export class Moment {
+  readonly directory: SimDirectory;
+  readonly changes: number;
+  readonly promised: Promised;
+  /** The steps that lead here. */
+  readonly steps: readonly Step[];
+  /** The length of the recording. */
+  readonly recorded: number;
+  /** The number of the call's moments that follow. At 0 the call has returned. */
+  back = 0;
+  #outcomes: Outcomes | undefined;
+
+  constructor(at: Omit<Moment, "back" | "outcomes" | "crashed">) {
+    this.directory = at.directory;
+    this.changes = at.changes;
+    this.promised = at.promised;
+    this.steps = at.steps;
+    this.recorded = at.recorded;
+  }
+
+  get outcomes(): Outcomes {
+    return (this.#outcomes ??= outcomesOf(this.directory));
+  }
+
+  /** Returns what the outcome with this number leaves. */
+  crashed(outcome: number): Boot {
+    const directory = this.directory.copy();
+    const policy = outcome === 0 ? "kill" : (this.outcomes.all[outcome] ?? "kill");
+    if (policy !== "kill") directory.powerLost(policy);
+    const steps = [...this.steps, { type: "crash", moment: this.back, outcome } as const];
+    return { directory, changes: this.changes, promised: this.promised, steps };
+  }
+}
+
+/** What a process starts with. */
+export type Boot = Pick<Moment, "directory" | "changes" | "promised" | "steps">;
+
+export function emptyDisk(): Boot {
+  return { directory: new SimDirectory(), changes: 0, promised: NOTHING, steps: [] };
+}
+
+/**
+ * One process with a student's log. No call is interrupted: each yields copies of the disk after
+ * all its changes, and a crash goes on from such a copy. So no `catch` or `finally` sees a crash.
+ */
+export class Life {
+  readonly disk: LabDisk;
+  promised: Promised;
+  steps: readonly Step[];
+  /** The call of the student's code that runs now. */
+  running: { readonly name: string; readonly beganMs: number } | undefined;
+  readonly #setting: Setting;
+  #log: Partial<Log> = {};
+  readonly #moments: Moment[] = [];
+  #changesBefore = 0;
+  #printed: string[] = [];
+
+  constructor(setting: Setting, { directory, changes, promised, steps }: Boot) {
+    const { recorder, isLarge } = setting;
+    this.#setting = setting;
+    this.promised = promised;
+    this.steps = steps;
+    this.disk = new LabDisk(directory, changes, {
+      looked: (text, touched) => recorder?.looked(text, touched),
+      changed: (operation, touched) => {
+        recorder?.changed(operation, touched, directory);
+        const most = MAX_CHANGES[isLarge ? "large" : "small"];
+        if (operation.number - this.#changesBefore > most) throw this.endless;
+        if (!isLarge) this.#moments.push(this.now());
+      },
+    });
+  }
+
+  get endless(): Broken {
+    return new Broken(
+      "Termination",
+      `${this.running?.name} does not return: does a loop never end?`,
+    );
+  }
+
+  now(): Moment {
+    const { directory, changes } = this.disk;
+    const { promised, steps } = this;
+    const recorded = this.#setting.recorder?.steps.length ?? 0;
+    return new Moment({ directory: directory.copy(), changes, promised, steps, recorded });
+  }
+
+  /** Calls `openLog`, and returns the moments at which it may crash. */
+  open(): Moment[] {
+    const { program, segmentBytes, recorder } = this.#setting;
+    const start = { disk: this.disk.calls, segmentBytes, crc32: checksum };
+    const print = (values: unknown[]): void => {
+      const line = recorder && addPrinted(this.#printed, values);
+      if (line !== undefined) recorder?.add("print", line);
+    };
+    recorder?.add("call", "openLog()", this.disk.directory);
+    const log = this.#run("openLog", () => program.start("openLog", start, print));
+    if (typeof log !== "object" || log === null)
+      throw new Broken("Interface", `openLog returns ${shown(log)}, and not the log.`);
+    this.#log = log;
+    return this.#returned();
+  }
+
+  /** Makes a call, and returns the moments at which it may crash. */
+  take(wanted: Call): Moment[] {
+    const call = legal(wanted, this.promised);
+    const [during, after] = promisesOf(call, this.promised);
+    this.steps = [...this.steps, call];
+    this.promised = during;
+    this.#setting.recorder?.add("call", callText(call));
+    if (call.type === "append") this.#call(call.type, [call.records.map((one) => ({ ...one }))]);
+    else this.#call(call.type, "state" in call ? [call.offset, call.state] : [call.offset]);
+    this.promised = after;
+    return this.#returned();
+  }
+
+  /** Compares all that the log shows with its promises. Only a wrong answer stays recorded. */
+  inspect(): void {
+    const { recorder, part } = this.#setting;
+    let kept = recorder?.steps.length ?? 0;
+    const ask: Ask = (name, offset) => {
+      const { changes } = this.disk;
+      recorder?.rewind(kept);
+      const answer = this.ask(name, offset);
+      if (this.disk.changes > changes) kept = recorder?.steps.length ?? 0;
+      return answer;
+    };
+    this.promised = inspect(ask, this.promised, includes(part, "truncation"));
+    recorder?.rewind(kept);
+  }
+
+  ask(...[name, offset]: Parameters<Ask>): unknown {
+    const { recorder } = this.#setting;
+    recorder?.add("call", `${name}(${offset ?? ""})`);
+    const answer = this.#call(name, offset === undefined ? [] : [offset]);
+    recorder?.add("answer", `returns ${answerText(answer)}`);
+    return answer;
+  }
+
+  #returned(): Moment[] {
+    const { recorder, isLarge } = this.#setting;
+    const answer = recorder?.steps.length ?? 0;
+    recorder?.add("answer", "returns");
+    if (isLarge) return [];
+    this.inspect();
+    const text = `returns; nextOffset() is ${this.promised.minEnd}`;
+    recorder?.steps.splice(answer, 1, { kind: "answer", text });
+    // The last change leaves the same disk as the return, which promises more.
+    const moments = [...this.#moments.splice(0).slice(0, -1), this.now()];
+    for (const [at, moment] of moments.entries()) moment.back = moments.length - 1 - at;
+    return moments;
+  }
+
+  #call(name: keyof Log, args: unknown[]): unknown {
+    return this.#run(name, () => {
+      const called: unknown = this.#log[name];
+      if (typeof called === "function") return called.apply(this.#log, args);
+      throw new Misuse(`The log's ${name} must be a function, but is ${shown(called)}`);
+    });
+  }
+
+  #run(name: string, call: () => unknown): unknown {
+    this.running = { name, beganMs: performance.now() };
+    this.#changesBefore = this.disk.changes;
+    this.#printed = [];
+    try {
+      return call();
+    } catch (thrown) {
+      throw this.#brokenBy(thrown, name);
+    } finally {
+      this.running = undefined;
+    }
+  }
+
+  #brokenBy(thrown: unknown, name: string): Broken {
+    const { compiled } = this.#setting.program;
+    if (thrown instanceof Broken) return thrown;
+    if (thrown instanceof Misuse)
+      return new Broken("Interface", `${thrown.message}${placeOf(compiled, thrown)}.`);
+    if (thrown instanceof MissingFile)
+      return new Broken("No Exception", `${thrown.message}${placeOf(compiled, thrown)}.`);
+    // An error of JSON.parse quotes the torn bytes.
+    const problem = failureOf(compiled, thrown).problem.replaceAll(/\p{Cc}/gu, "?");
+    return new Broken("No Exception", `${name} ${problem}.`);
+  }
+}
+
+function checksum(bytes: Uint8Array): number {
+  if (types.isUint8Array(bytes)) return crc32(bytes);
+  throw new Misuse(`crc32 needs a Uint8Array, but got ${shown(bytes).slice(0, 40)}`);
+}

@@ -1,0 +1,171 @@
+import { shown } from "../lab.ts";
+import { Broken } from "./rules.ts";
+import type { LogRecord, Snapshot } from "./starter.ts";
+import { type Call, recordText } from "./steps.ts";
+
+/** What a log may show. It knows the calls and the answers, and nothing of the files. */
+export interface Promised {
+  /** By offset, also those that may be gone. The log ends here at the latest. */
+  readonly records: readonly (LogRecord | undefined)[];
+  /** The log ends here at the earliest. */
+  readonly minEnd: number;
+  /** There are two while one is being saved. */
+  readonly snapshots: readonly (Snapshot | undefined)[];
+  /** The highest argument of `compact`. */
+  readonly before: number;
+}
+
+export const NOTHING: Promised = { records: [], minEnd: 0, snapshots: [undefined], before: 0 };
+
+/** Moves the call's offset into the range that the guide promises to the student. */
+export function legal(call: Call, { minEnd: end, snapshots, before }: Promised): Call {
+  if (call.type === "append") return call;
+  const covered = snapshots[0]?.offset ?? 0;
+  if (call.type === "saveSnapshot")
+    return { ...call, offset: Math.max(call.offset, covered + 1, before) };
+  const lowest = call.type === "compact" ? before : Math.max(before, covered);
+  return { ...call, offset: Math.max(lowest, Math.min(call.offset, end)) };
+}
+
+/** Returns what a crash in the call may leave, and what holds when the call has returned. */
+export function promisesOf(call: Call, old: Promised): readonly [Promised, Promised] {
+  if (call.type === "append") {
+    const during = { ...old, records: [...old.records, ...call.records] };
+    return [during, endingAt(during, during.records.length)];
+  }
+  const { offset } = call;
+  if (call.type === "truncateFrom") return [{ ...old, minEnd: offset }, endingAt(old, offset)];
+  if (call.type === "compact") {
+    const compacted = { ...old, before: offset };
+    return [compacted, compacted];
+  }
+  const snapshot = { offset, state: call.state };
+  const saved = { ...old, snapshots: [snapshot] };
+  const during = { ...old, snapshots: [...old.snapshots, snapshot] };
+  return [during, endingAt(saved, Math.max(offset, old.minEnd))];
+}
+
+function endingAt(promised: Promised, end: number): Promised {
+  const records = promised.records.slice(0, end);
+  while (records.length < end) records.push(undefined);
+  return { ...promised, records, minEnd: end };
+}
+
+/** Calls a function of the student's log that changes nothing. */
+export type Ask = (
+  name: "snapshot" | "nextOffset" | "firstOffset" | "read",
+  offset?: number,
+) => unknown;
+
+/**
+ * Asks the log for all that it has, and throws at the first wrong answer.
+ * @param hasSnapshots false in the parts that need neither `snapshot` nor `firstOffset`
+ * @returns the narrower promise that the answers make
+ */
+export function inspect(ask: Ask, promised: Promised, hasSnapshots: boolean): Promised {
+  const snapshot = hasSnapshots ? checkSnapshot(ask("snapshot"), promised) : undefined;
+  const end = checkEnd(offsetOf(ask, "nextOffset"), promised, snapshot?.offset ?? 0);
+  const first = hasSnapshots ? offsetOf(ask, "firstOffset") : 0;
+  if (first > end)
+    throw new Broken(
+      "Interface",
+      `firstOffset() is ${first}, above nextOffset(), which is ${end}.`,
+    );
+  const now = endingAt({ ...promised, snapshots: [snapshot] }, end);
+  const newest = new Map<string, number>();
+  for (const [offset, record] of now.records.slice(0, now.before).entries())
+    if (record !== undefined) newest.set(record.key, offset);
+  /** For each key, the offset of the last record that the log has shown, if that has a value. */
+  const values = new Map<string, number | undefined>();
+  for (let offset = 0; offset <= end + 1; offset++) {
+    const record = now.records[offset];
+    const answer = ask("read", offset);
+    if (answer !== undefined) {
+      const { key, value } = checkRecord(answer, record, offset, first);
+      values.set(key, value === null ? undefined : offset);
+    } else if (record !== undefined && (newest.get(record.key) ?? -1) <= offset)
+      checkMissing(record, offset, first, values.get(record.key), now);
+  }
+  return now;
+}
+
+function offsetOf(ask: Ask, name: "nextOffset" | "firstOffset"): number {
+  const answer = ask(name);
+  if (Number.isSafeInteger(answer) && (answer as number) >= 0) return answer as number;
+  throw new Broken("Interface", `${name}() returns ${shown(answer)}, which is no offset.`);
+}
+
+function checkSnapshot(answer: unknown, { snapshots }: Promised): Snapshot | undefined {
+  if (answer === null)
+    throw new Broken("Interface", "snapshot() returns null, where it must return undefined.");
+  const { offset, state } = (answer ?? {}) as Partial<Snapshot>;
+  for (const one of snapshots)
+    if (one ? one.offset === offset && one.state === state : answer === undefined) return one;
+  const allowed = snapshots.map((one) => shown(one)).join(" or ");
+  throw new Broken(
+    "Whole Snapshot",
+    `snapshot() must return ${allowed}, not ${answerText(answer)}.`,
+  );
+}
+
+function checkEnd(end: number, { records, minEnd }: Promised, covered: number): number {
+  const is = `nextOffset() is ${end}`;
+  if (end < covered)
+    throw new Broken("Durability", `${is}, although the snapshot covers all below @${covered}.`);
+  if (end < minEnd)
+    throw new Broken("Durability", `${is}, although the log has promised all below @${minEnd}.`);
+  const latest = Math.max(records.length, covered);
+  if (end > latest)
+    throw new Broken("Right End", `${is}, although the log must end at @${latest} or earlier.`);
+  return end;
+}
+
+function checkRecord(
+  answer: unknown,
+  record: LogRecord | undefined,
+  offset: number,
+  first: number,
+): LogRecord {
+  const { key, value } = (answer ?? {}) as Partial<LogRecord>;
+  const isRight = record !== undefined && record.key === key && record.value === value;
+  if (isRight && offset >= first) return record;
+  const returns = `read(${offset}) returns ${answerText(answer)}`;
+  if (isRight) throw new Broken("Interface", `${returns}, although firstOffset() is ${first}.`);
+  if (typeof key !== "string" || (typeof value !== "string" && value !== null))
+    throw new Broken("Interface", `${returns}, which is neither { key, value } nor undefined.`);
+  const truth = record ? `${recordText(record)} was appended there` : "there is no such record";
+  throw new Broken("Right Records", `${returns}, but ${truth}.`);
+}
+
+/** Throws unless a record may be gone that no newer one supersedes. */
+function checkMissing(
+  record: LogRecord,
+  offset: number,
+  first: number,
+  olderValue: number | undefined,
+  { snapshots: [snapshot], before }: Promised,
+): void {
+  const isCovered = offset < (snapshot?.offset ?? 0);
+  if (isCovered && offset < first) return;
+  const gone = `${recordText(record, 6)} at @${offset} is gone`;
+  if (offset >= before && isCovered)
+    throw new Broken("No Gap", `The record ${gone}, although firstOffset() is ${first}.`);
+  if (offset >= before) {
+    const why = offset < first ? "no snapshot covers it" : "the log has promised it";
+    throw new Broken("Durability", `The record ${gone}, although ${why}.`);
+  }
+  if (record.value !== null)
+    throw new Broken("Newest Stays", `${gone}, although it is its key's newest below @${before}.`);
+  if (olderValue === undefined && (snapshot === undefined || isCovered)) return;
+  const where =
+    olderValue === undefined ? "may be in the snapshot" : `at @${olderValue} is readable`;
+  throw new Broken("Deleted Stays Deleted", `The deletion ${gone}, but an older value ${where}.`);
+}
+
+export function answerText(answer: unknown): string {
+  const { key, value } = (answer ?? {}) as Partial<LogRecord>;
+  if (typeof key === "string" && (typeof value === "string" || value === null))
+    return recordText({ key, value });
+  const text = shown(answer);
+  return text.length > 120 ? `${text.slice(0, 120)}…` : text;
+}

@@ -1,0 +1,88 @@
+import type { DiskRecording, DiskStep, TouchedBytes } from "#dist/common/disk-recording.js";
+import { pictureOf } from "#dist/sim/disk/directory-picture.js";
+import type { OperationRecord } from "#dist/sim/disk/operations.js";
+import type { SimDirectory } from "#dist/sim/disk/sim-directory.js";
+import type { Harm, Outcome } from "./outcomes.ts";
+
+/** A call of the log shows so many looks at the disk, and so many changes. */
+const MAX_SHOWN = { looks: 12, changes: 80 };
+const STORY_LINES = 45;
+
+/** Writes down a run, for the page and for the terminal. */
+export class Recorder {
+  readonly steps: DiskStep[] = [];
+  isPaused = false;
+  /** The steps of the disk's changes. A write that creates a file has the number after that. */
+  readonly #stepOf = new Map<number, DiskStep>();
+  /** The first harm of the last power cut that did any. */
+  #harm: Harm | undefined;
+  #shown = { looks: 0, changes: 0 };
+
+  add(kind: DiskStep["kind"], text: string, directory?: SimDirectory): void {
+    if (this.isPaused) return;
+    if (kind === "call") this.#shown = { looks: 0, changes: 0 };
+    this.steps.push({ kind, text, after: directory && pictureOf(directory) });
+  }
+
+  looked(text: () => string, touched: TouchedBytes | undefined): void {
+    if (this.#hasRoom("looks")) this.steps.push({ kind: "disk", text: text(), touched });
+  }
+
+  changed(made: OperationRecord, touched: TouchedBytes | undefined, now: SimDirectory): void {
+    if (!this.#hasRoom("changes")) return;
+    const step: DiskStep = { kind: "disk", text: made.label, touched, after: pictureOf(now) };
+    this.steps.push(step);
+    this.#stepOf.set(made.number, step);
+  }
+
+  /** Forgets the steps from this one on. */
+  rewind(length: number): void {
+    this.steps.length = length;
+  }
+
+  crashed(outcome: Outcome, harms: readonly Harm[], left: SimDirectory): void {
+    this.#harm = harms[0] ?? this.#harm;
+    const harmed = harms.map(({ text }) => text).join("; ") || "all changes reach the device";
+    if (outcome === "kill") this.add("kill", "The process is killed. The cache survives.", left);
+    else this.add("powerCut", `The power fails: ${harmed}.`, left);
+  }
+
+  /** @param sentence the broken promise, if there is one */
+  recording(sentence?: string): DiskRecording {
+    const { steps } = this;
+    if (sentence === undefined) return { steps };
+    if (this.#harm === undefined) return { steps, broken: { sentence } };
+    const { operation, isName } = this.#harm;
+    const isCreation = operation.label.startsWith("the creation");
+    const step = this.#stepOf.get(operation.number + (isCreation ? 1 : 0));
+    const sync = isName ? "syncDirectory()" : "sync of its file";
+    const guilt = `When the power failed, no ${sync} had made ${operation.label} durable.`;
+    return { steps, broken: { sentence, guiltyStep: step && steps.indexOf(step), guilt } };
+  }
+
+  #hasRoom(what: keyof typeof MAX_SHOWN): boolean {
+    if (this.isPaused) return false;
+    const count = this.#shown[what]++;
+    if (count === MAX_SHOWN[what])
+      this.add("note", `This call makes more ${what === "looks" ? "reads" : what} than are shown.`);
+    return count < MAX_SHOWN[what];
+  }
+}
+
+/** Returns a run as lines of text. Only the last call of the log shows its reads. */
+export function storyOf({ steps, broken }: DiskRecording): string[] {
+  const lastCall = steps.findLastIndex(({ kind }) => kind === "call");
+  const lines = steps.flatMap(({ kind, text, after }, at) => {
+    if (kind === "call") return [text];
+    if (kind === "kill" || kind === "powerCut") {
+      const files = after?.files.map(({ name, size }) => `"${name}" (${size} bytes)`) ?? [];
+      return [`-- ${text}`, `-- The disk has ${files.join(", ") || "no file"}.`];
+    }
+    const isMinor = kind === "disk" ? after === undefined : kind === "note" && at > 0;
+    if (isMinor && at < lastCall) return [];
+    const mark = at === broken?.guiltyStep ? "   <-- not durable when the power failed" : "";
+    return [`${at === 0 ? "" : "  "}${kind === "print" ? "prints: " : ""}${text}${mark}`];
+  });
+  const more = lines.length - STORY_LINES;
+  return more <= 1 ? lines : [`(the page has ${more} earlier lines)`, ...lines.slice(more)];
+}

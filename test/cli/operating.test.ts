@@ -138,7 +138,7 @@ describe("snapshots", () => {
     });
     const { stdout } = await single.balsa(["status"]);
     expect(stdout.toString()).toMatch(/ LOG START .* SNAPSHOT /);
-    expect(stdout.toString()).toContain(`@${taken.index}`);
+    expect(stdout.toString()).toContain(`#${taken.index}`);
   });
 
   it("begin no new segment while the active one is empty", async () => {

@@ -1040,7 +1040,7 @@ export interface WireNodeView {
   /** The members in the newest configuration of this node's log. */
   readonly members?: WireViewedMembers | null | undefined;
   /** The records of the newest entries that are not sealed yet, oldest first. */
-  readonly batches?: readonly WireBatchRun[] | undefined;
+  readonly batches: readonly WireBatchRun[];
 }
 
 /** Consecutive entries that have the same number of records each, which may be none. */

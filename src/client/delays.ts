@@ -116,7 +116,7 @@ export class DelayLimit {
 
   /**
    * Checks that retention would not delete a job before it starts at `runAtMs`. The retention is
-   * always fetched anew, because the user may just have changed it.
+   * always fetched again, because the user may just have changed it.
    * @param isWaiting returns whether the caller still waits; a failed request is retried only then
    * @throws LogError INVALID_ARGUMENT if the job would run at once, or be deleted before its time
    */

@@ -99,7 +99,7 @@ export const joinGroup: Handler<typeof JOIN_GROUP> = async (context, request, ca
     const answer = { ...usual, ...none, ...joined };
     if (joined?.formerId === undefined || joined.leader !== joined.memberId) return answer;
     // The group's leader has restarted, and must keep the existing assignments. Older versions of
-    // JoinGroup cannot say so, so an older client is told that another member is the leader.
+    // JoinGroup cannot say so, so an older client hears that another member is the leader.
     if (call.version >= SKIP_ASSIGNMENT_VERSION) return { ...answer, skipsAssignment: true };
     return { ...answer, leader: joined.formerId, members: [] };
   } catch (thrown) {

@@ -128,7 +128,7 @@ export class WorkerHealth {
   }
 
   /**
-   * Whether operators are told that the worker is failing. This requires `isFailing`, and also that
+   * Whether the status reports the worker as failing. This requires `isFailing`, and also that
    * the worker failed at a time when another worker succeeded. Without the second condition,
    * healthy workers would be reported after an outage of all workers, because the first one to
    * recover finishes the jobs that failed on the others.

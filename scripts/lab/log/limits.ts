@@ -53,18 +53,10 @@ export class LargeLog {
     return this.#measure(() => this.life.open());
   }
 
-  /** Throws if `bytes` are more than so many segments. */
-  limit(what: string, bytes: number, segments: number): void {
-    const { segmentBytes } = this.#runner.setting;
-    if (bytes <= segments * segmentBytes) return;
-    const most = `${segments * segmentBytes} (${segments} × segmentBytes)`;
-    throw new Broken("Byte Limit", `${what} ${bytes} bytes, but the limit is ${most}.`);
-  }
-
-  limitDisk(when: string, segments: number, files: number): void {
+  limitDisk(when: string, maxKiB: number, files: number): void {
     const { sizes } = this.life.disk;
     const bytes = sizes.reduce((sum, size) => sum + size, 0);
-    this.limit(`${when}, the files have`, bytes, segments);
+    limit(`${when}, the files have`, bytes, maxKiB);
     if (sizes.length <= files) return;
     const message = `${when}, there are ${sizes.length} files, but the limit is ${files}.`;
     throw new Broken("Byte Limit", message);
@@ -84,13 +76,19 @@ interface Touched {
   readonly written: number;
 }
 
+function limit(what: string, bytes: number, maxKiB: number): void {
+  if (bytes <= maxKiB * 1024) return;
+  const kiB = Math.ceil(bytes / 1024);
+  throw new Broken("Byte Limit", `${what} ${kiB} KiB, but the limit is ${maxKiB} KiB.`);
+}
+
 const numbered =
   (bytes: number, keys = 100) =>
   (at: number): LogRecord => ({ key: `k${at % keys}`, value: valueOf(`v${at}`, bytes) });
 
 function manyAppends(log: LargeLog): void {
   log.fill(400, numbered(500));
-  log.limit("400 values of 500 bytes cost writes of", log.life.disk.writtenBytes, 1);
+  limit("400 values of 500 bytes cost writes of", log.life.disk.writtenBytes, 1024);
   log.take({ type: "append", records: [{ key: "large", value: valueOf("v", 70_000) }] });
   log.inspect();
   log.restart();
@@ -100,11 +98,11 @@ function manyAppends(log: LargeLog): void {
 function longLog(log: LargeLog): void {
   const count = 4800;
   log.fill(count, numbered(500));
-  log.limit("The largest file has", Math.max(...log.life.disk.sizes), 1.5);
-  log.limitDisk(`With ${count} values of 500 bytes`, 100, 200);
+  limit("The largest file has", Math.max(...log.life.disk.sizes), 96);
+  log.limitDisk(`With ${count} values of 500 bytes`, 6400, 200);
   for (const offset of [0, 110, 1000, 2345, 3333, 4700, count - 1]) {
-    log.limit("openLog reads", log.restart().read, 4);
-    log.limit(`Right after a start, read(${offset}) reads`, log.read(offset).read, 0.5);
+    limit("openLog reads", log.restart().read, 256);
+    limit(`Right after a start, read(${offset}) reads`, log.read(offset).read, 32);
   }
   log.inspect();
 }
@@ -112,9 +110,9 @@ function longLog(log: LargeLog): void {
 function manySnapshots(log: LargeLog): void {
   for (let round = 1; round <= 400; round++) {
     log.fill(16, (at) => numbered(100)(round * 16 + at));
-    log.limit("saveSnapshot writes", log.take(snapshot(round * 16 - 10, 100)).written, 0.125);
+    limit("saveSnapshot writes", log.take(snapshot(round * 16 - 10, 100)).written, 2);
   }
-  log.limitDisk("After 400 snapshots", 6, 20);
+  log.limitDisk("After 400 snapshots", 96, 20);
   log.inspect();
   log.restart();
   log.inspect();
@@ -127,7 +125,7 @@ function deletedKeys(log: LargeLog): void {
   log.fill(1000, numbered(100, 10));
   // A design may remove the values first, and their deletions in the next compaction.
   for (let round = 0; round < 2; round++) log.take({ type: "compact", offset: 3000 });
-  log.limitDisk("After the compaction of 3000 records with 10 living keys", 4, 200);
+  log.limitDisk("After the compaction of 3000 records with 10 living keys", 64, 200);
   log.inspect();
   log.restart();
   log.inspect();

@@ -19,10 +19,11 @@ export interface Disk {
   read(name: string, position: number, length: number): Uint8Array;
   /** Creates the file if it is missing, also for no bytes. It never makes a file shorter. */
   write(name: string, position: number, bytes: Uint8Array): void;
+  /** Cuts the file to `size` bytes, or extends it with zeros. Like a write, it needs a `sync`. */
   truncate(name: string, size: number): void;
   /** Makes the writes and truncations of this file durable, but not its name. */
   sync(name: string): void;
-  /** Replaces the file `to`, if it exists, in one atomic step. */
+  /** Replaces the file `to`, if it exists, in one atomic step. It syncs nothing. */
   rename(from: string, to: string): void;
   remove(name: string): void;
   /** Makes all creations, renames and removals durable, but not the contents of files. */

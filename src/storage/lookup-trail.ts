@@ -6,7 +6,7 @@ import type { OffsetRange } from "./log/search.ts";
 
 type Stage = "segment" | "index" | "frame" | "record";
 type Key = "offset" | "timestamp";
-/** The segment or the entry that a step is about, so that a page can draw the step. */
+/** The segment file or the entry that a step of a lookup examines. The web page draws it. */
 type Item = Pick<LookupStep, "file" | "index">;
 
 /**

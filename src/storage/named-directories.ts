@@ -52,9 +52,9 @@ export interface NamedDirectoriesOptions extends LogOptions {
   /** Gives the disk a new id after it has lost state, and resolves when the id is durable. */
   readonly diskForgot: (reason: string) => Promise<void>;
   /**
-   * Whether the cluster can do without this node's vote. If it can, a node that has lost one log's
-   * files takes a new disk id, and so loses its vote in all logs. If it cannot, losing the vote
-   * would stop all logs, so the node only leaves the affected log closed.
+   * Whether the cluster can do without this node's vote. The answer decides what the node does when
+   * it has lost one log's files. If true, the node rejoins as if with a new disk, which costs it
+   * its vote in all logs. If false, it keeps its vote and leaves that one log closed.
    */
   readonly maySpareVote: () => boolean;
 }
@@ -196,9 +196,9 @@ export class NamedDirectories {
 
   /**
    * Copies a closed log's entries from the shared journal into the log's directory, so that the
-   * journal can reuse their slots. The log must have stopped writing.
-   * @returns false if that is not possible now. The journal then keeps the entries, and the other
-   *   logs write directly to their segments when they cannot use it.
+   * journal can reuse their space. The log must have stopped writing.
+   * @returns false if the entries cannot be copied now. They then stay in the journal. If the
+   *   journal has no room as a result, the other logs write directly to their segments.
    */
   async detachJournal(id: LogId): Promise<boolean> {
     const { hardState, journal } = this.#root;
@@ -261,13 +261,13 @@ export class NamedDirectories {
     const { disks, journal, storedJournal } = this.#root;
     if (disks.current.clusterVersion < SINCE_VERSION.savedGroups) return false;
     if (!(await this.#wasUsed(id))) return false;
-    // Entries that were saved earlier are still complete, because the log has not been open since
-    // and so has written nothing more to the journal.
+    // If an earlier call has already saved the log's journal entries, reuse them. They are still
+    // complete, because opening the log would have removed the saved files.
     const before = await readSavedGroups(fileSystem, path);
     if (before !== undefined && before.saved === undefined) return true;
     const source = journal.writer ? new StoredJournal(fileSystem, this.#path) : storedJournal;
-    // Even if the entries were saved before, both files are written again, because a crash may have
-    // left only one of them.
+    // The entries are stored in two identical files. Both are written even if the entries were
+    // saved before, because a crash may have left only one file.
     const saved = before?.saved ?? (await source.extract(id));
     if (saved === undefined) return false;
     await this.#list?.update((list) => (list.savesGroups ? list : { ...list, savesGroups: true }));
@@ -339,8 +339,8 @@ export class NamedDirectories {
     const problem = found && misplacedLog(id, found, this.#root.identity.current);
     if (problem !== undefined)
       throw new FatalError("config", `${path} ${problem}: move it out of ${this.#path}`);
-    // An intact identity file is not rewritten, because it never changes and was durable before the
-    // log became `ready`.
+    // An intact identity file need not be rewritten. Its content never changes, and it was synced
+    // when the log was created.
     if (founding === undefined && found?.log !== undefined && isWhole(pair))
       return { identity: found, log: found.log };
     const isNew = founding !== undefined && !isUsed(names);

@@ -245,10 +245,10 @@ export class NodeFile implements File {
 const JOURNAL_PIECE_BYTES = 256 << 10;
 
 /**
- * The file of the journal, which is filled once and then overwritten in small parts. It is filled
- * in pieces, which saves a third of the CPU time of later writes and syncs. The reason is that
- * newer versions of Linux cache a large write in units of up to 2 MiB (folios), and each later
- * write and sync visits all blocks of its unit.
+ * The journal's file, which is filled once and then overwritten in small parts. Newer versions of
+ * Linux cache a large write in units of up to 2 MiB (folios), and each later write or sync visits
+ * all blocks of its unit. So this class fills the file in small pieces, which keeps the units small
+ * and saves a third of the CPU time of later writes and syncs.
  */
 class NodeJournalFile extends NodeFile {
   override writeAndSync(chunks: readonly Uint8Array[], position: number): Promise<void> {
@@ -263,8 +263,9 @@ class NodeJournalFile extends NodeFile {
 }
 
 /**
- * Starts the writes of all pieces at once, so that a busy event loop does not delay each of them.
- * A real file allows that, because each write has its own position.
+ * Writes the chunks in pieces of `JOURNAL_PIECE_BYTES`. All writes start at once, so that a busy
+ * event loop does not delay each of them. Their order does not matter, because each write has its
+ * own position.
  */
 async function writeInPieces(
   file: File,
@@ -278,7 +279,7 @@ async function writeInPieces(
       writes.push(file.write([chunk.subarray(at, at + JOURNAL_PIECE_BYTES)], chunkPosition + at));
     chunkPosition += chunk.length;
   }
-  // The descriptor may be closed only when no write uses it any more.
+  // Wait for all writes even if one fails, because the caller closes the file descriptor next.
   await Promise.allSettled(writes);
   await Promise.all(writes);
 }

@@ -124,8 +124,8 @@ export interface LogTail extends LogEnd {
 /** The settings that decide where segments end; replicated by a `control: settings` entry. */
 export interface RollSettings {
   /**
-   * A segment normally ends before it reaches `segmentBytes` if it has many entries without
-   * records. It does not end for that reason until it is larger than this.
+   * A segment that has many entries without records is sealed early, before it reaches
+   * `segmentBytes`, but only once it is larger than this.
    */
   readonly minBytes?: number;
   readonly segmentBytes: number;

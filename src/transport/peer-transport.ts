@@ -259,8 +259,8 @@ export interface RestPlan {
   /** The followers that do not answer. */
   readonly silent: readonly NodeId[];
   /**
-   * Whether `peer`, a follower in `silent`, may have this log open. If not, hearing from that
-   * peer's node is no reason to call `wake`.
+   * Whether an unresponsive follower (one in `silent`) may have this log open. If it cannot, then a
+   * message from its node does not mean that it will answer, so `wake` is not called.
    */
   mayAnswer(peer: NodeId): boolean;
   readonly pulseEveryMs: number;

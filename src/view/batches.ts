@@ -1,7 +1,7 @@
-// This file knows which records each entry of a picture has.
+// This file tracks the record offsets of the log entries that the web page draws.
 import type { BatchRun } from "../common/scene.ts";
 
-/** The picture has room for fewer entries than this. */
+/** The most runs of entries to remember. The page has room to draw fewer entries than this. */
 const RUNS_MAX = 100;
 
 /** Returns the first offset and the number of records of an entry, if they are known. */
@@ -16,8 +16,9 @@ export function batchAt(
 }
 
 /**
- * Adds the newest runs to the known ones, and replaces what they overlap. If the known runs do not
- * lead up to them, those are dropped, because the log may have changed in between.
+ * Merges `newest` into `known`, replacing any overlap. A run is a sequence of entries with equal
+ * record counts. If there is a gap between the two lists, or their offsets do not match, only
+ * `newest` is returned, because the log may have changed in between.
  */
 export function withNewest(
   known: readonly BatchRun[] = [],

@@ -1,7 +1,7 @@
-// These words describe the messages of a student's own Raft, on the page and in the terminal.
+// This file formats the messages of a Raft that a student wrote, for the page and the terminal.
 import type { MessageRecord } from "../common/scene.ts";
 
-/** A student may add a field of any size to a message. */
+/** Longer values are shortened, because a student may add a field of any size to a message. */
 const MAX_VALUE_COLUMNS = 60;
 
 export type Mark = readonly [mark: "repeated" | "late", why: string];

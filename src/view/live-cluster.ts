@@ -41,7 +41,7 @@ export interface LiveNode {
     /** When the process ended, in milliseconds since 1970. */
     readonly endedAtMs?: number | undefined;
   };
-  /** Returns whether the supervisor has cut the links of the node. */
+  /** Returns whether the process that runs the cluster has cut this node off from the others. */
   readonly isIsolated?: () => boolean;
 }
 
@@ -227,7 +227,8 @@ class WatchedNode {
     const isSilent = nowMs - this.#waitingSinceMs > PATIENCE_MS;
     if (known !== undefined && known.state !== "up") {
       this.#waitingSinceMs = nowMs;
-      // The others elect a leader sooner than this poll comes, so the end needs its true time.
+      // Use the time at which the process ended, and not the time of this poll. Otherwise the page
+      // could show the election of a new leader before the death of the old one.
       const agoMs = Math.max(0, systemClock.wallMs() - (known.endedAtMs ?? Infinity));
       this.#enter(known.state, known.reason, Math.max(nowMs - agoMs, this.#enteredMs));
     } else if (known !== undefined && (before === "down" || before === "halted"))

@@ -1,5 +1,5 @@
-// An entry has an index, and a record has an offset. Wherever such a number stands without its
-// word, it has a sign: #39 is an index, and @36 is an offset. The page also gives each a colour.
+// An entry has an index, and a record has an offset. Where the page shows such a number without the
+// word "index" or "offset", a prefix and a colour tell them apart: #39 is an index, @36 an offset.
 
 export function indexText(index: number): string {
   return `#${index}`;
@@ -24,7 +24,10 @@ interface NumberedPart {
   readonly kind: "index" | "offset" | undefined;
 }
 
-/** Splits one of the page's own texts into its indexes, its offsets, and the words between them. */
+/**
+ * Splits a text into indexes (`#39`), offsets (`@36`) and the words between them. Do not pass a
+ * user's data, in which `#` and `@` may mean something else.
+ */
 export function numberedParts(text: string): readonly NumberedPart[] {
   return text.split(/([#@]\d+(?:–[#@]\d+)?)/).flatMap((part, at): NumberedPart[] => {
     if (at % 2 === 1) return [{ part, kind: part.startsWith("#") ? "index" : "offset" }];

@@ -45,7 +45,7 @@ export interface ViewSource {
   act?(action: Action): Promise<void>;
   inspect?(subject: Subject): Promise<readonly StructurePicture[]>;
   table?(query: Query): Promise<object>;
-  /** The logs of running nodes or of a recorded test, the default log first. */
+  /** Lists the logs of the live cluster or of the recorded test, with the default log first. */
   logs?(): Promise<readonly LogSummary[]>;
   /** What `balsa check` sees of running nodes. Calls at the same time must share their work. */
   overview?(): Promise<Overview>;

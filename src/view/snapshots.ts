@@ -24,8 +24,8 @@ export function replacedIndexOf({ firstIndex = 1 }: NodeView): number {
 }
 
 /**
- * Whether the node's snapshot has replaced a segment. That is never true of a compacted or remote
- * segment.
+ * Whether the node has deleted a segment because its snapshot covers the entries. Compacted and
+ * remote segments never count, because they are kept although a snapshot covers them.
  */
 export function isReplaced({ state, firstIndex }: SegmentPicture, view: NodeView): boolean {
   return state !== "compacted" && state !== "remote" && firstIndex <= replacedIndexOf(view);
@@ -61,7 +61,8 @@ export function transfersAt(
   return transfersOf(history).filter(({ from, to, sentMs, endMs, arrives }) => {
     if (nowMs < sentMs) return false;
     if (arrives) return nowMs < Math.max(endMs, sentMs + shortestMs);
-    // A process that is killed reports no end of its transfer.
+    // Also check whether the sender or the receiver has gone, because a killed process cannot
+    // report the end of its transfer.
     const hasEnded = (node: string): boolean =>
       history.at(node, nowMs)?.process === "unreachable" ||
       history

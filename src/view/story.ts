@@ -28,9 +28,12 @@ export interface StoryItem {
   readonly tone: "plain" | "trouble" | "turn" | "printed";
   /** The term that begins, if the item is about a new leader. */
   readonly term?: number | undefined;
-  /** True if a student's node does this in a call. An item before it names the cause. */
+  /**
+   * True if a node of a student's Raft did this in reaction to an earlier item, such as a message
+   * that it received.
+   */
   readonly isEffect?: boolean;
-  /** The message that a student's node gets. */
+  /** The message, if this item says that a node of a student's Raft has received one. */
   readonly message?: MessageRecord | undefined;
 }
 
@@ -177,8 +180,9 @@ const TROUBLE: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The styles of the events of a test: that of a user's program, or of a student's own Raft. These
- * events carry their own text, and are never merged, because the reader needs to see each one.
+ * The display style of each event of a test run, which tests either a user's program or a student's
+ * Raft. These events carry their own text. Unlike other events, equal ones are never merged into
+ * one line, because the reader needs to see each of them.
  */
 const TEST_TONES: Readonly<Record<string, StoryItem["tone"]>> = {
   "lab.step": "plain",
@@ -245,7 +249,7 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
     if (isTurn) ledTerms.set(node, event.term);
     if (event.event === "leader.steppedDown") ledTerms.delete(node);
     if (event.event === "world.failpoint") fired = event;
-    // The text of a failpoint already tells of its kill or pause.
+    // Skip a kill or pause that a failpoint caused, because the failpoint's own line mentions it.
     const isTold = EFFECTS.has(event.event) && fired?.timeMs === timeMs && fired.node === node;
     if (text === "" || isTold || isOutdatedSnapshot(history, event)) continue;
     const isTrouble = TROUBLE.has(event.event) && event.facts["kind"] !== "removed";
@@ -265,8 +269,9 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
 }
 
 /**
- * Whether a `snapshot.taken` event is about an older snapshot than one that the node has already
- * installed. That happens because the node still applies the entries that trigger older snapshots.
+ * Whether a `snapshot.taken` event is for an index that a newer snapshot on the node already
+ * covers. A node that has installed the leader's snapshot may still apply older entries, and one of
+ * them may trigger a snapshot.
  */
 function isOutdatedSnapshot(history: SceneHistory, record: EventRecord): boolean {
   const { event, node = "", timeMs, facts } = record;

@@ -4,7 +4,7 @@ import type { PictureChanges } from "../common/scene-changes.ts";
 import { isOfTest, type RunEvent, type TestRecordingHead } from "../common/test-recording.ts";
 import { TraceScene } from "./trace-scene.ts";
 
-/** The seed is unknown if the test has left only the output of its nodes. */
+/** Describes a recorded test run. `seed` is missing if only the nodes' output was saved. */
 export type RecordedRun = Omit<TestRecordingHead, "balsaTest" | "seed"> & {
   readonly seed?: number;
 };
@@ -14,7 +14,10 @@ const OF_PROCESS: ReadonlySet<string> = new Set(["node.started", "node.stopped",
 
 const UP = "process.up";
 
-/** These events only move the positions in a node's log, and have no line in the story. */
+/**
+ * These events get no line in the page's list of events. They only update a node's last, synced or
+ * committed index.
+ */
 const SILENT: ReadonlySet<string> = new Set([
   "entry.appended",
   "entry.committed",
@@ -24,9 +27,15 @@ const SILENT: ReadonlySet<string> = new Set([
   "append.followerSynced",
 ]);
 
-/** The story tells of the commits of one leader at most this often, unless a fault lies between. */
+/**
+ * The page's list of events merges a leader's commits within this time into one line, unless a
+ * fault comes between them.
+ */
 const COMMITS_EVERY_MS = 1000;
-/** A real node reads its clock once for a moment, and once more for the failpoint at it. */
+/**
+ * A node's event and the failpoint that it triggers count as simultaneous if their times differ by
+ * at most this much. They can differ because a real node reads its clock separately for each.
+ */
 const SAME_MOMENT_MS = 5;
 
 /**
@@ -42,7 +51,10 @@ export function mainLogOf(events: readonly RunEvent[]): string | undefined {
   return [...appends].sort(([, a], [, b]) => b - a)[0]?.[0];
 }
 
-/** Builds the scene of one log from the recording of a test. It opens at the decisive fault. */
+/**
+ * Converts a test's recorded events for one log into the data that the page replays. The replay
+ * starts at the last failpoint, or else at the first fault, or else at the end.
+ */
 export function sceneOfTest(
   { seed, nodes, originMs, endMs }: RecordedRun,
   events: readonly RunEvent[],
@@ -51,7 +63,8 @@ export function sceneOfTest(
   const own = events.flatMap((each): readonly RunEvent[] => {
     if (isOfTest(each) || (each.log ?? DEFAULT_LOG_NAME) === log) return [each];
     if (OF_PROCESS.has(each.event)) return [{ ...each, term: undefined }];
-    // A node is up even if it does not have this log yet.
+    // Keep the default log's `node.ready` as a sign that the process is up, because the node may
+    // not have the displayed log yet.
     const isUp = each.event === "node.ready" && each.log === undefined;
     return isUp ? [{ ...each, event: UP, term: undefined }] : [];
   });
@@ -61,9 +74,9 @@ export function sceneOfTest(
   const decisive = failpoints.at(-1) ?? own.find(({ event }) => event === "test.fault");
   const title = seed === undefined ? "Test" : `Test, seed ${seed}`;
   const startMs = decisive?.timeMs ?? endMs;
-  // The head has no `originMs`, so that the page shows the same times as the test's timeline.
+  // Without `originMs`, the page shows times since the test's start, as the test's output does.
   const head = { balsaScene: 1, verbs: [], isLive: false, title, startMs } as const;
-  // A link to the last moment has its time rounded up.
+  // Round the end up, because a link to the test's last moment has a time that is rounded up.
   return [head, ...scene.records, { kind: "time", timeMs: Math.ceil(endMs) }];
 }
 
@@ -71,7 +84,10 @@ const EMPTY_LOG = { terms: [], firstIndex: 1, lastIndex: 0, durableIndex: 0, com
 
 type Picture = Partial<NodePicture>;
 
-/** Adds the test's faults, and the entries of the logs, to what `TraceScene` knows. */
+/**
+ * Builds the data that the page replays for a test. `TraceScene` handles the nodes' ordinary
+ * events, and this class adds the test's faults and the entries of each node's log.
+ */
 class TestScene {
   readonly records: SceneRecord[] = [];
   readonly #scene = new TraceScene((record) => this.records.push(record));
@@ -79,9 +95,11 @@ class TestScene {
   readonly #isSimulated: boolean;
   readonly #failpoints: readonly RunEvent[];
   #cut: readonly string[] = [];
-  /** The highest commit index that each leader has had time to tell its followers. */
+  /** For each leader, the highest commit index that it is assumed to have sent to its followers. */
   readonly #toldCommits = new Map<string, number>();
-  /** The last line of the story, if it is about commits. */
+  /**
+   * The newest line of the page's list of events, if it reports commits. Later commits extend it.
+   */
   #commits: { readonly event: RunEvent; readonly facts: { records: number } } | undefined;
 
   constructor(nodes: readonly string[], isSimulated: boolean, failpoints: readonly RunEvent[]) {
@@ -107,7 +125,10 @@ class TestScene {
       this.#addBatch(happened, node);
   }
 
-  /** If no offset lies between this batch and the one before, the entries there have no records. */
+  /**
+   * Records the offsets of an appended entry. If they continue those of the previous known entry,
+   * any entries between the two must have no records, and that is recorded too.
+   */
   #addBatch({ timeMs, facts }: RunEvent, node: string): void {
     const { pictures } = this.#scene;
     const [index, baseOffset] = [Number(facts["index"]), Number(facts["offset"])];
@@ -156,8 +177,9 @@ class TestScene {
   }
 
   /**
-   * Real nodes report only the entries with records, and a leader's first entry. A follower is
-   * taken to have its leader's log up to such an entry.
+   * Estimates the nodes' log positions from one event. Real nodes, unlike simulated ones, report
+   * only entries with records and a new leader's no-op entry. A follower that has such an entry is
+   * assumed to have all of the leader's earlier entries too.
    */
   #infer({ timeMs, event, facts }: RunEvent, node: string): void {
     const isNoop = event === "leader.noopApplied";
@@ -187,7 +209,7 @@ class TestScene {
     }
   }
 
-  /** Whether a failpoint kills or pauses the leader at this moment, so that nothing leaves it. */
+  /** Whether a failpoint kills or pauses the leader at `timeMs`, so that it sends nothing more. */
   #isStoppedAt(leader: string, timeMs: number): boolean {
     return this.#failpoints.some(
       (fired) =>
@@ -197,7 +219,7 @@ class TestScene {
     );
   }
 
-  /** Returns the nodes that learn of a leader's commit. */
+  /** Returns the followers of `leader` that are running and that its messages can reach. */
   #followersOf(leader: string): readonly string[] {
     return this.#nodes.filter((node) => {
       const { process, leaderId } = this.#scene.pictures.of(node);
@@ -207,13 +229,15 @@ class TestScene {
   }
 }
 
-/** Returns the runs of terms of a log whose entry `index` has the term `term`. */
+/**
+ * Returns `terms`, a list of `[first index, term]` pairs, updated so that entry `index` has `term`.
+ */
 function withRun(terms: Picture["terms"] = [], index: number, term: number): NodePicture["terms"] {
   const isKnown = terms.findLast(([first]) => first <= index)?.[1] === term;
   return isKnown ? terms : [...terms.filter(([first]) => first < index), [index, term]];
 }
 
-/** Returns how a trace event changes the positions in the log of its node. */
+/** Returns how an event changes its node's entry terms and its last, synced and committed index. */
 function positionsAfter({ event, facts }: RunEvent, picture: Picture): PictureChanges {
   const { terms = [], durableIndex = 0 } = picture;
   const fact = (name: string): number => Number(facts[name]);

@@ -26,7 +26,10 @@ export function lostBeginning(logStartOffset: number, wayOut: string): LogError 
   );
 }
 
-/** Runs one step of the search for the newest `count` records of a key below `before`. */
+/**
+ * Makes one request of a backward search for a key's newest `count` records below the offset
+ * `before`. One request may search only a part of the log.
+ */
 type SearchStep = (
   count: number,
   before: number,

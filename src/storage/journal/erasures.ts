@@ -4,13 +4,14 @@ import { maxRecordSlots, type SlotRange } from "./format.ts";
 import type { JournalRing } from "./ring.ts";
 
 /**
- * The delay before deleted entries are erased (overwritten) in the journal, so that one erasure
- * covers several deletions. In a busy journal, new writes overwrite many of those entries
- * meanwhile.
+ * How long to wait after a log deletes entries before their copies in the journal are overwritten.
+ * The wait lets one write cover several deletions. In a busy journal, which is a ring buffer, new
+ * data overwrites many of those copies meanwhile.
  */
 const ERASE_AFTER_MS = 1000;
 /**
- * The pause between two erasures. An erasure blocks appends, which can proceed during this pause.
+ * The pause between two writes that overwrite deleted entries. Appends must wait during such a
+ * write, so the pause gives them time to proceed.
  */
 const PAUSE_MS = 20;
 
@@ -42,8 +43,8 @@ export class Erasures {
   #cancelTimer: Cancel | undefined;
 
   /**
-   * @param due Called when the logs should stop using the slots before the sequence number
-   *   `before`, so that those slots can be erased.
+   * @param due Called to ask the logs to release the journal slots before the sequence number
+   *   `before`, so that the deleted entries in those slots can be overwritten.
    */
   constructor(ring: JournalRing, scheduler: Scheduler, due: (before: number) => void) {
     this.#ring = ring;
@@ -69,8 +70,8 @@ export class Erasures {
   }
 
   /**
-   * Whether an erasure should begin now. The slots from sequence number `oldest` on are still
-   * needed, so they cannot be erased.
+   * Whether the journal should overwrite slots with deleted entries now. Logs still need the slots
+   * from sequence number `oldest` on, so only earlier slots may be overwritten.
    */
   isDue(oldest: number): boolean {
     if (this.#state !== "due") return false;
@@ -81,9 +82,9 @@ export class Erasures {
   }
 
   /**
-   * Begins an erasure once {@link isDue} is true, and returns the range of slots to overwrite. The
+   * Returns the range of slots to overwrite next. Call it only when {@link isDue} is true. The
    * range may include journal records without deleted entries, because one write is cheaper than
-   * several. Its size limit is that of a journal record, so it always covers at least one.
+   * several. It covers at least one journal record, and is no longer than the largest allowed one.
    */
   begin(oldest: number): SlotRange {
     const from = this.#unwanted[0]?.from ?? oldest;
@@ -96,7 +97,7 @@ export class Erasures {
     return { from, to };
   }
 
-  /** Records that the erasure is durable. */
+  /** Notes that the slots which {@link begin} returned have been overwritten and synced. */
   end(): void {
     if (this.#state === "stopped") return;
     if (this.#unwanted.length > 0) this.#wait(PAUSE_MS);

@@ -42,8 +42,8 @@ export const SLOT_BYTES = 2 * JOURNAL_COPY_BYTES;
 /** The bytes of a record that fit into one slot. */
 export const PART_BYTES = JOURNAL_COPY_BYTES - SLOT_HEADER_BYTES;
 /**
- * A new journal is filled with this pattern, so that zeros indicate corruption rather than an
- * unused slot.
+ * One half of an unused slot (each slot stores its data twice). A new journal is filled with this
+ * pattern, so that zeros indicate corruption rather than an unused slot.
  */
 export const BLANK_COPY: Buffer = Buffer.alloc(JOURNAL_COPY_BYTES, "BALSAJN-");
 
@@ -212,8 +212,9 @@ function erasureIn(view: DataView): SlotRange | undefined {
 }
 
 /**
- * Whether the bytes look like a copy of a slot, which means that most bytes of the magic number are
- * intact. That is true after a flipped bit, but not after other data has overwritten the slot.
+ * Whether the bytes look like one of the two copies of a journal slot, which means that most bytes
+ * of the magic number are intact. They are after a flipped bit, but not after other data has
+ * overwritten the slot.
  */
 export function resemblesCopy(copy: Uint8Array): boolean {
   return MAGIC.filter((byte, at) => copy[at] === byte).length > MAGIC.length / 2;

@@ -7,7 +7,7 @@ import { type Group, groupBytes } from "./format.ts";
 import { SlotPins, type JournalUser } from "./slot-pins.ts";
 import type { JournalRing } from "./ring.ts";
 
-/** The frames of the entries first..last of a log. */
+/** The encoded entries first..last of one log, to be written to the journal together. */
 export type NewGroup = Omit<Group & LogEntries, "logId">;
 
 interface Waiting extends Group {

@@ -15,9 +15,9 @@ import {
 
 const BLANKS_BYTES = 1 << 20;
 /**
- * Each journal record announces a size limit for the next one, and this is the lowest such limit.
- * With a lower value, recovery could distinguish even small corrupt areas from a torn write. But
- * more writes would then need an extra record, and so an extra sync, just to raise the limit.
+ * Each journal record stores a size limit for the next record, and this is the lowest limit used.
+ * Recovery may take damage within the limit for a torn write, so a lower value would detect more
+ * corruption. But more writes would then need an extra record and sync, just to raise the limit.
  */
 const MIN_ANNOUNCED_SLOTS = 4;
 /**
@@ -119,7 +119,7 @@ export class JournalRing {
     return this.slots - (this.#next - oldest) - this.#maxRecordSlots;
   }
 
-  /** The most bytes that the next journal record may have. The newest one stores this limit. */
+  /** The size limit in bytes for the next journal record, as stored in the newest record. */
   get announcedBytes(): number {
     return this.#announcedSlots * PART_BYTES;
   }
@@ -133,17 +133,18 @@ export class JournalRing {
   }
 
   /**
-   * Overwrites old slots, so that deleted entries leave the disk. An empty record first announces
-   * the range, so that recovery does not mistake a torn erasure for corruption. The caller must
-   * write another record afterwards, which marks the erasure as ended.
+   * Overwrites the slots in `range`, so that deleted entries leave the disk. An empty journal
+   * record that names the range is written first, so that recovery does not report torn slots there
+   * as corrupt. The caller must write another record afterwards, to show that the overwriting
+   * ended.
    */
   async erase(range: SlotRange, oldest: number, waitingBytes = 0): Promise<void> {
     const { id, slots } = this;
     const { to } = range;
     assert(to <= oldest, "only released slots are erased");
-    // Leave out the slots that the records before and after the erasure will overwrite anyway. A
-    // torn erasure in the next record's slot would look like corruption that has destroyed the
-    // newest records.
+    // Two journal records are written, one before and one after the range is overwritten. Skip the
+    // slots that they reuse. If a crash tore the slot just after the newest record, recovery could
+    // conclude that corruption has destroyed newer records.
     const from = Math.max(range.from, this.#next + ERASURE_RECORDS - slots);
     await this.#writeRecord([], oldest, waitingBytes, { from, to });
     // Each erased slot becomes an empty record, and not a blank slot. If corruption destroyed all
@@ -186,8 +187,8 @@ export class JournalRing {
   }
 
   /**
-   * Chooses the most slots that the next record may have. Recovery uses this limit to tell a torn
-   * write from corruption: a torn write cannot have destroyed more slots.
+   * Chooses the most slots that the next journal record may have. A torn write cannot damage more
+   * slots than that, so recovery treats any damage beyond them as corruption.
    */
   #announce(recordSlots: number, waitingSlots: number): number {
     this.#recent.push(recordSlots);

@@ -32,19 +32,26 @@ export interface SavedFile {
   readonly file: string;
   /** The saved entries. Undefined if neither copy of the file is intact. */
   readonly saved: SavedGroups | undefined;
-  /** The other copy, if it is corrupt or unreadable while `file` is intact. */
+  /**
+   * The entries are saved in two identical files. If one is intact (`file`) and the other is
+   * corrupt or unreadable, this is the path of the bad one.
+   */
   readonly corruptFile?: string | undefined;
 }
 
-/** Whether a directory listing includes a file of saved journal entries. */
+/**
+ * Whether the file names of a log's directory include a file with entries that were copied out of
+ * the node's shared journal.
+ */
 export function hasSavedGroups(names: readonly string[]): boolean {
   return COPIES.some((name) => names.includes(name));
 }
 
 /**
- * Reads the journal entries that were saved in a log's directory, from the first intact copy.
- * Returns undefined if nothing is saved there.
- * @throws IoError if no copy is intact and one cannot be read, because that error may be temporary
+ * Reads the entries that were copied from the shared journal into a log's directory. They are
+ * stored in two identical files, and the first intact one is used. Returns undefined if neither
+ * file exists.
+ * @throws IoError if no file is intact and one cannot be read, because that error may be temporary
  */
 export async function readSavedGroups(
   fileSystem: FileSystem,

@@ -40,13 +40,13 @@ export class SlotPins {
    */
   readonly #all = new Set<Pin>();
   /**
-   * For each log, the pin (a claim on journal slots) that will also cover the log's next writes.
-   * The log has not begun to move this pin's entries into its segment.
+   * For each log, its newest pin (a claim that keeps journal slots from being reused). A log's
+   * further writes share this pin, until the log begins to copy the entries into its segment.
    */
   readonly #open = new Map<JournalUser, Pin>();
   /**
-   * The pins whose slots will soon be free, because their logs have been asked to move the entries
-   * into segments, or are doing so.
+   * The pins (claims on journal slots) that will soon be released, because their logs have been
+   * asked to copy the entries from those slots into segments, or are doing so.
    */
   readonly #moving = new Set<Pin>();
   /** The position of the ring at the latest move. */
@@ -110,8 +110,8 @@ export class SlotPins {
   }
 
   /**
-   * Asks logs to move their entries into segments, if the ring is filling up or an erasure needs
-   * their slots.
+   * Asks logs to write their entries into segments, which frees their journal slots. It does so if
+   * the journal is filling up, or if those slots must be overwritten to remove deleted entries.
    */
   makeRoom(): void {
     const { capacity, next } = this.#ring;

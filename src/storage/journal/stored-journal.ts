@@ -35,7 +35,10 @@ export interface LeftGroups {
   readonly corruptFile?: string | undefined;
   /** The positions of invalid copies whose other copy is intact. */
   readonly brokenCopies?: readonly number[];
-  /** The file positions of the slot copies that are invalid, and that no torn write explains. */
+  /**
+   * Each journal slot stores two copies of its data. These are the file positions of the copies
+   * that are corrupt, which means invalid in a place that a torn write cannot have reached.
+   */
   readonly corruptCopies?: readonly number[];
   /**
    * Returns the reason why acknowledged entries may be lost, if there is one.
@@ -81,8 +84,8 @@ export class StoredJournal {
   }
 
   /**
-   * Lets {@link isDetached} take the data directory's hard state from memory. Otherwise it would
-   * read the same files again for each log.
+   * Supplies the data directory's hard state, which {@link isDetached} needs for the id of the
+   * node's journal. Without this call, `isDetached` reads the hard state from disk for each log.
    */
   follow(rootHardState: { readonly current: JournalUse }): void {
     this.#rootHardState = rootHardState;

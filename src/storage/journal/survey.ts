@@ -17,8 +17,8 @@ const PIECE_BYTES = 1 << 20;
 const ZEROS = Buffer.alloc(JOURNAL_COPY_BYTES);
 
 /**
- * What one copy of a slot holds: the header if the copy is intact, or else a word that classifies
- * its bytes.
+ * The result of checking one of the two copies of a journal slot. It is the slot's header if the
+ * copy is intact, and otherwise a word that says what the bytes look like.
  */
 type Found = SlotHeader | "blank" | "corrupt" | "zeros" | "garbage";
 
@@ -92,7 +92,8 @@ function foundIn(copy: Uint8Array, position: number): Found {
  * journal record.
  */
 function slotsFromNewestRecord(newest: SlotHeader, copies: readonly Found[]): readonly SlotState[] {
-  // A journal of an earlier release has `nextSlots` 0, and its unused slots hold zeros.
+  // Earlier releases wrote 0 for `nextSlots`, and filled a new journal with zeros instead of the
+  // blank pattern.
   const beganAsZeros = newest.nextSlots === 0;
   const { from = 0, to = 0 } = newest.erases ?? {};
   return Array.from({ length: Math.min(newest.slots, copies.length) }, (_, after) => {
@@ -134,8 +135,9 @@ function judge(newest: SlotHeader, slots: readonly SlotState[]): Survey {
   const isWhole = end >= recordSlots;
   const reach = isWhole ? recordSlots + nextSlots : recordSlots;
   const beyond = slots.slice(reach);
-  // A complete newest record cannot be torn, because the next write begins only when both its
-  // copies are durable.
+  // If the newest record is complete, a torn slot at the end of the journal belongs to the next
+  // write. That write began only after the newest record was durable, so any damage in the newest
+  // record is corruption.
   const untorn = isWhole ? [...slots.slice(0, recordSlots), ...beyond] : beyond;
   const hasWiderCorruption = untorn.some((slot) => slot.isOverwritten || isDestroyed(slot));
   const atEnd = slots[end];

@@ -2,12 +2,13 @@ import type { LogIndex } from "../../common/brand.ts";
 import type { BatchRun } from "../../common/scene.ts";
 import type { Segment } from "./log-contents.ts";
 
-/** The page has no room for more entries. */
+/** The most entries that the web page has room to draw. */
 const ENTRIES_MAX = 48;
 
 /**
- * Returns the offsets of the newest entries from `from` on, for the page. It reads no file, so it
- * leaves out the entries of sealed segments.
+ * Returns the record offsets of the newest entries, starting no earlier than index `from`, for
+ * display on the web page. It leaves out sealed segments, because their offsets would have to be
+ * read from disk.
  */
 export function newestBatches(segments: readonly Segment[], from: number): readonly BatchRun[] {
   const first = Math.max(from, (segments.at(-1)?.lastIndex ?? 0) - ENTRIES_MAX + 1);

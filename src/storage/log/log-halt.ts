@@ -27,8 +27,8 @@ export class LogHalt {
   }
 
   /**
-   * Whether the log has stopped because its own files are corrupt. The process may then keep
-   * running.
+   * Whether the log has stopped because its own files are corrupt. Unlike other failures, this need
+   * not end the process.
    */
   get isCorrupt(): boolean {
     return corruptionIn(this.#failure) !== undefined;

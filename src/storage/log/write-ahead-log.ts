@@ -390,8 +390,8 @@ export class WriteAheadLog {
   async close(): Promise<void> {
     if (!this.#halt.close()) return;
     if (!this.#halt.failed) await this.#halt.orHalted(this.#writer.idle());
-    // The node keeps running after a log turns out corrupt, so that log must still finish its
-    // writes and close its files.
+    // A corrupt log must still finish its writes and close its files, because the process keeps
+    // running and serves its other logs.
     if (this.#halt.isCorrupt) await this.#halt.orWritingFailed(this.#writer.idle());
     await this.#sealer.stop();
     await this.#sealedRepair.idle();

@@ -262,8 +262,8 @@ export class LogWriter {
   }
 
   async #carryOutCut({ from, dropped, kept, keptBytes }: SuffixCut): Promise<void> {
-    // The journal must erase the truncated entries here. Otherwise, if a client appends the same
-    // value again at a lower index and later deletes it, the truncated copy would stay on disk.
+    // Erase the journal's copies of the truncated entries now. A later deletion erases only the
+    // indexes that it deletes, so it could miss a truncated copy of a deleted value.
     this.#journal?.erase(from, Infinity);
     await this.#indexEntries.idle();
     for (const [at, segment] of dropped.entries()) {

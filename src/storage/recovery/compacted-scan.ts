@@ -121,8 +121,8 @@ async function lookAt(
   needed.add(nameOf(path));
   const bytes = await unlessDeleted(fileSystem, path, () => readWhole(fileSystem, path));
   const manifest = bytes && manifestIn(path, bytes, index, findings);
-  // Without a manifest, all compaction files count as needed, because it is unknown which are
-  // obsolete.
+  // The manifest lists the compacted files that are in use. Without it, any of them may be in use,
+  // so all count as needed.
   if (manifest === undefined) for (const name of names.filter(isCompactionName)) needed.add(name);
   if (bytes === undefined) {
     findings.push(absentManifest(path, index));

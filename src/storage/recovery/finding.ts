@@ -138,10 +138,11 @@ function finding(
 }
 
 /**
- * Adapts a finding's advice to a named log, whose corruption does not require replacing the disk.
+ * Rewrites the advice in a problem report for a named log (any log but the default one). If such a
+ * log is corrupt, the user need not replace the whole disk.
  */
 export function inNamedLog(found: VerifyFinding): VerifyFinding {
-  // The journal belongs to the node, so its loss stops all logs.
+  // Keep the advice for a lost journal, because all logs of the node share the journal.
   if (found.means === JOURNAL_LOST) return found;
   if (found.next === FILE_FROM_PEERS) return { ...found, next: NAMED_FILE_FROM_PEERS };
   if (found.next === WITHOUT_CHECKPOINT.none) return { ...found, next: NAMED_CHECKPOINT };
@@ -246,7 +247,10 @@ export function brokenJournalCopy(file: string, byte: number): VerifyFinding {
   return finding("torn", { file, byte, what }, means, AT_START);
 }
 
-/** Reports corrupt copies of journal slots that recovery does not need. */
+/**
+ * Reports corruption in the journal that loses no data. Each journal slot is stored twice, and
+ * every slot that is needed still has an intact copy.
+ */
 export function corruptJournalCopies(file: string, positions: readonly number[]): VerifyFinding {
   const what = `corrupt in ${positions.length} of its blocks, which no torn write explains`;
   const means = "every record that is needed has an intact copy, so nothing is lost";

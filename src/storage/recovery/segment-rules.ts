@@ -90,9 +90,9 @@ export async function proofOf(
 }
 
 /**
- * Whether the index file is long enough to include slot `at`, but that slot is not intact. The
- * index grows only after the frames are synced, so a crash may tear a frame or its index entry, but
- * never both.
+ * Whether the index file is long enough to include its entry number `at`, but that index entry is
+ * not intact. The file's length then still proves that the log entry was synced, because an index
+ * entry is written only after its log entry is durable.
  */
 function hasBadSlot(indexEntries: IndexEntryScan, at: number): boolean {
   const isPresent = indexEntries.fileBytes >= INDEX_HEADER_BYTES + (at + 1) * INDEX_ENTRY_BYTES;

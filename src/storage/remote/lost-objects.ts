@@ -14,7 +14,7 @@ interface Loss {
  * read again.
  */
 export class LostObjects {
-  /** The losses by object. The object whose read was retried longest ago comes first. */
+  /** The lost objects, by name. The object whose read was retried longest ago comes first. */
   readonly #losses = new Map<string, Loss>();
   readonly #segments: () => readonly RemoteSegment[];
 

@@ -73,7 +73,10 @@ export async function footerOf(
  */
 const PIECE_BYTES = 4 << 20;
 
-/** Fetches the checkpoint that begins at `position`. Returns undefined if the object is missing. */
+/**
+ * Fetches the checkpoint (a copy of the log's state) that is stored in a remote object from byte
+ * `position` on. Returns undefined if the object is missing.
+ */
 export async function storedCheckpoint(
   store: RemoteStore,
   object: string,

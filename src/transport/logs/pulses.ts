@@ -123,7 +123,7 @@ export class Pulses {
  */
 function msUntilPulse(wallMs: number, everyMs: number): number {
   const leftMs = everyMs - (Math.max(0, wallMs) % everyMs);
-  // If the next pulse is almost due, the timer has fired a little early for that very pulse. So
-  // wait a full interval, or the pulse would be sent twice.
+  // If the next heartbeat seems almost due, it is the one that was just sent, because its timer
+  // fired a little early. Wait a full interval, so that it is not sent twice.
   return leftMs < everyMs / 10 ? everyMs : leftMs;
 }

@@ -2,7 +2,10 @@ import type { ByteRange } from "../../common/disk-recording.ts";
 import type { FileLayout, FrameLayout } from "../../common/file-layout.ts";
 import { indexText, offsetRangeText } from "../numbers.ts";
 
-/** Each tone has a pattern or an outline of its own, so that no meaning depends on colour alone. */
+/**
+ * The style in which a range of bytes is drawn. Each style has its own pattern or outline, so that
+ * no meaning depends on colour alone.
+ */
 export type Tone =
   | "synced"
   | "unsynced"
@@ -20,19 +23,19 @@ export type Tone =
 export interface Part {
   readonly range: ByteRange;
   readonly tone: Tone;
-  /** It is shown if it fits. */
+  /** A short text that is drawn on the range, if there is room for it. */
   readonly label?: string | undefined;
   /** Says in words what the bytes are. */
   readonly title: string;
   readonly isMarked?: boolean | undefined;
 }
 
-/** A file as a bar, on which each byte has the same width. */
+/** A file that is drawn as a horizontal bar, in which every byte has the same width. */
 export interface Bar {
   readonly name: string;
   readonly size: number;
   readonly parts: readonly Part[];
-  /** What is special about the file, such as a name that is not synced. */
+  /** Notes for the user about the file, such as "its name is not synced". */
   readonly remarks?: readonly string[] | undefined;
 }
 
@@ -40,7 +43,7 @@ export function bytesText([from, to]: ByteRange): string {
   return to - from === 1 ? `byte ${from}` : `bytes ${from} to ${to - 1}`;
 }
 
-/** Returns the last byte that any of the bars draws, so that all can have the same scale. */
+/** Returns the length in bytes of the longest bar, so that all bars can be drawn to one scale. */
 export function scaleOf(bars: readonly Bar[]): number {
   let most = 1;
   for (const { size, parts } of bars)
@@ -53,7 +56,7 @@ export function offsetsOf({ baseOffset, recordCount }: FrameLayout): string {
   return offsetRangeText(baseOffset, baseOffset + recordCount - 1);
 }
 
-/** Draws a segment. `style` may change how a frame looks. */
+/** Turns a segment file into a bar to draw. `style` may override the look of each stored entry. */
 export function barOf(
   { name, size, frames, broken, framesEnd, isCompacted }: FileLayout,
   style: (frame: FrameLayout) => Partial<Part> = () => ({}),

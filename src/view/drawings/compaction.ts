@@ -5,20 +5,23 @@ import { offsetRangeText } from "../numbers.ts";
 import { type Bar, barOf } from "./bar.ts";
 
 export interface Compaction {
-  /** The moments at which the page looks at the files. */
+  /** The times at which the page reads the node's files, before and after the compaction. */
   readonly beforeMs: number;
   readonly afterMs: number;
-  /** The index of the last entry that it covers. */
+  /** The index of the last entry that the compaction covers. */
   readonly upTo: number;
 }
 
 export interface DrawnRecord {
   readonly offset: number;
   readonly key: string | undefined;
-  /** The name of the file that it was in. */
+  /** The name of the file that held the record before the compaction. */
   readonly file: string;
   readonly isKept: boolean;
-  /** The offset of the newest compacted record with the same key, if that is another one. */
+  /**
+   * The offset of the newest record with the same key among the compaction's input. Undefined if
+   * this record is the newest, or has no key.
+   */
   readonly newer: number | undefined;
 }
 
@@ -31,7 +34,10 @@ export interface CompactionDrawing {
   readonly untouched: readonly string[];
 }
 
-/** Nothing else happens to a simulated disk this close to an event. */
+/**
+ * A delay that is added to an event's time to see the simulated disk just after the event. It is so
+ * short that nothing else happens in between.
+ */
 export const INSTANT_MS = 0.001;
 
 /** Returns the finished compactions in the events of one node. */
@@ -81,7 +87,8 @@ export function drawCompaction(
 
 /** Leaves out the files that an earlier compaction has replaced, but that are not deleted yet. */
 function withoutReplaced(files: readonly FileLayout[]): readonly FileLayout[] {
-  // A compacted segment is named after its first offset and the last index of its compaction.
+  // The name of a compacted file has two numbers: its first offset, and the index of the last entry
+  // that its compaction covered.
   const numbersOf = ({ name }: FileLayout) => name.split(/[-.]/, 2).map(Number);
   const compacted = files.filter(({ isCompacted }) => isCompacted).map(numbersOf);
   return files.filter((file) => {

@@ -1,25 +1,28 @@
-// This file says what the drawing of a lookup shows after each of the node's steps.
+// This file computes, step by step, the drawing of how a node finds a record by offset or time.
 import type { ByteRange } from "../../common/disk-recording.ts";
 import type { FileLayout, FrameLayout } from "../../common/file-layout.ts";
 import type { LookupRecord, LookupStep } from "../../common/scene.ts";
 
-/** How far a search has come with one segment or one entry. */
+/**
+ * The state of one segment or entry in a binary search: still a candidate (`open`), being compared,
+ * ruled out, or found.
+ */
 export type Standing = "open" | "compared" | "out" | "found";
 
 export interface LookupDrawing {
-  /** One standing for each of the files. */
+  /** The search state of each segment file. */
   readonly segments: readonly Standing[];
   /** The segment that the search has chosen. */
   readonly file: FileLayout | undefined;
-  /** One standing for each frame of `file`. */
+  /** The search state of each entry in `file`. */
   readonly entries: readonly Standing[];
-  /** The frame that the index has named. */
+  /** The stored entry that holds the record, once the search of the index file has found it. */
   readonly frame: FrameLayout | undefined;
   readonly isIndexRead: boolean;
   /** The bytes of `file` that the node has read. */
   readonly read: ByteRange | undefined;
   readonly isRecordFound: boolean;
-  /** What follows from the step, or why the node takes it. */
+  /** A sentence for the user that explains the result of the current step, or its reason. */
   readonly conclusion: string | undefined;
 }
 
@@ -28,7 +31,8 @@ export function drawLookup(
   files: readonly FileLayout[],
   at: number,
 ): LookupDrawing {
-  // The search for a time gives an offset, and a second search begins with that offset.
+  // A lookup by time has two searches: one turns the time into an offset, and one finds that
+  // offset. Find the first step of the search to which step `at` belongs.
   const begin = steps.findLastIndex(
     ({ stage }, number) => number <= at && stage === "segment" && isNewStage(steps, number),
   );
@@ -74,7 +78,10 @@ function isNewStage(steps: readonly LookupStep[], at: number): boolean {
   return steps[at]?.stage !== steps[at - 1]?.stage;
 }
 
-/** Follows the comparisons of a binary search among `count` items, which ends at `wanted`. */
+/**
+ * Replays the comparisons of a binary search for item number `wanted` among `count` segments or
+ * entries. Returns the state of each item, and a sentence that explains the step `now`.
+ */
 function search(
   count: number,
   wanted: number,
@@ -89,8 +96,8 @@ function search(
     const item = step.compared === undefined ? -1 : itemOf(step);
     if (item < 0) continue;
     const [isTooLate, text] = verdictOn(item, wanted, step.compared === "timestamp");
-    // An offset lies in the last item that begins at or before it, and a time in the first one
-    // that is not older.
+    // The items are segments or entries. A search by offset wants the last item that begins at or
+    // before the offset. A search by time wants the first item that is not older than the time.
     if (step.compared === "timestamp") [low, high] = isTooLate ? [low, item] : [item + 1, high];
     else [low, high] = isTooLate ? [low, item - 1] : [item, high];
     if (step === now) [current, conclusion] = [item, text];
@@ -116,7 +123,10 @@ function verdictOn(item: number, wanted: number, isTime: boolean): [goesLeft: bo
 /** Kafka's default for the distance between the entries of its sparse index. */
 export const SPARSE_EVERY_BYTES = 4096;
 
-/** What a sparse index would have of a segment, and the frames that a lookup would then walk. */
+/**
+ * Simulates a sparse index like Kafka's for a segment. Returns the entries that it would list, and
+ * the entries that a reader would scan past to reach the entry `index`.
+ */
 export function sparseLookup(
   frames: readonly FrameLayout[],
   index: number,

@@ -1,4 +1,5 @@
-// This file turns the recording of a student's disk into what the page draws of each step.
+// In the log lab, a student writes a segmented log, and its disk operations are recorded. This file
+// turns each step of that recording into a drawing of the files.
 import type {
   ByteRange,
   DirectoryPicture,
@@ -12,12 +13,12 @@ import { type Bar, bytesText, type Part } from "./bar.ts";
 interface Write {
   readonly range: ByteRange;
   readonly step: number;
-  /** It is set if the step is a power cut that has left other bytes than were written. */
+  /** How to draw the damage. It is set only if the step is a power cut that corrupted the bytes. */
   readonly harm?: Omit<Part, "range"> | undefined;
 }
 
 interface DiskState extends DirectoryPicture {
-  /** The writes whose bytes are in each file, by the file's name. */
+  /** For each file name, the writes that produced the file's current bytes. */
   readonly writes: ReadonlyMap<string, readonly Write[]>;
 }
 
@@ -32,14 +33,17 @@ export interface PowerCutDrawing {
   readonly step: number;
   readonly before: readonly Bar[];
   readonly after: readonly Bar[];
-  /** The changes of names that were not synced when the power failed. */
+  /** The file creations, renames and removals that were not synced when the power failed. */
   readonly unsyncedNames: readonly NameChange[];
 }
 
-/** More writes in one file would be thinner than a line. */
+/** The most writes that are drawn for one file. With more, each would be too thin to see. */
 const MAX_DRAWN_WRITES = 120;
 
-/** Returns the files after a step. Steps count from 0 here, and from 1 in all texts. */
+/**
+ * Returns the drawing of the files after step `at`, which counts from 0. (The texts for the user
+ * count steps from 1.)
+ */
 export function drawDisk({ steps, broken }: DiskRecording, at: number): DiskDrawing {
   const barsOf = (state: DiskState) =>
     state.files.map((file) => fileBar(file, state, broken?.guiltyStep));
@@ -68,7 +72,10 @@ export function nameChangeText({ removed, added }: NameChange): string {
   return added === undefined ? `remove ${removed}` : `rename ${removed} to ${added}`;
 }
 
-/** Lets the writes follow their files through renames, and forgets those that were cut off. */
+/**
+ * Carries each file's list of writes over to the directory's next state, `after`. A renamed file
+ * keeps its list, and a truncated file loses the writes beyond its new end.
+ */
 function carriedOver(before: DiskState, after: DirectoryPicture, isPowerCut: boolean): DiskState {
   const { removed, added } = after.unsyncedNames.at(-1) ?? {};
   const isRename = after.unsyncedNames.length > before.unsyncedNames.length;
@@ -82,7 +89,10 @@ function carriedOver(before: DiskState, after: DirectoryPicture, isPowerCut: boo
   return { ...after, writes };
 }
 
-/** Notes the bytes that a power cut has spoiled, so that they show until they are replaced. */
+/**
+ * Records the bytes that a power cut has corrupted, so that they are drawn as damaged until they
+ * are overwritten.
+ */
 function harmed(before: DiskState, after: DiskState, step: number): DiskState {
   let state = after;
   for (const file of after.files) {
@@ -115,7 +125,8 @@ function holds([from, to]: ByteRange, byte: number): boolean {
 function fileBar(file: FilePicture, state: DiskState, guiltyStep: number | undefined): Bar {
   const { name, size, unsynced, syncedSize } = file;
   const writes = state.writes.get(name) ?? [];
-  // A write is synced as a whole, so its own edges are enough for the bytes that it covers.
+  // The bar is split where a write or an unsynced range begins or ends. Boundaries inside a write
+  // are ignored, because a write is either synced as a whole or not at all.
   const loose = unsynced.flat().filter((edge) => !writes.some(({ range }) => holds(range, edge)));
   const edges = [0, size, ...loose, ...writes.flatMap(({ range }) => range)];
   const sorted = [...new Set(edges)].filter((edge) => edge <= size).sort((a, b) => a - b);
@@ -145,8 +156,9 @@ function fileBar(file: FilePicture, state: DiskState, guiltyStep: number | undef
 }
 
 /**
- * Returns the file that a file after a power cut was before it. A lost rename brings back an
- * earlier name, and with it perhaps an older file that no program could see any more.
+ * Given a file as it is after a power cut, returns the same file as it was before, perhaps under
+ * another name. Returns undefined if the file had been removed or replaced, and came back only
+ * because the power cut undid that unsynced change.
  */
 function originOf(
   file: FilePicture,
@@ -164,7 +176,10 @@ function originOf(
   return isUndone || !mayComeFrom(file, same) ? undefined : same;
 }
 
-/** A power cut changes only what was not synced. */
+/**
+ * Whether a power cut could have turned `origin` into `file`. A power cut changes only bytes and
+ * sizes that were not synced.
+ */
 function mayComeFrom(file: FilePicture, origin: FilePicture): boolean {
   const sizes = [origin.size, origin.syncedSize];
   if (file.size < Math.min(...sizes) || file.size > Math.max(...sizes)) return false;
@@ -178,7 +193,10 @@ function byteOf({ hex }: FilePicture, byte: number): string | undefined {
   return hex?.slice(2 * byte, 2 * byte + 2);
 }
 
-/** Adds to the files after a power cut what it has done to them, and the files that it took. */
+/**
+ * Returns the bars that show the files after a power cut. It adds remarks about the damage to
+ * `bars`, and adds a bar for each file that was lost.
+ */
 function leftBy(before: DirectoryPicture, bars: readonly Bar[], after: DirectoryPicture): Bar[] {
   const origins = after.files.map((file) => originOf(file, before, after));
   const left = after.files.map((file, at): Bar => {

@@ -9,7 +9,10 @@ export interface TornWrite {
   readonly file: string;
   readonly bytes: number;
   readonly arrivedBytes: number;
-  /** The moments so far: after the power cut, the next start, and the leader's message. */
+  /**
+   * The times at which the file is drawn: after the power cut, after the restart, and after the
+   * node has synced new entries. Times that are still in the future are left out.
+   */
   readonly momentsMs: readonly number[];
 }
 
@@ -17,7 +20,7 @@ export interface TornStage {
   readonly title: string;
   readonly text: string;
   readonly bar: Bar;
-  /** The entries that the index has, each drawn below the frame that it names. */
+  /** The entries of the index file. Each is drawn below the log entry that it points to. */
   readonly indexed: readonly Part[];
 }
 
@@ -50,7 +53,10 @@ export function tornWriteOf(
   return { file: name, bytes: Number(bytes), arrivedBytes: Number(arrivedBytes), momentsMs };
 }
 
-/** `layouts` has the node's files at each of the write's moments. */
+/**
+ * Returns a drawing of the torn file for each time in the write's `momentsMs`. `layouts` holds the
+ * node's files at each of those times.
+ */
 export function drawTornTail(
   { file: name, bytes, arrivedBytes }: TornWrite,
   layouts: readonly (readonly FileLayout[])[],

@@ -29,7 +29,7 @@ export interface Lesson {
   readonly startMs: number;
   /** The page's initial speed. If omitted, the speed adapts to what happens. */
   readonly speed?: "1/50" | "1/20" | undefined;
-  /** The panel that the sandbox opens when the learner begins. */
+  /** The panel that the page opens when the lesson begins. */
   readonly panel?: "compaction" | undefined;
   /** The buttons that the lesson needs. The page shows the others only on request. */
   readonly controls: readonly Control[];

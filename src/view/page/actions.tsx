@@ -130,7 +130,8 @@ export function NodeActions({ viewer, node }: Props) {
 /** The buttons that damage a node's disk, so that its next start has something to recover from. */
 export function DiskActions({ viewer, node }: Props) {
   const view = viewer.history.at(node, viewer.nowMs) ?? {};
-  // The drawing of a torn write covers the node's own buttons.
+  // Repeat the Start button here, because the drawing of a torn write hides the node's usual
+  // buttons.
   const start = isDown(view) && view.isElsewhere !== true ? [START] : [];
   return (
     <div class="actions">

@@ -101,7 +101,7 @@ export function parseAddress(hash: string): Shown {
 /** Parses an action such as `5000.kill.n3`, `5100.cut.n1.n2` or `5200.find.n1..17`, or drops it. */
 function parseAction(text: string): readonly SandboxAction[] {
   const [time = "", name, node, to, ...rest] = text.split(".");
-  // The name of a moment has a dot of its own.
+  // The value may itself contain a dot, as the failpoint name `append.committed` does.
   const value = rest.length === 0 ? undefined : rest.join(".");
   const verb = SANDBOX_VERBS.find((known) => known === name);
   if (verb === undefined || !/^\d{1,9}$/.test(time)) return [];

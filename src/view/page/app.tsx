@@ -256,7 +256,8 @@ function StoryLine({ viewer, item }: { readonly viewer: Viewer; readonly item: S
   const { timeMs, tone, term, message } = item;
   const colour = term === undefined ? undefined : `var(--term-${((term - 1) % 7) + 1})`;
   const { names, text } = wordsOf(item, viewer.nowMs);
-  // The steps of a student's shortened run are only milliseconds apart.
+  // Show milliseconds for a Raft that a student wrote (`isForeign`), because the events of its test
+  // runs may be only milliseconds apart.
   const digits = viewer.head?.isForeign === true ? 3 : viewer.head?.originMs === undefined ? 2 : 0;
   const show = (): void => {
     viewer.seek(timeMs + 0.01);

@@ -6,7 +6,7 @@ import { type Pen, termColour } from "./pen.ts";
 
 /** The box of an entry without records has this share of the usual height. */
 const LOW_SHARE = 0.5;
-/** Smaller digits cannot be read, so they are left out. */
+/** The smallest readable font size. Numbers that would have to be smaller are not drawn. */
 const TEXT_PX_MIN = 7;
 
 interface Cell {
@@ -19,8 +19,9 @@ interface Cell {
 }
 
 /**
- * Draws one entry: with a dashed outline if received, pale if synced, and filled if committed. The
- * box has the entry's index and its first offset. It is low and round if it has no records.
+ * Draws one entry as a box, which is dashed if the entry is only received, pale if it is synced,
+ * and filled if it is committed. The box shows the entry's index and first offset. An entry without
+ * records gets a flatter, rounded box.
  */
 export function drawCell(pen: Pen, { cellHeight }: Layout, cell: Cell): void {
   const { theme } = pen;

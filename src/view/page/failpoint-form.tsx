@@ -2,7 +2,10 @@ import { FAILPOINT_ACTIONS } from "../../common/moments.ts";
 import { SANDBOX_MOMENTS } from "../../sim/sandbox/scenario.ts";
 import type { Viewer } from "./viewer.ts";
 
-/** Arms a failpoint in the sandbox. The form reads like "kill n1 at append.committed". */
+/**
+ * The form that sets a failpoint in the simulated cluster. Its fields read as a sentence, such as
+ * "kill n1 at append.committed".
+ */
 export function FailpointForm({
   viewer,
   node,

@@ -1,6 +1,6 @@
 import type { Lane } from "./layout.ts";
 
-/** Explains the signs and shapes of the logs, as far as the picture has them. */
+/** The legend for the drawing of the nodes' logs. It leaves out symbols that are not in use. */
 export function Legend({ lanes }: { readonly lanes: readonly Lane[] }) {
   const hasBatches = lanes.some(({ view }) => (view.batches?.length ?? 0) > 0);
   const hasSegments = lanes.some(({ view }) => (view.segments?.length ?? 0) > 0);

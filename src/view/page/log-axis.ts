@@ -19,7 +19,7 @@ interface Moment {
   readonly history: SceneHistory;
   readonly nowMs: number;
   readonly isPlaying: boolean;
-  /** How long a deleted segment stays visible before the axis closes the gap. */
+  /** How long a deleted segment stays visible before the remaining entries slide into its place. */
   readonly lingerMs: number;
 }
 
@@ -107,9 +107,9 @@ export function firstPlaceOf({ segments = [], firstIndex = 1 }: NodeView): numbe
 }
 
 /**
- * Returns the horizontal position, from 0 to 1, of an index within the area at the left where
- * snapshots are drawn. The starts and ends of the nodes' logs are spaced evenly there, so that a
- * node which is far behind stays visible.
+ * Returns the horizontal position, from 0 to 1, of an index in the narrow area at the left that
+ * stands for all entries before `first`. The scale is not linear. The first and last indexes of the
+ * nodes' logs are spaced evenly, so that the log of a node that is far behind stays visible.
  */
 function shareOf(index: number, first: number, lanes: readonly Lane[]): number {
   const ends = lanes.flatMap(({ view }) => [view.firstIndex ?? 1, (view.lastIndex ?? 0) + 1]);

@@ -47,7 +47,10 @@ export function drawMessage(pen: Pen, flight: Flight): Spot | undefined {
 
 type Place = readonly [x: number, y: number, radius: number];
 
-/** Labels a late or repeated message from above, because a node's title may be beside it. */
+/**
+ * Draws the label "late" or "repeated" above a message. Beside the message, it could cover a node's
+ * title.
+ */
 function drawMark(pen: Pen, mark: string, x: number, y: number): void {
   const style = { size: 11, weight: 700, align: "center", fill: pen.theme.on } as const;
   const width = pen.widthOf(mark, style) + 8;
@@ -138,8 +141,8 @@ export function messageText(message: MessageRecord): string {
     TimeoutNow: `${from} to ${to}: you have all my entries. Take over.`,
     RequestVoteResult: `${from} to ${to}: ${fields["voteGranted"] === true ? "yes" : "no"}.`,
   };
-  // Only other Raft implementations, which follow the paper, send `success`. Unlike Balsa's
-  // response, that field does not imply that the entries are synced to disk.
+  // Only a student's Raft, which follows the paper, sends a `success` field. The text does not say
+  // that the entries are synced, because only Balsa's own responses guarantee that.
   if (typeof fields["success"] === "boolean")
     return `${from} to ${to}: ${fields["success"] ? "success" : "no success"}.${end}`;
   return `${texts[type] ?? `${from} to ${to}: ${type}`}${end}`;

@@ -18,7 +18,7 @@ export function MessageMarks({ message }: Props) {
   );
 }
 
-/** What follows the name of a message in the story. */
+/** Shows a message's labels ("late", "repeated") and fields in the page's list of events. */
 export function MessageNote({ message }: Props) {
   return (
     <>

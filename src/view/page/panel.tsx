@@ -121,7 +121,10 @@ export function FieldForm({ label, button, initial, onSubmit }: FieldProps) {
   );
 }
 
-/** Shows one of the page's own texts, with its indexes and offsets in their colours. */
+/**
+ * Renders a text with its indexes (`#39`) and offsets (`@36`) in colour. Do not pass a user's data,
+ * in which `#` and `@` may mean something else.
+ */
 export function numbered(text: string): ComponentChildren {
   return numberedParts(text).map(({ kind, part }, at) =>
     kind ? (

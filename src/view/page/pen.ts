@@ -69,8 +69,8 @@ const FONT = 'system-ui, "Noto Sans", sans-serif';
 const [USUAL_WIDTH, USUAL_HEIGHT] = [1280, 680];
 
 /**
- * Returns how much larger everything is drawn in a larger window, so that a projector shows large
- * text and not empty space. It grows in eighths. `page.css` gets it as `--zoom`.
+ * Returns the factor by which the page is enlarged in a large window, so that a projector shows
+ * large text and not empty space. It is a multiple of 1/8, and `page.css` gets it as `--zoom`.
  */
 export function zoomOfPage(): number {
   const fitting = Math.min(innerWidth / USUAL_WIDTH, innerHeight / USUAL_HEIGHT);

@@ -17,7 +17,7 @@ export interface Source {
    * Requests bytes or a table as they are at `atMs`. Running nodes answer with their current state.
    */
   ask(request: Request, atMs: number): Promise<unknown>;
-  /** The logs of running nodes or of a recorded test, as they were last listed. */
+  /** The logs of the live cluster or of the recorded test, from the server's latest answer. */
   readonly logs?: readonly LogSummary[];
   /** Requests the overview of running nodes. */
   overview?(): Promise<Overview>;

@@ -36,11 +36,11 @@ const TIGHT_RADIUS = 24;
 /** A node's title ends this many pixels below the top of the node's row on the canvas. */
 const TITLE_PX = 24;
 /**
- * How long a deleted segment stays visible, measured in the time of the recording, which usually
- * plays in slow motion.
+ * How long a deleted segment stays visible. It is measured in the recording's time, so it lasts
+ * longer on screen when the recording plays in slow motion.
  */
 const LINGER_MS = 250;
-/** How long a deletion or a transfer stays visible for live nodes, which play in real time. */
+/** How long a deleted segment or a snapshot transfer stays visible when a live cluster is shown. */
 const LIVE_LINGER_MS = 1500;
 
 const SEGMENT_TEXTS: Readonly<Record<SegmentPicture["state"], string>> = {
@@ -206,7 +206,7 @@ export class Stage {
     pen.fill(isClosed ? theme.soft : theme.panel);
     pen.stroke(isClosed ? theme.quiet : theme.line, { dash });
     const style = { size: 12, fill: theme.quiet };
-    // Nothing follows the active segment, so its label may be wider than its frame.
+    // Nothing is drawn to the right of the active segment, so its label may be wider than its box.
     const room = isClosed ? width - 4 : pen.width - left - 4;
     const label = labelsOf(segment, share).find((text) => pen.widthOf(text, style) < room);
     // The label is left out if disk syncs are shown, because the brackets that mark them are drawn
@@ -261,7 +261,8 @@ export class Stage {
     const { terms = [], lastIndex = 0, firstIndex = 1, commitIndex = 0, durableIndex = 0 } = view;
     if (layout === undefined) return;
     const known = segmentsOf(view);
-    // The scene of running nodes has only their newest segments, and that of a test has none.
+    // Treat all entries before the first known segment as one segment. Live nodes report only their
+    // newest segments, and a recorded test has no segments at all.
     const older = { firstIndex, lastIndex: (known[0]?.firstIndex ?? lastIndex + 1) - 1 };
     const segments = [older, ...known];
     const bar = (from: number, to: number, colour: string, opacity: number): void => {
@@ -295,7 +296,10 @@ function contentsText({ firstIndex, lastIndex, baseOffset, nextOffset }: Segment
   return `${indexes}, ${offsetRangeText(baseOffset, nextOffset - 1)}`;
 }
 
-/** Returns the labels of a segment, the longest first. `share` says how full it is. */
+/**
+ * Returns alternative labels for a segment, longest first, so that the caller can pick one that
+ * fits. `share` is how full the segment is, from 0 to 1.
+ */
 function labelsOf(segment: SegmentPicture, share: number): readonly string[] {
   const { state, bytes, storedBytes, file, firstIndex, lastIndex } = segment;
   if (state === "compacted") return [`${state}, ${sizeText(bytes)}`, state];

@@ -9,7 +9,7 @@ import type { Spot } from "./selection.ts";
 const SLOT_PX = 14;
 const WINDOW_PX = 240;
 
-/** Draws one bracket above the entries of each sync. */
+/** Draws a bracket for each disk sync of a node, above the entries that the sync made durable. */
 export function drawSyncs(
   pen: Pen,
   layout: Layout,
@@ -25,7 +25,8 @@ export function drawSyncs(
   let end = view.durableIndex ?? 0;
   for (const sync of now.eventsSince(now.earlier(Infinity), "entries.synced").toReversed()) {
     const [first, last] = [Number(sync.facts["first"]), Number(sync.facts["last"])];
-    // A sync that overlaps a later one is skipped, because a new leader has replaced its entries.
+    // Skip a sync whose entries were synced again later. An index is synced twice only if a new
+    // leader has replaced its entry.
     if (sync.node !== node || last > end || last < axis.from) continue;
     end = first - 1;
     const [x, right] = [axis.x(first) + 2.5, axis.x(last + 1) - 2.5];

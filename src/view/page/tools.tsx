@@ -161,7 +161,7 @@ function DrawnLookup({ viewer, node, lookup }: ToolProps & { readonly lookup: Lo
         <Pending answer={answer} />
       </figure>
     );
-  // This disk has no file to draw of a segment in the remote storage.
+  // Draw nothing if the record is in remote storage, because the node then has no file to show.
   const isHere = files.some(({ frames }) => frames.some((f) => f.index === lookup.found?.index));
   return isHere ? <LookupFigure key={lookup.timeMs} lookup={lookup} files={files} /> : null;
 }

@@ -97,7 +97,10 @@ export class Viewer {
     return this.shown.source === "sandbox";
   }
 
-  /** Whether the nodes run in this browser, so that the page can look at their past disks. */
+  /**
+   * Whether the nodes are simulated in this browser. The page can then show their files as they
+   * were at any earlier time.
+   */
   get isSimulated(): boolean {
     return this.isSandbox || this.shown.source === "run";
   }
@@ -226,7 +229,8 @@ export class Viewer {
     this.shown = { ...this.shown, answer };
     this.hasBegun = true;
     const kind = this.lesson?.lesson.panel;
-    // The learner may be quicker than the simulation, so the scene may not name a node yet.
+    // The node's name is hard-coded, because the learner may begin the lesson before the simulation
+    // has reported any node.
     if (this.isSandbox && kind !== undefined) this.select({ kind, node: "n1" });
     if (this.isSandbox) history.replaceState(null, "", this.address());
     else if (this.lesson !== undefined && this.#LessonRun !== undefined)
@@ -278,10 +282,14 @@ export class Viewer {
     return this.head?.verbs.includes(verb) === true;
   }
 
-  /** Whether the page shows this button. The button that undoes a fault is never hidden. */
+  /**
+   * Whether the page shows this button. A lesson hides the buttons that it does not need, except
+   * those that undo a fault.
+   */
   offers(control: Control): boolean {
     if (this.showsAllControls || UNDOING.includes(control)) return true;
-    // While the lessons load, the buttons must not flash up.
+    // If a lesson was requested but has not loaded yet, hide the button. Otherwise it might appear
+    // for a moment and then vanish.
     if (this.course === undefined) return this.shown.lesson === undefined;
     return this.lesson?.lesson.controls.includes(control) ?? true;
   }
@@ -337,11 +345,12 @@ export class Viewer {
     return this.#ask(query.table, query, stamp);
   }
 
-  /** Returns the files of a simulated node at each of some past moments. */
+  /** Returns the files that a simulated node had at each of the past times in `layoutsAtMs`. */
   layouts(node: string, layoutsAtMs: readonly number[]): Answer<(readonly FileLayout[])[]> {
     const { source, nowMs } = this;
     if (source === undefined) return {};
-    // An action after those moments does not change the answer.
+    // A user's action in the past rewrites the simulation from that time on (a fork). Only a fork
+    // before the last requested time can change the files, so only those invalidate the cache.
     const forks = this.history.forksMs.filter((atMs) => atMs < (layoutsAtMs.at(-1) ?? 0));
     const request = { node, layoutsAtMs };
     const ask = () => source.ask(request, nowMs) as Promise<(readonly FileLayout[])[]>;
@@ -453,7 +462,8 @@ export class Viewer {
         this.head = head;
         this.failure = undefined;
         if (this.shown.atMs === undefined && head.startMs !== undefined) {
-          // `seek` would stop at the end of the records, which a server sends only after the head.
+          // Set the time directly. `seek` cannot go beyond the data received so far, and a server
+          // sends only the header (`head`) at first.
           this.nowMs = head.startMs;
           this.play(false);
         } else if (head.isLive) this.play(true);

@@ -49,7 +49,7 @@ const VIEWS: readonly View[] = [
   },
 ];
 
-/** The recording of a student's disk has no nodes, so this is its only view. */
+/** The only view for a run of the log lab, which records a student's files and has no nodes. */
 const DISK = { name: "disk", title: "The files of your log", Content: DiskPlayer } as const;
 
 /** Returns the view that is open, or undefined while the page shows the picture of the nodes. */

@@ -3,7 +3,10 @@ import type { Query, SceneRecord, Subject } from "../../common/scene.ts";
 import type { RunOptions } from "../../sim/options.ts";
 import type { Scenario } from "../../sim/sandbox/scenario.ts";
 
-/** What the page asks about a moment: bytes, a table, or the layout of the files. */
+/**
+ * A request from the page for a simulated node's data at one time: raw bytes, a table, or the
+ * layout of its files.
+ */
 export type Request = Subject | Query | LayoutQuery;
 
 /** What the page tells the worker that runs the simulated nodes. */

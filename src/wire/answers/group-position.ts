@@ -36,7 +36,7 @@ export function positionOf({ activity, next, source }: WireName, range: ReadRang
   return { ...position, source: name, stopped, ...(unconfirmed === true && { unconfirmed }) };
 }
 
-/** Counts the members of a consumer group, except one whose lease has expired (`silent`). */
+/** Counts the members of a consumer group, without those whose lease has expired (`silent`). */
 export function liveCount(members: readonly GroupMemberInfo[]): number {
   return members.filter(({ state }) => state !== "silent").length;
 }

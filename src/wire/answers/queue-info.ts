@@ -60,8 +60,8 @@ export interface QueueInfo {
   readonly waiting: number;
   readonly parked: number;
   /**
-   * The number of waiting jobs whose time to run has not come, or that wait behind such a job with
-   * the same key. Undefined if a node of an earlier release has answered.
+   * The number of waiting jobs that are scheduled for a later time, or that are blocked by such a
+   * job with the same key. Undefined if the answer came from a node of an earlier release.
    */
   readonly delayed?: number;
   /**

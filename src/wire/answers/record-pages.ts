@@ -89,7 +89,10 @@ function clamp(offset: number, lowest: number, highest: number): number {
   return Math.max(lowest, Math.min(offset, highest));
 }
 
-/** Reads the first records of the range, or the last ones below the query's `before`. */
+/**
+ * Reads one page of records: the first ones in the range, or, if the query has `before`, the last
+ * ones below that offset.
+ */
 function step(asked: Asked, read: Read, { from, to }: OffsetRange, query: Query): Promise<Found> {
   if (query.before === undefined) return read(from, to);
   const isSearch = query.key !== undefined || query.text !== undefined;

@@ -21,9 +21,9 @@ const STATE_OPTION = "balsa.channel_state";
 /** The time between two DNS lookups while a node is unreachable. The default of grpc-js is 30 s. */
 const LOOKUP_MS = 500;
 /**
- * After connecting, the name is looked up `RECHECKS` more times at this interval, because a DNS
- * cache may have returned an old address that belongs to another node. Together, these lookups take
- * longer than the usual caches keep an address.
+ * After connecting, the host name is looked up `RECHECKS` more times at this interval. A DNS cache
+ * may have returned an outdated address, which may lead to the wrong node. The lookups go on for a
+ * minute, which is longer than most caches keep an address.
  */
 const RECHECK_MS = 5000;
 const RECHECKS = 12;
@@ -56,7 +56,7 @@ class NameResolver implements experimental.Resolver {
     listener: experimental.ResolverListener,
     options: ChannelOptions,
   ) {
-    // Results are dropped once the channel is closed, as they would make it reconnect for ever.
+    // Drop lookup results once the channel is closed. They would make it reconnect for ever.
     const unlessClosed: experimental.ResolverListener = (...result) =>
       this.#state() === connectivityState.SHUTDOWN || listener(...result);
     this.#dns =

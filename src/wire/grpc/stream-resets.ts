@@ -14,7 +14,8 @@ import { closeClient } from "./grpc-internals.ts";
  */
 const FORGIVEN_PER_SECOND = 30;
 /**
- * A client begins no call on a connection whose recent resets and open calls add up to this number.
+ * A client begins no new call on a connection once its recent stream resets plus its open calls
+ * reach this number. That keeps it below the 1000 resets that Node's server allows.
  */
 const CLIENT_RESETS = 800;
 /**
@@ -135,8 +136,8 @@ export function drainBeforeResetLimit(session: Http2Session, scheduler: Schedule
     session.once("close", cancel);
   };
   session.on("stream", (stream: ServerHttp2Stream) => {
-    // GOAWAY is best sent when a call has just arrived, because a client that makes one call at a
-    // time then has no other call in transit.
+    // Prefer to send GOAWAY just after a call has arrived. A call that is on its way when GOAWAY is
+    // sent gets refused, and a client that makes one call at a time has none on its way now.
     drainAt(GOAWAY_AT_NEXT_CALL_RESETS);
     stream.once("close", () => {
       if (stream.rstCode !== constants.NGHTTP2_CANCEL) return;

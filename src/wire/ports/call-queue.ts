@@ -115,8 +115,8 @@ export class CallQueue {
     if (this.#lines.size === 0) return;
     this.#watchTurn();
     for (const line of this.#lines.values()) this.#refuseOverdue(line);
-    // A line that still has calls is inserted again at the end of the map, so this loop goes round
-    // robin.
+    // Serve the kinds of calls round robin. A kind that still has waiting calls is inserted again
+    // at the end of the map, so this loop reaches it again after the others.
     for (const [kind, line] of this.#lines) {
       if (this.#begun >= this.#perTurn) return;
       const [call] = line.arrivalsMs.keys();

@@ -31,8 +31,8 @@ const DATA_BYTES = 512;
 const QUEUE_BYTES = 16 << 10;
 /**
  * A link also counts as slow if this many periodic checks see bytes move while one ping stays
- * unanswered. A peer that was only short of processor time would have answered the ping with its
- * first bytes.
+ * unanswered. A lack of CPU at the peer cannot explain that, because the peer would then have
+ * answered the ping as soon as it sent anything.
  */
 const TRICKLE_TICKS = 4;
 /**
@@ -176,7 +176,8 @@ class Keepalive {
     if (this.#isSlow || read >= DATA_BYTES || (moved && this.#ping !== undefined))
       this.#watchers.onData?.();
     if (read >= DATA_BYTES) this.#watchers.window?.fit((read * 1000) / passedMs, this.#isSlow);
-    // A closing session sends no ping, so a missing answer does not mean that the link is slow.
+    // Stop waiting for the ping's answer if the session is closing but data still moves. A closing
+    // session does not really send pings, so no answer would come.
     if (session.closed && moved) this.#ping = undefined;
     if (this.#ping !== undefined) {
       if (read >= DATA_BYTES) confirmReceipt(session);

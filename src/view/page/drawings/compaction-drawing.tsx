@@ -13,7 +13,9 @@ import { Pending, shortNames, type ToolProps } from "../panel.tsx";
 import { FileBar, Legend } from "./file-bar.tsx";
 import { Stepper, useSteps } from "./stepper.tsx";
 
-/** The panel that draws the compactions of a node, at first the latest one. */
+/**
+ * The panel that draws one of a node's compactions. It shows the latest until the user picks one.
+ */
 export function Compactions({ viewer, node }: ToolProps) {
   const [chosen, choose] = useState<number | undefined>(undefined);
   if (!viewer.isSimulated)
@@ -118,7 +120,9 @@ function fateOf({ offset, isKept, newer }: DrawnRecord): string {
   return `offset ${offsetText(offset)} ${isKept ? "stays" : `goes${why}`}`;
 }
 
-/** Has a column for each record and a row for each key. */
+/**
+ * A table that shows which records a compaction kept, with a column per record and a row per key.
+ */
 function KeyGrid({ drawing: { keys, records } }: { readonly drawing: CompactionDrawing }) {
   const files = [...new Set(records.map(({ file }) => file))];
   const cell = (record: DrawnRecord, isThere: boolean) => (

@@ -7,7 +7,10 @@ import type { Viewer } from "../viewer.ts";
 import { FileBar, Legend } from "./file-bar.tsx";
 import { Stepper, type Steps, useSteps } from "./stepper.tsx";
 
-/** A run that breaks a limit may have thousands of steps and hundreds of files. */
+/**
+ * The most steps and files that are shown. A student's faulty log may produce thousands of steps
+ * and hundreds of files.
+ */
 const LISTED_STEPS = 400;
 const DRAWN_FILES = 40;
 
@@ -21,7 +24,10 @@ const KINDS: Readonly<Record<DiskStep["kind"], string>> = {
   note: "",
 };
 
-/** Plays what a student's log did to its files. It opens at the last step. */
+/**
+ * Replays, step by step, the file operations of a log that a student wrote in the lab. It shows the
+ * last step first.
+ */
 export function DiskPlayer({ viewer }: { readonly viewer: Viewer }) {
   const recording = viewer.head?.disk;
   if (recording === undefined || recording.steps.length === 0)
@@ -73,7 +79,8 @@ function drawn(bars: readonly Bar[], matters: (bar: Bar) => boolean): readonly B
 }
 
 function useKeys({ at, count, go, toggle }: Steps): void {
-  // An ordinary effect runs late, so a quick second key would begin at the step before.
+  // `useEffect` would replace the listener only after the next paint. A quick second key press
+  // would then reach the old listener, which has the previous value of `at`.
   useLayoutEffect(() => {
     const onKey = (event: KeyboardEvent): void => {
       const { key, target, altKey, ctrlKey, metaKey } = event;
@@ -116,7 +123,8 @@ function Verdict({ recording: { broken }, steps }: Props) {
 function bringIntoView(element: HTMLElement | null): void {
   const list = element?.parentElement;
   if (!element || !list) return;
-  // `scrollIntoView` would also scroll the page, and on a phone take the files out of sight.
+  // Scroll only the list. `scrollIntoView` would also scroll the page, which on a phone moves the
+  // drawing of the files off the screen.
   const bottom = element.offsetTop + 2 * element.offsetHeight - list.clientHeight;
   list.scrollTop = Math.min(Math.max(list.scrollTop, bottom), element.offsetTop);
 }

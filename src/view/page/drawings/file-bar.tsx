@@ -2,7 +2,7 @@ import type { ByteRange } from "../../../common/disk-recording.ts";
 import { type Bar, bytesText, type Part, type Tone } from "../../drawings/bar.ts";
 import { shortNames } from "../panel.tsx";
 
-/** Returns the place of some bytes on a bar whose full width is `scale` bytes. */
+/** Returns the CSS position and width of a byte range, on a bar that represents `scale` bytes. */
 function placeOf([from, to]: ByteRange, scale: number): Record<string, string> {
   return { left: `${(100 * from) / scale}%`, width: `${(100 * (to - from)) / scale}%` };
 }
@@ -75,10 +75,13 @@ export function Legend({ tones }: { readonly tones: Partial<Record<Tone, string>
   );
 }
 
-/** A stretch of the drawing's width, from 0 to 1. */
+/** A horizontal range, as fractions (0 to 1) of the drawing's width. */
 export type Share = readonly [left: number, right: number];
 
-/** Joins a part of one row with the part of the next row that it leads to. */
+/**
+ * Draws a funnel between two rows of a drawing, from a range of the upper row to a range of the
+ * lower row.
+ */
 export function Funnel({ from, to }: { readonly from: Share | undefined; readonly to: Share }) {
   return (
     <svg class="funnel" viewBox="0 0 1 1" preserveAspectRatio="none" aria-hidden="true">

@@ -19,10 +19,16 @@ interface Props {
   readonly files: readonly FileLayout[];
 }
 
-/** A larger batch is drawn as the records around the wanted one. */
+/**
+ * The most records of a batch that are drawn. Of a larger batch, only the records around the one
+ * being looked up are drawn.
+ */
 const DRAWN_RECORDS = 15;
 
-/** Draws the way from an offset to a record: the segments, one index, one file and one batch. */
+/**
+ * Draws how a node finds the record at an offset, in four rows: the segments, the chosen segment's
+ * index, its file, and the batch that holds the record.
+ */
 export function LookupFigure({ lookup, files }: Props) {
   const steps = useSteps(lookup.steps.length, !prefersStill());
   const drawing = drawLookup(lookup, files, steps.at);
@@ -133,7 +139,10 @@ interface TradeProps {
   readonly entryBytes: number;
 }
 
-/** Compares the segment's dense index with a sparse one, for the same lookup. */
+/**
+ * Shows one lookup twice: with Balsa's dense index, which lists every entry of a segment, and with
+ * a sparse index like Kafka's.
+ */
 function DenseOrSparse({ file, index, entryBytes }: TradeProps) {
   const { frames, size } = file;
   const { indexed, walked } = sparseLookup(frames, index);

@@ -2,7 +2,7 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { Icon } from "../icon.tsx";
 
-/** A step of a drawing is shown this long while it plays. */
+/** How long each step of an animated drawing is shown during playback. */
 const STEP_MS = 1500;
 
 export interface Steps {
@@ -11,11 +11,14 @@ export interface Steps {
   readonly isPlaying: boolean;
   /** Shows a step, and pauses. */
   readonly go: (to: number) => void;
-  /** Plays or pauses. At the last step it begins again. */
+  /** Starts or pauses playback. At the last step, it restarts from the first. */
   readonly toggle: () => void;
 }
 
-/** Keeps the step that a drawing shows. It plays from the first step, or stands at the last. */
+/**
+ * A hook that tracks which of a drawing's `count` steps is shown. If `plays` is true, playback
+ * starts at the first step. Otherwise the drawing is paused at the last step.
+ */
 export function useSteps(count: number, plays: boolean): Steps {
   const [{ at, wantsToPlay }, set] = useState({ at: plays ? 0 : count - 1, wantsToPlay: plays });
   const isPlaying = wantsToPlay && at < count - 1;

@@ -3,7 +3,10 @@ import { drawTornTail, tornWriteOf } from "../../drawings/torn-tail.ts";
 import { Pending, type ToolProps } from "../panel.tsx";
 import { Bytes, FileBar } from "./file-bar.tsx";
 
-/** Draws the file of a torn write at each moment that has come, one below the other. */
+/**
+ * Draws the segment file that a power cut has torn, once for each stage reached so far: after the
+ * power cut, after the restart, and after the node has synced new entries.
+ */
 export function TornTail({ viewer, node }: ToolProps) {
   const torn = viewer.isSimulated ? tornWriteOf(viewer.history, node, viewer.nowMs) : undefined;
   if (torn === undefined) return null;

@@ -20,8 +20,8 @@ const LOOK_EVERY_MS = 200;
 const overviewFeed = new OverviewFeed();
 
 /**
- * Whether the cluster has queues. It also returns true if the metrics are unavailable, so that the
- * answer is unknown.
+ * Whether the cluster may have job queues. It is true if there are some, or if that is unknown
+ * because the overview or its metrics could not be fetched.
  */
 export function mayHaveQueues(): boolean {
   const { overview, error } = overviewFeed;

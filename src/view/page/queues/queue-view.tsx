@@ -33,8 +33,8 @@ interface QueuesProps {
 }
 
 /**
- * The filter and the current page of the job list. `starts` holds the offset at which each page
- * begins, from the second page up to the current one.
+ * The filter and the current page of the job list. `starts` holds the first offset of each page
+ * from the second up to the current one, so it is empty on the first page.
  */
 interface Listing {
   readonly filter?: JobsQuery["filter"];

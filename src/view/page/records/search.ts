@@ -74,7 +74,8 @@ export class Search {
   #nextQuery(): Query {
     const { query, searched, wanted } = this;
     if (searched === undefined || wanted === undefined) return query;
-    // Later requests omit the times, because the first response has converted them to offsets.
+    // The range to search may be given as times. Later requests omit these times, and use the
+    // offsets to which the first response has converted them.
     const rest = { ...query, ...wanted, time: undefined, toTime: undefined };
     return this.isNewestFirst ? { ...rest, before: searched.from } : { ...rest, from: searched.to };
   }

@@ -61,7 +61,8 @@ class Lookup implements TimedLog {
 
   async find(time: number): Promise<TimedOffset | undefined> {
     const { reader } = this.#replica;
-    // A consumer starts reading at the returned offset, so a deposed leader must not answer.
+    // The read is linearizable because a consumer starts at the returned offset. A deposed leader
+    // could return an outdated one.
     const { highWatermark, logStartOffset } = await reader.offsets("linearizable");
     if (time === LATEST) return { ...NOTHING, offset: highWatermark };
     if (time === EARLIEST) return { ...NOTHING, offset: logStartOffset };

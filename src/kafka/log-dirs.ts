@@ -11,8 +11,8 @@ export const describeLogDirs: Handler<typeof DESCRIBE_LOG_DIRS> = (
   { topics: asked },
   { rights },
 ) => {
-  // The response shows the data directory, so it needs the same right as reading the node's
-  // configuration over gRPC.
+  // The response reveals the path of the data directory. So the caller needs the same permission as
+  // for reading the node's configuration over gRPC.
   if (!grants(rights, "inspect", DEFAULT_LOG_NAME)) {
     const message = "this call needs the right read or inspect to the default log";
     return { error: "CLUSTER_AUTHORIZATION_FAILED", message, directories: [] };

@@ -30,8 +30,8 @@ export const metadata: Handler<typeof METADATA> = async (context, request, call)
           ? { ...logs, id: NO_TOPIC_ID, partitions: [] }
           : {
               error: "NONE",
-              // The topic id is sent because librdkafka accepts a drop in a topic's number of
-              // partitions only if the id has changed.
+              // The topic id lets librdkafka notice that a topic was deleted and created again.
+              // Without a new id, librdkafka would not accept that the topic has fewer partitions.
               id: logs[0] === undefined ? NO_TOPIC_ID : topicIdOf(logs[0].id),
               partitions: logs.map((log) => describePartition(node, log, brokers)),
             }),

@@ -10,7 +10,7 @@ import { denied, namedLogs } from "../service/logs.ts";
 import type { KafkaCall, KafkaContext } from "./context.ts";
 import { KafkaError } from "./errors.ts";
 
-/** @throws unless `topic` is a valid name to which the caller has the right */
+/** @throws unless `topic` is a valid name, and the caller has the permission `need` for it */
 export function checkTopic(topic: string, need: RightKind | "any", call: KafkaCall): void {
   if (!isTopicName(topic))
     throw new KafkaError(
@@ -48,7 +48,9 @@ export async function logOfPartition(
   return budgets.lookups.run(() => budgets.turns.run(lookUp));
 }
 
-/** Returns the log of a topic's partition 0, with the same checks as {@link logOfPartition}. */
+/**
+ * Returns the log of a topic's partition 0, after checking the name and the caller's permission.
+ */
 export function logOfTopic(
   context: KafkaContext,
   topic: string,

@@ -23,9 +23,9 @@ const KEEPALIVE_MS = 30_000;
 /** How long a caller may take to read the last answers, after the node has ended its half. */
 const LINGER_MS = 10_000;
 /**
- * How long a new connection may stay silent before its first request. The time is as long as in
- * Kafka, because kafka-go connects long in advance. When the port reaches its connection limit, a
- * silent connection is closed earlier.
+ * How long a new connection may stay silent before its first request. Kafka allows the same time,
+ * and the client kafka-go needs it, because it opens connections long before it uses them. When the
+ * port reaches its connection limit, a silent connection is closed earlier.
  */
 const SILENT_MS = 600_000;
 
@@ -153,9 +153,9 @@ class CallerSocket implements KafkaSocket {
   }
 
   /**
-   * Marks the connection as recently used, but only if the caller has rights. At its connection
-   * limit the port closes idle connections, so callers without rights could otherwise push out real
-   * clients.
+   * Marks the connection as recently used, which protects it when the port reaches its connection
+   * limit and closes idle connections. A caller without any permission gets no such protection, so
+   * that it cannot push out real clients.
    */
   used(): void {
     if (this.#granted !== undefined) this.#port.connections.use(this.#connection, false);

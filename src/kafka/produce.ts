@@ -62,7 +62,7 @@ export const produce: Handler<typeof PRODUCE> = async (context, request, call) =
   });
   if (request.acks !== 0) return { topics };
   // With `acks=0` the client gets no response and never retries, so any error loses records. The
-  // node therefore logs even routine errors.
+  // node therefore prints a warning even for routine errors, such as a change of leader.
   for (const { name, partitions } of topics) {
     const lost = partitions.find(({ error }) => error !== "NONE");
     if (lost === undefined) continue;

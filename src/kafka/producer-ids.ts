@@ -30,8 +30,9 @@ export function newProducerId({ clock, node, random }: KafkaContext): number {
 }
 
 /**
- * Whether a producer that the log does not know may still have written to this topic before. That
- * is possible if the log has evicted producers, or the topic was deleted and created again.
+ * Whether a producer that is unknown to the log may nevertheless have written to this topic. That
+ * is possible if the log has dropped the state of idle producers to make room for others, or if the
+ * topic was deleted and created again.
  */
 export async function mayBeForgotten(
   context: KafkaContext,
@@ -64,8 +65,9 @@ function seemsForgotten(
 }
 
 /**
- * Returns the number of the current 15-minute period, as a producer id encodes it. No log evicts a
- * producer during the period in which the producer's id was issued.
+ * Returns the number of the 15-minute period that contains `wallMs`, as a producer id encodes it. A
+ * log forgets a producer only after 15 idle minutes, so it cannot have forgotten a producer whose
+ * id was issued in the current period.
  */
 function quarterOf(wallMs: number): number {
   return Math.floor(wallMs / KAFKA_PRODUCER_IDLE_MS) % QUARTERS;

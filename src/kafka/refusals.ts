@@ -15,8 +15,8 @@ const ROUTINE: ReadonlySet<string> = new Set<KafkaCode>([
 ]);
 
 /**
- * Errors with this message are routine, and are not logged. They are recognized by the message,
- * because an election has the same error code as a full disk or a missing Kafka port.
+ * Errors with this message occur in every election, and are not logged. They are recognized by the
+ * message, because their error code is also used for real problems, such as a full disk.
  */
 export const DURING_ELECTION = "the default log has no leader";
 

@@ -5,13 +5,16 @@ import type { Clock } from "../common/ports.ts";
  * idempotent producer has in flight.
  */
 const MIN_WINDOW = 8;
-/** The limit grows when a request is answered within this time, and shrinks otherwise. */
+/**
+ * A connection's limit on concurrent requests grows when a request is answered within this time,
+ * and shrinks otherwise.
+ */
 const TARGET_LATENCY_MS = 300;
 
 /**
- * Limits how many requests of one connection are served at once. The limit (the *window*) adapts to
- * how many requests the node can answer quickly, because an append that has begun cannot be
- * cancelled when its client gives up.
+ * Limits how many requests of one connection are served at once. The limit (the *window*) shrinks
+ * when answers are slow, so that few requests are in progress when a client times out. That matters
+ * because an append that has begun cannot be cancelled.
  */
 export class RequestWindow {
   size: number;

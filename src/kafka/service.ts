@@ -64,8 +64,8 @@ function route<A extends Api>(api: A, handler: Handler<A>): Route {
 
 const apiVersions: Handler<typeof API_VERSIONS> = async (context, _request, call) => {
   if (call.version < ASKS_EACH_BROKER && (await closeIfCutOff(context, call))) {
-    // The connection is reset, because kafkajs tries its next broker only if this request fails
-    // with a network error.
+    // This node cannot reach a majority, so the client should ask another. A TCP reset is needed,
+    // because kafkajs tries its next broker only if this request fails with a network error.
     call.session.reset();
     return undefined;
   }

@@ -5,8 +5,8 @@ export const MAX_TIME_RANGES = 512;
 const FIRST_RANGE_BYTES = 1 << 20;
 
 /**
- * The result of one read. `peaks` lists the records that set a new highest timestamp within this
- * read. `next` is the offset at which the next read begins.
+ * The timestamps from one read of a log. `peaks` lists each record whose timestamp is higher than
+ * all earlier ones in this read. `next` is the offset at which the next read begins.
  */
 export interface TimesRead {
   readonly peaks: readonly TimedOffset[];
@@ -61,8 +61,8 @@ export class TimeIndex {
   async highest(log: TimedLog): Promise<TimedOffset | undefined> {
     await this.firstAt(log, Infinity);
     let time = NO_TIME;
-    // The ranges are read from the log again, because the record that had a range's highest time
-    // may have been deleted since.
+    // A range's `highest` is only an upper bound, because the record with that time may have been
+    // deleted. So the records are read again, beginning with the range that has the highest bound.
     for (const range of this.#ranges.toSorted((one, other) => other.highest - one.highest))
       for (let from = Math.max(range.from, log.start); from < range.to && time < range.highest; ) {
         const { peaks, next } = await log.read(from);

@@ -8,7 +8,10 @@ export interface TimedOffset {
   readonly timestamp: number;
 }
 
-/** Whether the Kafka port stores and serves the producers' timestamps in this log. */
+/**
+ * Whether Kafka clients see the timestamps that producers gave this log's records, and not the
+ * times at which the records were appended.
+ */
 export function usesCreateTime({ settings }: ReplicaApi): boolean {
   return settings.current()?.messageTimestampType === "CreateTime";
 }

@@ -2,9 +2,9 @@ import { DEFAULT_LOG, type LogId, sequenceOf } from "../common/log-id.ts";
 import { NO_TOPIC_ID } from "./protocol/topics.ts";
 
 /**
- * Derives Kafka's topic id from the log id of partition 0. The topic id has the log id's sequence
- * number, followed by its random part. The default log needs no topic id, because no other topic
- * can ever take its name.
+ * Derives Kafka's topic id from the log id of partition 0, which consists of a sequence number and
+ * a random part. Clients use topic ids to notice that a topic was deleted and created again. That
+ * cannot happen to the default log, so it gets no topic id.
  */
 export function topicIdOf(id: LogId): string {
   if (id === DEFAULT_LOG.id) return NO_TOPIC_ID;

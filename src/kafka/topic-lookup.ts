@@ -16,8 +16,8 @@ import type { KafkaCall, KafkaContext } from "./context.ts";
 import { checkTopic } from "./partitions.ts";
 
 /**
- * How long a lookup waits before it fails. The time is enough for an election, because some clients
- * give up at the first error.
+ * How long a topic lookup keeps trying before it fails. It outlasts an election, because some
+ * clients give up at the first error.
  */
 const PATIENCE_MS = 1500;
 const FIRST_PAUSE_MS = 5;
@@ -151,8 +151,9 @@ class TopicLookup {
   }
 
   /**
-   * Checks a topic's name and the caller's right to the topic. The checks are spread over turns of
-   * the event loop, because creating an error is slow, and one request may cause a thousand errors.
+   * Checks a topic's name and the caller's permission for it, and returns the error, if any. The
+   * checks are spread over turns of the event loop, because creating an error is slow, and one
+   * request may name a thousand invalid topics.
    */
   #refusal(name: string, need: "admin" | "any"): Promise<Outcome | undefined> {
     return this.#context.budgets.turns

@@ -1,6 +1,6 @@
 /**
- * Translates the topic settings from Kafka clients into the settings of a log. A setting that both
- * systems have has the same name in both, but Kafka allows more values and combinations.
+ * Translates the topic settings of Kafka clients into the settings of a log. Kafka and Balsa use
+ * the same names for the settings that they share, but Kafka allows more values and combinations.
  */
 import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { MAX_SEGMENT_BYTES } from "../common/limits.ts";
@@ -98,13 +98,14 @@ export function logSettingsOf(given: readonly TopicSetting[], node: NodeApi): Pa
   const defaults = topicDefaults(node);
   const version = knownClusterVersion(node);
   const changes: Changes = { ...kafkaTopicChanges(version), ...changesOf(given, defaults, node) };
-  // A cluster of an older version cannot store `max.message.bytes`. The default value is ignored
-  // instead of refused, because a client that copies another topic's settings sends that value.
+  // A cluster of an older version cannot store `max.message.bytes`. If the client gives that
+  // setting its default value, the setting is dropped and causes no error, because clients that
+  // copy another topic's settings send the defaults too.
   const isOld = version < SINCE_VERSION.topicSettings;
   if (isOld && changes.maxMessageBytes === MAX_KAFKA_MESSAGE_BYTES)
     changes.maxMessageBytes = undefined;
-  // A compacted topic turns off the key index and remote storage, even if they are the node's
-  // defaults. They conflict with compaction, and Kafka programs do not know these defaults.
+  // The key index and remote storage conflict with compaction. The node may enable them by default,
+  // and a Kafka program would not know to disable them. So a compacted topic starts with both off.
   const isCompacted = compacts({ ...defaults, ...changes });
   return { ...(isCompacted && { keyIndex: false, remoteStorageEnable: false }), ...changes };
 }

@@ -116,8 +116,8 @@ async function createHere(
 ): Promise<NewLog> {
   const { node, service } = context;
   const noRoom = refusedAs(context, "POLICY_VIOLATION");
-  // The first check omits the settings, so that "too many logs" and "invalid settings" get
-  // different error codes.
+  // Both checks fail with the same kind of error. The first check omits the settings, so that its
+  // failure means "too many logs", which has a different Kafka code than "invalid settings".
   const [, settings] = await Promise.all([
     node.catalogue.check(name, {}, shape).catch(noRoom),
     node.catalogue.check(name, changes, shape).catch(refusedAs(context, "INVALID_CONFIG")),
@@ -144,8 +144,8 @@ async function createAtController(
 }
 
 /**
- * Returns the current voters of the default log.
- * @throws LogError NOT_LEADER if this node is not the controller and does not forward the change
+ * Returns the current voters of the default log. The leader of that log acts as Kafka's controller.
+ * @throws LogError NOT_LEADER if this node is not that leader, unless `isForwarded` is true
  */
 async function currentVoters(
   context: KafkaContext,
@@ -202,7 +202,10 @@ function partitionsAskedFor(
   return partitions === ANY ? undefined : partitions;
 }
 
-/** Validates replica assignments. They have no other effect, because every log is on all voters. */
+/**
+ * Validates the brokers that a client assigns to each partition. The assignments are otherwise
+ * ignored, because every voter stores every log.
+ */
 function checkBrokers(
   assignments: NonNullable<LargerTopic["assignments"]>,
   voters: readonly string[],
@@ -267,9 +270,9 @@ async function extend(
     else
       await extendLog(context.service.context, id, { partitions, onlyChecks }, scope.signal, call);
   } catch (thrown) {
-    // The error code depends on whether the topic has the requested partitions by now, because
-    // another request may have added them. This node may not have applied that change yet, so it
-    // reads the list of logs linearizably if the leader has refused.
+    // The error code depends on whether another request has meanwhile added the partitions. If this
+    // request was forwarded and the leader refused it, this node may not have applied that addition
+    // yet. So in that case the list of logs is read linearizably.
     const isRefused = isForwarded && LogError.from(thrown).code === "INVALID_ARGUMENT";
     const { catalogue } = context.node;
     const listed = await (isRefused

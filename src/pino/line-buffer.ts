@@ -18,8 +18,8 @@ export interface LineBatch {
 }
 
 /**
- * The memory that a line uses besides its bytes. It is counted so that a great number of tiny lines
- * cannot exceed the memory limit.
+ * The memory that a line uses besides its bytes. It counts towards the buffer's limit, because many
+ * tiny lines would otherwise use far more memory than the limit allows.
  */
 const LINE_OVERHEAD_BYTES = 128;
 /**
@@ -38,7 +38,7 @@ export class LineBuffer {
   /** All lines that were lost since the start. */
   readonly losses = new Losses();
   readonly #maxBytes: number;
-  /** The lines and gaps, in groups that each become one append. */
+  /** The lines, and the markers for dropped lines, in groups that each become one append. */
   readonly #groups: Group[] = [];
   #bytes = 0;
   /**
@@ -100,7 +100,7 @@ export class LineBuffer {
 
   /**
    * Removes the oldest batch.
-   * @param lostAs the cause under which its lines count as lost, if they were not acknowledged
+   * @param lostAs why the batch's lines are lost. It is omitted if the log has acknowledged them.
    */
   removeOldest(lostAs?: LossCause): void {
     const lineCount = this.oldest()?.lineCount ?? 0;
@@ -148,7 +148,7 @@ function sizeOf({ key, value }: Line): number {
   return (key?.length ?? 0) + value.length + LINE_OVERHEAD_BYTES;
 }
 
-/** Returns a warning in pino's default format, so that the readers of the log see the gap. */
+/** Returns a warning in pino's format, which tells the log's readers that lines were dropped. */
 function gapRecord(gap: Losses): Line {
   const source = { pid: process.pid, hostname: hostname(), name: "balsa/pino" };
   const time = systemClock.wallMs();

@@ -27,8 +27,8 @@ export interface StreamPorts extends NoticePorts {
   /** Resolves when all messages for stderr have been written, or cannot be. Never rejects. */
   readonly allSaid: () => Promise<void>;
   /**
-   * Subscribes to calls of `logger.flush()`, including those that pino has not yet passed to the
-   * stream.
+   * Calls `listener` as soon as the program calls `logger.flush()`, even if pino passes that flush
+   * to the stream only later.
    */
   readonly onFlushCall: (listener: () => void) => Cancel;
 }
@@ -37,15 +37,15 @@ export interface StreamPorts extends NoticePorts {
 interface Chunk {
   readonly texts: Iterable<Buffer>;
   /**
-   * Returns whether the chunk's lines have left the buffer. It is undefined until each of these
-   * lines has been buffered or dropped.
+   * Returns whether the chunk's lines have left the buffer. The field is set once every line of the
+   * chunk has been buffered or dropped.
    */
   isRemoved?: () => boolean;
 }
 
 /**
- * The stream to which pino writes. The stream never fails, because pino would then end the process.
- * Each of its waits has a timeout, because pino may block the program until the wait is over.
+ * The stream to which pino writes. It never fails, because pino would then end the process. It
+ * waits for the cluster only with a timeout, because pino may block the program meanwhile.
  */
 export class LineStream extends Writable {
   readonly #settings: TransportSettings;
@@ -60,8 +60,8 @@ export class LineStream extends Writable {
   /** The chunks whose lines are not all in the buffer yet, oldest first. */
   readonly #backlog: Chunk[] = [];
   /**
-   * Promises for the flushes that the program has requested, and that the stream has started before
-   * pino has called `flush` for them.
+   * The flushes that the stream has started early, oldest first. The program has called
+   * `logger.flush()` for each of them, but pino has not yet called this stream's `flush`.
    */
   readonly #heldFlushes: Promise<void>[] = [];
   /** Resolves when the backlog is empty. */
@@ -147,8 +147,8 @@ export class LineStream extends Writable {
   }
 
   async #holdFlushesUntil(flushed: Promise<void>): Promise<void> {
-    // This waits one tick, so that the listener below does not count the current flush a second
-    // time.
+    // The message that requested the current flush is still being delivered. Wait one tick, so that
+    // the listener below does not receive it and start that flush a second time.
     await Promise.resolve();
     const cancel = this.#ports.onFlushCall(() => this.#heldFlushes.push(this.#beginFlush()));
     await flushed;
@@ -215,7 +215,7 @@ export class LineStream extends Writable {
   }
 
   #lineOf(text: Buffer): Line {
-    // Without a copy, a short line would keep its whole chunk in memory.
+    // `text` is a view into a larger buffer, which it would keep in memory. So it is copied.
     return { key: this.#keyOf(text), value: Buffer.from(text) };
   }
 
@@ -225,7 +225,8 @@ export class LineStream extends Writable {
       const { key } = this.#objects.read(text, "a line");
       if (key !== undefined) return key;
     } catch {
-      // An earlier step of a pipeline may produce lines that are not JSON. They have no key.
+      // A pino transport that runs before this one may produce lines that are not JSON. Such lines
+      // get no key.
     }
     if (!this.#hasReportedKey)
       this.#ports.say(

@@ -30,7 +30,7 @@ export class Notices {
    */
   #cancelLosses: Cancel | undefined;
 
-  /** @param failure returns the error that best explains why lines wait */
+  /** @param failure returns the error that best explains why the buffered lines are not appended */
   constructor(ports: NoticePorts, buffer: LineBuffer, failure: () => LogError | undefined) {
     this.#ports = ports;
     this.#buffer = buffer;

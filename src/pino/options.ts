@@ -45,8 +45,8 @@ const TRANSPORT_OPTIONS: Names<TransportOptions> = {
 const ADDED_BY_PINO = /^(\$.*|pino[A-Z].*|levels|dedupe)$/;
 
 /**
- * The highest `flushTimeoutMs`. After nine seconds pino ends the transport, which then cannot
- * report lost lines.
+ * The highest `flushTimeoutMs`. When the process exits, pino ends the transport after nine seconds,
+ * and the transport must report its lost lines before that.
  */
 const MAX_FLUSH_TIMEOUT_MS = 8000;
 /** A smaller `maxBufferedBytes` is refused, because the user probably meant lines or megabytes. */

@@ -95,7 +95,7 @@ type PaperEvent =
    */
   | { readonly type: "snapshotInstalled"; readonly last: EntryId };
 
-/** The events for the extensions in Ongaro's thesis: reads (6.4) and leadership transfer (3.10). */
+/** The events for two extensions in Ongaro's thesis: reads (6.4) and leadership transfer (3.10). */
 type ThesisEvent =
   /**
    * Requests the index for a linearizable read. The core always answers with `readReady` or
@@ -113,8 +113,8 @@ type ThesisEvent =
  */
 type TimingEvent =
   /**
-   * This node is the preferred leader, and has just started. It campaigns at once, unless it
-   * already knows a leader.
+   * The log has just started, and this node is the one that should normally lead it. The node
+   * campaigns at once, unless it already knows a leader.
    */
   | { readonly type: "firstElectionDue" }
   /**
@@ -125,8 +125,8 @@ type TimingEvent =
   /** Data is moving to or from `peer`. On a slow link, heartbeats and answers queue behind it. */
   | { readonly type: "streamBusy"; readonly peer: NodeId }
   /**
-   * This node's process was paused or short of CPU time for `ms` since the last step. That time
-   * does not count towards the timeouts after which peers are presumed dead.
+   * This node's process was paused or short of CPU time for `ms` since the previous event. That
+   * time does not count towards the timeouts after which peers are presumed dead.
    */
   | { readonly type: "excused"; readonly ms: number }
   /** The disk is completing other writes, so it is not stalled even if this log's writes wait. */
@@ -139,7 +139,10 @@ type TimingEvent =
  * heartbeats (`rest.ts`).
  */
 type RestEvent =
-  /** All members support stopping an idle log's heartbeats, so this node may do so as leader. */
+  /**
+   * Allows this node, as leader, to stop sending heartbeats while the log is idle. It is sent once
+   * all members support that.
+   */
   | { readonly type: "restAllowed" }
   /** `peer` sends no more heartbeats, because its core has begun to rest. */
   | { readonly type: "leaderRests"; readonly peer: NodeId }
@@ -160,7 +163,8 @@ type RestEvent =
  */
 type DistrustEvent =
   /**
-   * Answers `confirmTerm`. The peer was asked at its configured address, and has `term` on disk.
+   * The reply to the effect `confirmTerm`, which checks a suspiciously high term in a message. The
+   * sender was asked directly at its configured address, and does have `term` on disk.
    */
   | { readonly type: "termConfirmed"; readonly term: Term }
   /**
@@ -198,7 +202,7 @@ type FitnessEvent =
       readonly low: boolean;
       /**
        * True if the disk is low on space, but still has room for the entries that record the
-       * progress of queues and groups. A low disk without that room counts as *full*.
+       * progress of queues and consumer groups. A low disk without that room counts as *full*.
        */
       readonly hasAllowance?: boolean;
     }

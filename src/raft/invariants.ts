@@ -614,8 +614,8 @@ function usesSnapshot(step: Step): boolean {
 }
 
 /**
- * Whether the follower `to` needs a snapshot. The state before the step counts too, because a
- * leader that steps down in the same step no longer tracks its followers.
+ * Whether the leader knows that the follower `to` needs a snapshot. The status from before the step
+ * is searched too, because a leader that has stepped down has no list of followers afterwards.
  */
 function needs({ after, before }: Step, to: NodeId): boolean {
   const follower = [...after.peers, ...before.peers].find(({ peer }) => peer === to);

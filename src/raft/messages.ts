@@ -65,8 +65,8 @@ export interface AppendEntriesResult {
   readonly conflict: AppendConflict | undefined;
   readonly readRound: number;
   /**
-   * True if the follower's disk is so full that it takes no more entries. A disk that is low, but
-   * still takes some entries, is reported only in `handicap`.
+   * True if the follower's disk is so full that it accepts no more entries. If the disk is nearly
+   * full but still accepts some entries, this is false, and only `handicap` reports the shortage.
    */
   readonly diskLow: boolean;
   /** The follower's lowest corrupt entry. Undefined while the follower installs a snapshot. */

@@ -14,7 +14,8 @@ export function excuse(state: RaftState, ms: number): void {
   disk.excuse(ms);
   if (role.role === "leader") return excuseFollowers(role, ms);
   const leader = role.role === "follower" ? role.leader : undefined;
-  // A closed stream shows that the leader is gone, so the election is not postponed.
+  // If the connection to the leader has closed, the leader is probably gone, and its silence is not
+  // due to this node's pause. So the election is not postponed.
   if (leader?.streamOpen === false) return;
   role.electionDeadlineMs += ms;
   if (leader === undefined) return;

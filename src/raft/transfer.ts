@@ -41,7 +41,8 @@ export function fitterFollower(state: RaftState, leader: LeaderState): NodeId | 
 
 /**
  * When this leader's network link is saturated, a follower counts as alive for this many election
- * timeouts after it was last heard. The time is long, because few answers get through such a link.
+ * timeouts after it was last heard. One timeout would be too short, because few answers get through
+ * a saturated link.
  */
 const SATURATED_TIMEOUTS = 5;
 

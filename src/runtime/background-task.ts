@@ -94,7 +94,8 @@ export class BackgroundTask {
       this.#isStopped = true;
       return fail(thrown);
     }
-    // A LogError may wrap an exception from a bug. `unexpected` reports it in that case.
+    // A LogError may wrap an exception from a bug. `unexpected` reports such an exception, and
+    // ignores ordinary errors.
     unexpected(thrown);
     this.#failure = { error: thrown, sinceMs: this.#failure?.sinceMs ?? clock.nowMs() };
     this.pause(this.#work.retryMs);

@@ -97,8 +97,8 @@ export interface NodePorts extends Surroundings {
    */
   readonly observe?: ((unstarted: RaftStatus, log: LogRef) => StepObserver) | undefined;
   /**
-   * The hook for a test's failpoints. It is called synchronously at each moment, and may end or
-   * pause the process. A production node has none.
+   * The hook for failpoints in tests. It is called synchronously at each named point in the code,
+   * such as "append.committed", and may end or pause the process. It is undefined in production.
    */
   readonly atMoment?: ((moment: Moment) => void) | undefined;
   /** The registry for the node's metrics. If omitted, the node creates its own. */
@@ -133,7 +133,7 @@ export interface LogContext extends Surroundings {
   readonly transport: LogTransport & Partial<Pick<PeerTransport, "contact">>;
   /** The observer of {@link NodePorts}, bound to this log. */
   readonly observe?: ((unstarted: RaftStatus) => StepObserver) | undefined;
-  /** The hook `atMoment` of {@link NodePorts}, bound to this log. */
+  /** The hook for failpoints in tests (`atMoment` of {@link NodePorts}), bound to this log. */
   readonly reach?: Reach | undefined;
   readonly options: NodeOptions;
   readonly members: ClusterMembers;
@@ -175,8 +175,9 @@ export interface LogPolicy {
   /** Runs a transfer of the leadership to a preferred leader. It may delay or skip the transfer. */
   handOver(transfer: () => Promise<unknown>): void;
   /**
-   * Runs a leadership transfer away from a leader with a problem, such as low disk space. The
-   * transfer gets the same priority as an election.
+   * Runs a leadership transfer away from a leader with a problem, such as low disk space. The node
+   * limits how many of its logs change their leader at once, and this transfer waits for its turn
+   * with the same priority as an election.
    */
   handOverUnfit(transfer: () => Promise<unknown>): void;
 }

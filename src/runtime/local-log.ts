@@ -339,7 +339,8 @@ export class LocalLog implements LogApi {
     if (stoppedBy !== undefined) return `${stoppedBy.message}; ${stoppedBy.hint}`;
     if (members.voters.includes(this.nodeId) && !this.validation.marks.ownDiskIsVoter) {
       const reason = forgot ?? "its disk is not the one that the cluster knows";
-      // Replacing this node needs a leader, and only two or more other voters can elect one.
+      // `balsa members replace` needs a leader. Without this node's vote, a leader can be elected
+      // only if the cluster has at least three voters.
       const step =
         members.voters.length > 2
           ? `\`balsa members replace ${this.nodeId}\` changes that`

@@ -4,8 +4,8 @@ import type { SpaceMarks } from "../storage/disk/reserve.ts";
 /** One byte of a log entry takes at most about this many bytes on disk, with its index. */
 const SPACE_PER_BYTE = 2;
 /**
- * Each log may use a small share of the space that is reserved for a nearly full disk (see
- * {@link LowDisk}). If more than this number of logs use that space, each share shrinks.
+ * The last free bytes of a nearly full disk are divided into this many shares, one for each log. If
+ * more logs need a share, the shares become smaller.
  */
 const FULL_SHARES = 100;
 /**
@@ -14,8 +14,8 @@ const FULL_SHARES = 100;
  */
 const UNCHECKED_SHARE = 1 / 16;
 /**
- * Once this fraction of `lowBytes` was written since the last measurement of the free space, a
- * follower refuses entries until the next measurement.
+ * A follower refuses entries if this fraction of `lowBytes` (the threshold for low disk space) was
+ * written since the free space was last measured. It accepts them again after the next measurement.
  */
 const MAX_UNCHECKED_SHARE = 1 / 8;
 
@@ -25,8 +25,8 @@ const MAX_UNCHECKED_SHARE = 1 / 8;
  *
  * The first half of `lowBytes` is the *allowance*. Queues and consumer groups use it to record
  * their progress, so that retention can delete what they have processed. The next quarter takes
- * entries that were already in flight. The last quarter is a reserve for votes, trims and
- * checkpoints.
+ * entries that were already in flight. The last quarter is the *reserve*, for the small writes that
+ * elections and the deletion of old records need.
  */
 export class LowDisk {
   readonly #lowBytes: number;
@@ -36,7 +36,9 @@ export class LowDisk {
   #uncheckedBytes = 0;
   /** The free space at the latest measurement, or infinity if the disk was not low. */
   #measuredBytes = Number.POSITIVE_INFINITY;
-  /** The size of the last part of the free space, which only small entries may use. */
+  /**
+   * The size of the *reserve*: the last part of the free space, which only small entries may use.
+   */
   #reserveBytes = 0;
   #takenSinceCheck = 0;
   /**
@@ -44,7 +46,7 @@ export class LowDisk {
    * measurement may have missed them, because they may have reached the disk only afterwards.
    */
   #takenBeforeCheck = 0;
-  /** The bytes of the reserve that each log has used. */
+  /** How many bytes of the last free space (`#reserveBytes`) each log has used. */
   readonly #reserveUsed = new Map<LogId, number>();
 
   constructor({ lowBytes }: SpaceMarks) {
@@ -80,7 +82,8 @@ export class LowDisk {
   measured(low: boolean, freeBytes: number): void {
     const { hasAllowance, isLow } = this;
     if (low && !isLow) {
-      // The reserve is smaller if another program has taken nearly all space at once.
+      // The space kept for small entries is normally a quarter of `lowBytes`. It is less if the
+      // disk is already much fuller, for example because another program has filled it.
       this.#reserveBytes = Math.min(this.#lowBytes / 4, freeBytes / 2);
       this.#reserveUsed.clear();
     }
@@ -104,19 +107,22 @@ export class LowDisk {
     if (this.hasAllowance !== hasAllowance) this.#changed();
   }
 
-  /** Whether the disk is low, but can store these bytes without using the reserve. */
+  /**
+   * Whether the disk is low on space, but can store `bytes` and still keep `#reserveBytes` free.
+   */
   fits(bytes: number): boolean {
     return this.isLow && this.#freeBytes - SPACE_PER_BYTE * bytes >= this.#reserveBytes;
   }
 
   /** Returns whether a follower may store entries of this size, and counts them if so. */
   mayReceive(logId: LogId, bytes: number, checkpointBytes = 0): boolean {
-    // Entries may arrive faster than the free space can be measured, so after many bytes they are
-    // refused until the next measurement.
+    // Entries may arrive faster than the free space can be measured. So once many bytes have
+    // arrived since the last measurement, further entries are refused until the next one.
     if (!this.isLow && this.#uncheckedBytes >= MAX_UNCHECKED_SHARE * this.#lowBytes) return false;
     const counted = bytes + checkpointBytes / SPACE_PER_BYTE;
     if (this.isLow && !this.fits(counted)) {
-      // Each log has its own share of the reserve, so that it can always store a `trim` entry.
+      // Each log has its own small share of the last free space, so that it can always store the
+      // entry that deletes its old records.
       const used = (this.#reserveUsed.get(logId) ?? 0) + bytes;
       const shares = Math.max(FULL_SHARES, this.#reserveUsed.size);
       if (used > this.#lowBytes / (20 * shares)) return false;

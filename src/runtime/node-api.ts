@@ -14,7 +14,10 @@ export interface NodeStatus extends LogStatus {
   readonly clusterId: string | undefined;
   /** One line that says why the node does not take part yet. */
   readonly waiting: string | undefined;
-  /** Set if this node has closed its corrupt copy of the log. The other nodes may have a leader. */
+  /**
+   * Set if this node has shut down its copy of the log because that copy is corrupt. `leaderId` is
+   * the leader among the other nodes, if one is known.
+   */
   readonly closed?: { readonly leaderId: NodeId | undefined };
   /** The version that limits the formats in the log and files (src/common/cluster-version.ts). */
   readonly clusterVersion: number;
@@ -114,7 +117,7 @@ export interface NodeApi {
 export type CatalogueConsistency = "linearizable" | "local";
 
 export interface Creation {
-  /** The number of partitions that the log has afterwards. The default is 1. */
+  /** The total number of partitions that the log should have. The default is 1. */
   readonly partitions?: number | undefined;
   /** 16 random hex digits. A retry sends the same token, so that it is recognized as a retry. */
   readonly token?: string | undefined;
@@ -126,7 +129,10 @@ export interface Extension extends Creation {
   readonly onlyChecks?: boolean;
 }
 
-/** The topic deletions that this node has applied. Cluster versions before 10 record none. */
+/**
+ * The topic deletions that this node has applied. A cluster records deletions only from cluster
+ * version 10 on.
+ */
 export interface KnownDeletions {
   readonly count: number;
   /**
@@ -151,10 +157,10 @@ export interface CatalogueApi {
   /** A dry run of {@link create}: throws the same errors, or returns the new log's settings. */
   check(name: string, settings: Partial<LogSettings>, options?: Creation): Promise<LogSettings>;
   /**
-   * Asks the leader of the default log to create a log with the settings that the leader is
-   * configured with. Any node accepts this call, and sends the request only once. Use {@link list}
-   * to learn whether the log exists afterwards.
-   * @returns the reason, if the leader refuses and would refuse again
+   * Asks the leader of the default log to create a log with that leader's default settings. Any
+   * node accepts this call, and forwards it once without retrying. Use {@link list} to learn
+   * whether the log exists afterwards.
+   * @returns the reason, if the leader refuses and a retry would not help
    */
   want(name: string, partitions: number): Promise<string | undefined>;
   /**

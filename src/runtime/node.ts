@@ -294,21 +294,22 @@ export class LogNode implements NodeApi {
     if (why === undefined) return undefined;
     const { logs = [] } = this.#default.recoveredReplica?.state.catalogue ?? {};
     const log = [DEFAULT_LOG, ...logs].find((one) => one.id === id);
-    // The text has the log's id, because the caller may have no right to see its name.
+    // The message names the log by its id, because whoever reads it may have no permission to see
+    // the log's name.
     return log && `it needs the log with the id ${id}, but ${why}`;
   }
 
   #whyStuck({ leaderId, stoppedBy }: Leadership): string | undefined {
     if (stoppedBy !== undefined || leaderId !== undefined) return stoppedBy?.message;
-    // The log may have a leader that this node cannot reach. If so, another node might be able to
-    // read the log.
+    // This node knows no leader of the log. That counts as this node's own fault only if it cannot
+    // reach some voter, because the other nodes may then have a leader and be able to read the log.
     const unreached = this.#context.members.voters.find((one) => this.#isCutOffFrom(one));
     return unreached && `this node knows no leader of it, and does not reach ${unreached}`;
   }
 
   /**
-   * Whether this node cannot reach another member. While this node leads the default log, it can
-   * tell from unanswered heartbeats, which is much quicker than waiting for handshakes to fail.
+   * Whether this node cannot reach the member `nodeId`. If this node leads the default log,
+   * unanswered heartbeats show that much sooner than a failed attempt to contact the member.
    */
   #isCutOffFrom(nodeId: NodeId): boolean {
     if (nodeId === this.nodeId) return false;
@@ -487,8 +488,9 @@ export class LogNode implements NodeApi {
   }
 
   /**
-   * Whether this is a one-node cluster. It is not if the data directory remembers the disk of any
-   * other node. Until the log is recovered, that is the only sign of voters that were added later.
+   * Whether this is a one-node cluster. The list of peers is not enough, because it lacks voters
+   * that were added later until the log is recovered. So this also checks `marks`, which is what
+   * this node has stored about the other voters' disks.
    */
   get #isAlone(): boolean {
     const { marks } = this.#directory.disks.current;

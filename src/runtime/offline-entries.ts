@@ -34,8 +34,8 @@ export interface NewLog {
 export function readerControls(state: LogState, logs: readonly NewLog[]): readonly Control[] {
   const endOf = endsOf(logs);
   return [
-    // Each Kafka group's generation is ended, so that its members must join again. They may have
-    // read records that the restored or rescued cluster lacks.
+    // The members of every Kafka group must join again, because they may have read records that the
+    // new cluster, which is built from a backup or a surviving disk, does not have.
     ...generationsOf(state.cursors).map(endOfGeneration),
     ...stopsOfGroups(state.cursors, endOf),
     ...renewalsOfQueues(state.queues, endOf),

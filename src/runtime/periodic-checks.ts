@@ -20,8 +20,8 @@ export interface CheckedLog {
 
 interface Schedule {
   /**
-   * The timer tick at which this log is checked while it is quiet. It differs between logs, to
-   * spread their checks over time.
+   * The timer tick at which this log is checked while it is idle, and so is not checked at every
+   * tick. The value differs between logs, to spread their checks over time.
    */
   readonly phase: number;
   idleChecks: number;
@@ -29,7 +29,7 @@ interface Schedule {
 
 /**
  * The one timer for the periodic work of all logs of a node (docs/internals/budgets.md). It checks
- * each log every second, and a quiet one every ten seconds.
+ * each log every second, or every ten seconds if the log is idle and has no pending work.
  */
 export class PeriodicChecks {
   readonly #scheduler: Scheduler;
@@ -53,7 +53,10 @@ export class PeriodicChecks {
     this.#cancel = undefined;
   }
 
-  /** Checks all logs every second again, after a change in the cluster that may give them work. */
+  /**
+   * Goes back to checking every log once a second, even the idle ones. Call it after a change in
+   * the cluster that may give the logs work.
+   */
   alert(): void {
     for (const schedule of this.#logs.values()) schedule.idleChecks = 0;
   }

@@ -3,32 +3,41 @@ import type { Cancel, Clock, Scheduler } from "../common/ports.ts";
 /** Even a healthy, busy node runs its timers this late. Only further lateness counts as a delay. */
 const USUAL_DELAY_MS = 25;
 /**
- * For each `DELAY_MS_PER_TIMEOUT` by which the node's events were recently delayed, its timeouts
- * grow by their normal length, up to `MAX_PATIENCE` times that length.
+ * A node whose event loop runs late stretches its timeouts. Each `DELAY_MS_PER_TIMEOUT` of recent
+ * delay adds one normal timeout, up to a total of `MAX_PATIENCE` times the normal length.
  */
 const DELAY_MS_PER_TIMEOUT = 50;
 const MAX_PATIENCE = 4;
-/** The remembered delay is capped at this value, so that the effect of a long pause fades soon. */
+/**
+ * An event-loop delay counts as at most this long when timeouts are stretched, so that they return
+ * to normal soon after a long pause.
+ */
 const MAX_REMEMBERED_MS = 400;
 const DELAY_HALF_LIFE_MS = 1500;
 
 /** The share of time lost to delays is averaged over about this long. */
 const AVERAGE_MS = 20_000;
-/** One pause counts as at most this long in the average, so that it cannot dominate it. */
+/**
+ * One measurement has at most this weight in the average over `AVERAGE_MS`, so that a single long
+ * pause cannot dominate that average.
+ */
 const MAX_SAMPLE_MS = 1000;
-/** A shortage of processor time begins and ends at these shares of lost time (hysteresis). */
+/**
+ * The node counts as short of processor time once event-loop delays take the share `begins` of its
+ * time, and until their share falls to `ends`.
+ */
 const SHORT_SHARE = { begins: 0.3, ends: 0.15 };
 
-/** How many delay measurements are kept: about half a minute, which no timeout exceeds. */
+/** How many delay measurements are kept. They span about 30 s, and no timeout is longer. */
 const KEPT_PROBES = 200;
 
 interface Probe {
   readonly atMs: number;
   /**
-   * The total time before `atMs` that timeouts ignore (see {@link ProcessorWatch.excusedUntil}).
+   * The total time before `atMs` that does not count towards timeouts, because this node ran late.
    */
   readonly excusedMs: number;
-  /** The factor by which timeouts are stretched until the next probe. */
+  /** The factor by which timeouts are stretched until the next measurement. */
   readonly patience: number;
 }
 
@@ -43,9 +52,9 @@ export interface ProcessorLoad {
 }
 
 /**
- * Measures how late the node handles its events, so that it does not take its own slowness for a
- * fault of others (docs/internals/raft.md#a-slow-processor). A timer serves as the probe. No safety
- * rule depends on these times.
+ * Measures how late the node handles its events, by how late a timer fires. The node needs that so
+ * that it does not mistake its own slowness for a fault of its peers
+ * (docs/internals/raft.md#a-slow-processor). No safety rule depends on these measurements.
  */
 export class ProcessorWatch implements ProcessorLoad {
   delayMs = 0;
@@ -96,7 +105,7 @@ export class ProcessorWatch implements ProcessorLoad {
     return probe.excusedMs + (sinceMs - listenedMs / probe.patience);
   }
 
-  /** Returns the monotonic time minus the time that timeouts ignore (see {@link excusedUntil}). */
+  /** Returns the time on a monotonic clock that leaves out this node's own event-loop delays. */
   listenedMs(): number {
     const nowMs = this.#clock.nowMs();
     return nowMs - this.excusedUntil(nowMs);
@@ -124,7 +133,8 @@ export class ProcessorWatch implements ProcessorLoad {
 
   #continueFrom(last: Probe): void {
     if (this.#probes.push(last) > KEPT_PROBES) this.#probes.shift();
-    // Defer the probe, so that the delay includes the time to read the messages that queued up.
+    // After the timer fires, the measurement waits for one more turn of the event loop. So the
+    // measured delay includes the time to handle the messages that have queued up.
     const cancel = this.#scheduler.after(this.#everyMs, () =>
       this.#scheduler.defer(() => this.#cancel === cancel && this.#probe(last)),
     );

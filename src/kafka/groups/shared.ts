@@ -32,7 +32,7 @@ const DISMISSALS: ReadonlySet<KafkaCode> = new Set([
   "UNKNOWN_MEMBER_ID",
 ] as const);
 
-/** Maps the name of each log to its id. The id of partition 0 identifies a topic. */
+/** Maps the name of each log to its id. A topic is identified by the log id of its partition 0. */
 export type Topics = ReadonlyMap<string, LogId>;
 
 /** Returns the logs that this node knows. The coordinator knows all, unless it was replaced. */
@@ -123,9 +123,9 @@ export function failureOf(thrown: unknown, context: KafkaContext, group: string)
 }
 
 /**
- * Converts an exception from a member's request into an error code and a message. Before it returns
- * a code that expels the member, it confirms that this node is still the coordinator, because a
- * deposed coordinator does not know the members that have joined through the new one.
+ * Converts an exception from a group member's request into an error code and a message. Before it
+ * returns a code that expels the member, it confirms that this node is still the group coordinator.
+ * A deposed coordinator would wrongly expel members that have joined through its successor.
  */
 export async function confirmedFailure(
   thrown: unknown,

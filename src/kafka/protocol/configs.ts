@@ -55,7 +55,8 @@ export const DESCRIBE_CONFIGS = {
             isDefault: until(0, boolean, false),
             source: since(1, int8, -1),
             isSensitive: fixed(boolean, false),
-            // The list has the effective value first, and then the value that it overrides.
+            // `synonyms` lists the setting's effective value first, and then any value that is
+            // overridden.
             synonyms: since(
               1,
               array(struct({ name: string, value: nullableString, source: int8 })),

@@ -167,7 +167,10 @@ function lengthIn(plain: Field<number>): Field<number> {
 const shortLength = lengthIn(int16);
 const longLength = lengthIn(int32);
 
-/** The protocol lets a reader skip any tagged field. Balsa skips all, and writes none. */
+/**
+ * The optional "tagged fields" at the end of a Kafka structure. The protocol lets a reader skip
+ * them, so Balsa skips them all and writes none.
+ */
 export const taggedFields: Field<undefined> = {
   read(reader, version) {
     if (!reader.isFlexible) return undefined;

@@ -108,7 +108,7 @@ export function writeBatches(batches: readonly KafkaBatch[]): Buffer {
   return translateBatches(stored);
 }
 
-/** The most offsets that one batch can span. */
+/** The largest number of offsets that one batch can span. */
 const MAX_SPAN = 2 ** 31 - 1;
 /** The gzip encoding of an empty input, in hex. */
 const EMPTY_GZIP = "1f8b080000000000000303000000000000000000";
@@ -127,8 +127,8 @@ export function emptyBatch(from: number, nextOffset: number, codec: "none" | "gz
 }
 
 /**
- * Returns the first batches that fit into `maxBytes`. The first `least` batches are returned even
- * if they do not fit.
+ * Returns as many batches from the start of `batches` as fit into `maxBytes`. The first `least`
+ * batches are returned even if they do not fit.
  */
 export function firstBatches(
   batches: Buffer,

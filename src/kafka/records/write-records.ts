@@ -163,7 +163,8 @@ export class RecordsWriter {
   }
 
   /**
-   * Updates the batch's first and highest timestamp, and returns the record's zigzag-encoded delta.
+   * Returns the current record's timestamp as a zigzag-encoded difference from the batch's first
+   * timestamp. Also updates `baseTime` and `maxTime`.
    */
   #takeTime(): number {
     let time = this.#record.createTime;

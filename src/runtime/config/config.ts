@@ -330,7 +330,10 @@ function addressesOf(settings: Settings) {
   };
 }
 
-/** A Kafka port that listens on all interfaces is advertised at the host of the client port. */
+/**
+ * Returns the address at which the Kafka port listens, and the one that it tells clients to use. If
+ * it listens on all interfaces, the advertised host defaults to that of the `client` address.
+ */
 function kafkaAddressesOf(settings: Settings, client: string): KafkaAddresses | undefined {
   const listen = settings["listen.kafka"];
   if (listen === undefined) return undefined;

@@ -43,7 +43,7 @@ interface NewLog {
   readonly name: string;
   readonly settings: LogSettings;
   readonly token: string | undefined;
-  /** Settles the call of `create` that returns this log. Only partition 0 has one. */
+  /** Settles the call of `create` that asked for this log. It is set only for partition 0. */
   readonly done?: Deferred<NamedLog> | undefined;
 }
 
@@ -53,8 +53,8 @@ export class CatalogueChanges implements CatalogueApi {
   /** Runs one change at a time, so that each change sees the result of all earlier ones. */
   readonly #turns = new Sequencer();
   /**
-   * The waiting calls of `create`. Each call has queued a task, but one task may serve several
-   * calls.
+   * The waiting calls of `create`. Each has queued a task in `#turns`, but the first task that runs
+   * may serve several calls at once.
    */
   readonly #creations: WaitingCreation[] = [];
 
@@ -179,8 +179,8 @@ export class CatalogueChanges implements CatalogueApi {
   }
 
   /**
-   * Returns the logs that a call of `create` needs. If the call is invalid, or is a retry whose log
-   * exists, this method settles the call and returns no logs.
+   * Returns the logs, one for each partition, that a call of `create` must add. If the call is
+   * invalid, or repeats a call that has succeeded, this method settles it and returns no logs.
    */
   #plan(call: WaitingCreation, replica: Replica): readonly NewLog[] {
     const { changes, done, name, partitions = 1, token } = call;
@@ -200,15 +200,15 @@ export class CatalogueChanges implements CatalogueApi {
     return [];
   }
 
-  /** Creates logs with one Raft entry. Their preferred leaders are assigned round robin. */
+  /** Creates logs with one Raft entry. The voters take turns as the new logs' preferred leader. */
   async #add(added: readonly NewLog[], { members, proposals, state }: Replica): Promise<void> {
     const { catalogue, clusterVersion } = state;
     const voters = members.votersWithDisks();
     const logs = added.map(({ name, settings, token }, at) => {
       const id = newLogId(catalogue.created + at + 1, this.#defaultLog.context.random, token);
       const preferred = leaderInTurn(catalogue.created + at, voters);
-      // Each entry's checksum depends on the entry before it. Every log starts this chain from a
-      // different value, so that its entries are not valid in any other log.
+      // Each entry's checksum includes that of the entry before it. `firstChain` is the starting
+      // value. It differs for every log, so that one log's entries fail the check in any other log.
       const firstChain = crc32(`balsa log\n${this.#defaultLog.validation.ours().clusterId}\n${id}`);
       return { id, name, voters, preferred, settings, clusterVersion, firstChain };
     });

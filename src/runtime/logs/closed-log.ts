@@ -155,8 +155,8 @@ export class ClosedLog implements LogApi {
   }
 
   /**
-   * Returns the repair advice for the operator. It suggests discarding this copy only while the
-   * other nodes have a leader, because a leader proves that those nodes have all committed entries.
+   * Returns the repair advice for the operator. It suggests discarding this node's corrupt copy
+   * only while the other nodes have a leader, because a Raft leader has all committed entries.
    */
   #fix(): string {
     const { id, name, nodeId } = this;
@@ -183,8 +183,8 @@ export class ClosedLog implements LogApi {
 }
 
 /**
- * Whether the cluster can afford to lose this node's vote. It can if this node has no vote anyway,
- * or if the other voters form a majority, because they can then make this node a voter again.
+ * Whether this node can safely become a non-voter. It can if it has no vote anyway, or if the other
+ * voters form a majority without it, because they can then make it a voter again.
  */
 export function maySpareVote({ context, nodeId, validation }: LocalLog): boolean {
   const { voters } = context.members;

@@ -36,9 +36,9 @@ import { foundingOf } from "./log-founding.ts";
 const OPENED_AT_ONCE = { min: 4, max: 16, filesForEach: 16 };
 
 /**
- * How long newly opened logs wait before they first contact their peers, so that many logs start
- * together and share messages. They start `afterLast` ms after the last log was opened, but at most
- * `afterFirst` ms after the first.
+ * How long newly opened logs wait before they first contact their peers. The wait lets many logs
+ * start together, so that their handshakes share network messages. It ends `afterLast` ms after the
+ * last log was opened, but at most `afterFirst` ms after the first.
  */
 const ANNOUNCE_MS = { afterLast: 250, afterFirst: 5000 };
 
@@ -56,7 +56,7 @@ interface OpenLog {
 interface CorruptLog {
   readonly log: ClosedLog;
   readonly channel: LogChannel;
-  /** Resolves when the replica, if there was one, has closed its files. */
+  /** Resolves when the corrupt log has closed any files that it had open. */
   readonly filesClosed: Promise<void>;
 }
 
@@ -91,8 +91,8 @@ export class NamedLogs {
   /** The catalogue with the most deletions among those that other members have reported. */
   #heard: CatalogueIds = EMPTY_CATALOGUE;
   /**
-   * The logs that failed to open. Such a log is then closed as corrupt or deleted, or else the node
-   * halts.
+   * The logs that failed to open. Each ends up marked as corrupt on this node or deleted, unless
+   * the failure halts the node.
    */
   readonly #unopened = new Set<LogId>();
   /** The running pass of the loop, or undefined while the loop is idle. */
@@ -119,7 +119,8 @@ export class NamedLogs {
   }
 
   /**
-   * Returns the open logs and those that were closed as corrupt, in the order of their creation.
+   * Returns the open logs and those that this node has shut down because their files are corrupt,
+   * in the order of their creation.
    */
   withClosed(): readonly (LocalLog | ClosedLog)[] {
     if (this.#closed.size === 0) return this.all();
@@ -288,16 +289,16 @@ export class NamedLogs {
     );
     const byId = new Map(missing.map((log) => [log.id, log]));
     await this.#inTurns([...byId.keys()], async (id) => {
-      // Creating these logs takes long on a slow disk, and space may run low meanwhile. The
-      // remaining logs are then created when the disk has room again.
+      // Space may run low while the earlier logs are being created. The remaining logs are then
+      // skipped, and are created when the disk has room again.
       if (!this.#isDiskLow)
         await this.#openLog(id, this.#foundingOf(byId.get(id) as LogDescriptor));
     });
   }
 
   /**
-   * Makes this node avoid leading the default log while any of its logs is closed as corrupt. The
-   * default log's leader must see all logs during an upgrade or a change of members.
+   * Makes this node avoid leading the default log while its copy of any other log is shut down as
+   * corrupt. The default log's leader needs to read all logs for an upgrade or a change of members.
    */
   #avoidLeadingDefaultLog(): void {
     if (!maySpareVote(this.#defaultLog)) return;
@@ -311,8 +312,9 @@ export class NamedLogs {
   }
 
   /**
-   * Starts the journal, which is the write-ahead file that all logs of this node share. Every run
-   * of the background loop tries this, because deleting a log may have freed the space for it.
+   * Starts the journal, which is the write-ahead file that all logs of this node share. If the disk
+   * has no room for it, this is tried again whenever the list of logs is processed, because
+   * deleting a log may free the space.
    */
   async #startJournal(): Promise<void> {
     const { random, scheduler } = this.#host.ports;
@@ -339,8 +341,9 @@ export class NamedLogs {
   #failed(log: LocalLog, thrown: unknown): void {
     const isOpen = this.#open.has(log.id);
     if (isOpen && this.#closeIfCorrupt(log, thrown)) return;
-    // Errors of a closed or deleted log are expected, because work in progress finds its files
-    // closed or gone. Of these errors, only a disk failure in a closed log halts the node.
+    // A log that was deleted, or shut down as corrupt, causes errors because work in progress finds
+    // its files closed or gone. These errors are ignored, except that a disk failure in a corrupt
+    // log halts the node. Any error of an open log halts it too.
     const isOfDisk = thrown instanceof IoError && corruptionIn(thrown) === undefined;
     if (isOpen || (isOfDisk && this.#closed.has(log.id)))
       this.#host.fail(asFatal(thrown, log.name));
@@ -428,7 +431,7 @@ export class NamedLogs {
     this.#cancelAnnouncement = budgets.processor.after(waitMs, () => this.#announce());
   }
 
-  /** Starts the handshakes of the newly opened logs, so that the peers learn about these logs. */
+  /** Lets the newly opened logs make their first contact (a handshake) with the other nodes. */
   #announce(): void {
     this.#cancelAnnouncement?.();
     for (const { context, validation } of this.#unannounced.splice(0))

@@ -1,6 +1,7 @@
-// This file creates topics on first use. A Kafka client may use a new topic at any node, but only
-// the leader of the default log creates logs. A node sends that leader its request on the peer
-// port, because nodes do not have the right to create logs on the client port.
+// This file creates topics on first use. A Kafka client may ask any node for a new topic, but only
+// the leader of the default log creates logs. So the node forwards the request to that leader. It
+// uses the port for Raft traffic, because the client port would require a permission that nodes do
+// not have.
 import { LogError } from "../../common/errors.ts";
 import type { Handshake, WantedTopic } from "../../transport/peer-transport.ts";
 import type { LocalLog } from "../local-log.ts";

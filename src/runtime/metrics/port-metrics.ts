@@ -2,7 +2,7 @@ import type { RefusedCalls } from "../../wire/ports/port-calls.ts";
 import type { Connections } from "../../wire/ports/connections.ts";
 import type { NodeMetrics, Series } from "./metrics.ts";
 
-/** The usage counters of a listening port. The Kafka port has no `calls`. */
+/** The usage counters of a listening port. `calls` is undefined for the Kafka port. */
 export interface CountedPort {
   readonly connections: Connections;
   readonly calls?: { readonly refused: Partial<RefusedCalls>; readonly requestBytes?: number };

@@ -149,8 +149,8 @@ export class DiskMarks {
   }
 
   /**
-   * Calls `listener` when this node and a newly started peer have checked that their disks have not
-   * lost data.
+   * Calls `listener` when this node and a newly started peer have each verified that the other's
+   * disk has lost no data.
    */
   onSettled(listener: (peer: NodeId) => void): void {
     this.#settledListeners.push(listener);

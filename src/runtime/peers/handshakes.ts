@@ -128,8 +128,8 @@ export class Handshakes {
   }
 
   /**
-   * Schedules an early handshake if the last one failed, and this node and the peer have not yet
-   * checked each other's disks for lost data.
+   * Schedules an early handshake with `peer` if the last one failed. It does nothing if an earlier
+   * handshake has already verified that neither node's disk has lost data.
    */
   retryNow(peer: NodeId): void {
     const { misses = 0 } = this.#peers.get(peer) ?? {};
@@ -167,8 +167,9 @@ export class Handshakes {
   }
 
   /**
-   * Whether a routine handshake can be skipped, because the log is idle and both nodes' disks were
-   * checked for lost data. If the peer restarts, it calls this node, which causes a new handshake.
+   * Whether the periodic handshake with `peer` can be skipped. It can if the log is idle, and an
+   * earlier handshake has verified that neither node's disk has lost data. A restart of the peer is
+   * still noticed, because the peer then contacts this node.
    */
   #canSkipHandshake(peer: NodeId): boolean {
     return this.#context.transport.isResting?.() === true && this.#marks.isSettled(peer);

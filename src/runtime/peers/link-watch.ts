@@ -16,13 +16,13 @@ import type { Tracer } from "../tracer.ts";
 const PADDING_BYTES = 256 << 10;
 const FAST_MS = 250;
 /**
- * A round trip to a majority is slow if it takes this long. If a peer is asked to test its own
- * links before it answers (a *survey*), this time includes the `FAST_MS` of that test.
+ * Answers from a majority count as slow if they take this long. If the request asks the peers to
+ * test their own network links first, this time includes the `FAST_MS` that the test may take.
  */
 const SLOW_MS = 500;
 /**
- * Round trips must stay slow for this long before the link is blamed, so that a burst or a pause
- * does not cause a leadership transfer.
+ * Round trips must stay slow for this long before this node concludes that its own network link is
+ * slow. So a short burst of traffic or a pause does not cause a change of leader.
  */
 const LASTING_MS = 3000;
 /**
@@ -30,15 +30,17 @@ const LASTING_MS = 3000;
  */
 const REPORT_TIMEOUT_MS = 20_000;
 /**
- * The pause between two surveys (tests of the links among the other voters). Surveys load the
- * links, so the pause doubles up to the maximum. It is reset when no log has stalled for `CALM_MS`.
+ * The pause between two *surveys*, in which the other voters test the network links among
+ * themselves. Surveys add traffic, so the pause doubles up to the maximum. It is reset when no log
+ * has had to wait too long for its followers for `CALM_MS`.
  */
 const PAUSE_MS_MIN = 2000;
 const PAUSE_MS_MAX = 60_000;
 const CALM_MS = 10_000;
 /**
- * How long this node's link counts as slow after it was found to be slow. The link cannot simply be
- * tested again, because an idle link looks fast. The time doubles whenever the fault returns.
+ * How long this node's network link counts as slow after it was found to be slow. A new test would
+ * not help, because the link is idle once this node has stopped leading, and then looks fast. The
+ * time doubles whenever the link is found slow again.
  */
 const SLOW_DURATION_MS_MIN = 600_000;
 const SLOW_DURATION_MS_MAX = 16 * SLOW_DURATION_MS_MIN;
@@ -62,8 +64,9 @@ interface Context {
 /**
  * Finds out whether this node's network link is what slows down the logs that it leads
  * (docs/internals/raft.md#a-slow-link). It asks the other voters for a *survey*, in which they test
- * the links among themselves. The link is not blamed if those links are slow too, or if the load
- * would saturate any leader's link. All logs share one watch, which is silent until a log stalls.
+ * the links among themselves. This node's link is not blamed if those links are slow too, or if the
+ * load would saturate any leader's link. All logs share one instance, which sends nothing until a
+ * log waits too long for its followers.
  */
 export class LinkWatch {
   readonly #context: Context;
@@ -75,18 +78,18 @@ export class LinkWatch {
   #foundMs = Number.NEGATIVE_INFINITY;
   #slowUntilMs = Number.NEGATIVE_INFINITY;
   /**
-   * Until this time, slow replication is blamed on the load and not on this node's link, because
-   * another node's link was found slow as well.
+   * Until this time, slow replication is blamed on the load and not on this node's link. It is set
+   * when another node's link was slow too, which suggests that a new leader would do no better.
    */
   #blameLoadUntilMs = Number.NEGATIVE_INFINITY;
   /**
-   * For each member, the result of the last test of links that it asked for. The result is cached
-   * so that repeated requests cannot flood the links.
+   * For each member that has asked this node to test its links to the other voters, the latest
+   * result. It is cached so that repeated requests cannot flood the network with tests.
    */
   readonly #surveys = new Map<NodeId, { atMs: number; report: Promise<LinkReport> }>();
   /**
-   * The voters that were fast in the last survey that found this node's link slow, and the time at
-   * which that survey began.
+   * The voters that had fast links to each other when this node's link was last found slow, and the
+   * time at which that test began.
    */
   #fast: { readonly peers: readonly NodeId[]; readonly sinceMs: number } = {
     peers: [],
@@ -109,10 +112,10 @@ export class LinkWatch {
   }
 
   /**
-   * The voters that had fast links when the other voters last tested them, but have not answered
-   * this node since. They are presumed to be alive, with their answers delayed by this node's slow
-   * link. A voter that answers probes but is silent in one log is not included, because it may have
-   * closed that log as corrupt and be unable to vote there.
+   * The voters that had fast links to each other in the last test, but have not answered this node
+   * since that test began. They are presumed to be alive, with their answers delayed by this node's
+   * slow link. A voter that answers link tests is never listed, even if it is silent in one log,
+   * because its copy of that log may be corrupt and unable to vote.
    */
   get unheard(): readonly NodeId[] {
     const { peers, sinceMs } = this.#fast;
@@ -135,7 +138,10 @@ export class LinkWatch {
     }
   }
 
-  /** Answers another node's probe. If it asks for a survey, tests the links to the other voters. */
+  /**
+   * Answers another node's test message. If `survey` is set, this node first tests its own links to
+   * the other voters, and reports which of them are fast.
+   */
   async report(asker: NodeId, { survey }: LinkProbe): Promise<LinkReport> {
     if (!survey || !this.#others.includes(asker)) return { fastPeers: [], wasSlow: this.#wasSlow };
     const atMs = this.#context.clock.nowMs();
@@ -197,8 +203,8 @@ export class LinkWatch {
   }
 
   /**
-   * Probes the peers, and resolves with the first `needed` answers, or with all that came in time.
-   * A node of an earlier release answers without a report.
+   * Sends `linkProbe` to the peers, and resolves with the first `needed` answers, or with all that
+   * came in time. A peer that runs an earlier release sends no report, and maps to undefined.
    */
   #ask(
     peers: readonly NodeId[],

@@ -3,7 +3,10 @@ import type { Clock } from "../../common/ports.ts";
 
 /** A node whose event loop is delayed for less than this share of the time can take more work. */
 const LATE_SHARE = 0.1;
-/** A report expires after this time. Handshakes renew it sooner, unless the peer is down. */
+/**
+ * A peer's report of its event-loop delay expires after this time. A running peer sends a new
+ * report sooner.
+ */
 const REPORT_LASTS_MS = 30_000;
 
 /** The event-loop delays that the other nodes report (docs/internals/raft.md#a-slow-processor). */
@@ -27,8 +30,8 @@ export class PeerDelays {
 
   /**
    * Returns the `voters` that can take over the leadership of logs from a node that is short of
-   * processor time. Returns none if any voter is delayed too, because the workload is then the
-   * likely cause, and a handover would only move it.
+   * processor time. Returns none if any voter's event loop is delayed too. The likely cause is then
+   * the workload, which would overload a new leader as well.
    */
   relievers(voters: readonly NodeId[]): readonly NodeId[] {
     if (voters.some((voter) => this.isLate(voter))) return [];

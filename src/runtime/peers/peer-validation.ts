@@ -98,7 +98,8 @@ export class PeerValidation {
     const { budgets, members, nodeId: self, policy } = this.#context;
     return {
       identity: this.ours(),
-      // Only the default log learns the cluster's initial voters from a peer.
+      // The cluster's initial voters are sent only for the default log, because no other log learns
+      // its voters from a peer.
       voters: policy.managesCluster ? (cluster?.voters ?? []) : [],
       formed: cluster?.formed ?? false,
       initialVersion: cluster?.initialVersion,
@@ -169,8 +170,8 @@ export class PeerValidation {
       this.#answering.set(nodeId, peer);
       this.marks.processChanged(nodeId);
     }
-    // A named log needs no handshake yet, because the restarted peer starts one as soon as it has
-    // opened that log.
+    // The peer seems to have restarted. Only the default log starts a handshake with it now. For
+    // any other log, the peer starts the handshake as soon as it has opened that log.
     if (!this.#context.policy.managesCluster) return;
     // A new process may have another client address, and it waits to hear that it was reached.
     if (!answered || !this.#hasAnswered(peer) || !this.marks.isSettled(nodeId))

@@ -4,13 +4,15 @@ import type { MomentFacts, Reach } from "../../common/moments.ts";
 
 interface Batch {
   readonly facts: MomentFacts["append.stamped"];
-  /** Whether this node has stamped the batch as the leader. */
+  /**
+   * Whether this node created the entry as the leader, and did not receive it from another node.
+   */
   readonly isOwn: boolean;
 }
 
 /**
- * Follows each entry with records through this node, and reports its moments to a test's
- * failpoints. A production node has no such object.
+ * Tracks each entry that contains records, and triggers a test's failpoints when the entry is
+ * appended, synced and committed on this node. A production node has no such object.
  */
 export class AppendMoments {
   readonly #reach: Reach;
@@ -41,13 +43,16 @@ export class AppendMoments {
       this.#reach(isOwn ? "append.leaderSynced" : "append.followerSynced", facts);
   }
 
-  /** Must be called before the entries are applied, because that acknowledges them. */
+  /** Must be called before the entries are applied, because applying them answers the clients. */
   committed(index: LogIndex): void {
     for (const { facts } of takeUpTo(this.#uncommitted, index))
       this.#reach("append.committed", facts);
   }
 
-  /** A former leader acknowledges nothing, even if its successor commits its entries. */
+  /**
+   * Forgets the uncommitted entries, because a former leader does not answer their clients, even if
+   * the next leader commits them.
+   */
   steppedDown(): void {
     this.#uncommitted = [];
   }

@@ -141,15 +141,16 @@ export class Applier {
     if (typeof nextOffset === "number")
       return this.#reach(index, term, nextOffset, this.#changes.take(index));
     this.#continueAfter(nextOffset, (offset) => {
-      // Check again, because `#changes` may have dropped unapplied entries during the read.
+      // `#changes` has a memory limit, and may have evicted unapplied entries during the read.
+      // Those must be read from the log first, so nothing is applied here in that case.
       if (state.appliedIndex >= this.#changes.droppedUpTo)
         this.#reach(index, term, offset, this.#changes.take(index));
     });
   }
 
   /**
-   * Reads some of the entries that `#changes` has dropped from memory, and applies them. They are
-   * committed, so no leader truncates them.
+   * Reads from the log some of the unapplied entries that `#changes` has evicted from memory, and
+   * applies them. They are committed, so they cannot be truncated during the read.
    */
   #applyFromLog(target: LogIndex, term: Term | undefined): void {
     const upTo = LogIndex(Math.min(target, this.#changes.droppedUpTo));
@@ -161,8 +162,8 @@ export class Applier {
   }
 
   /**
-   * Reads the next entries. Returns undefined if the first is corrupt, in which case the log lists
-   * it as faulty.
+   * Reads the next unapplied entries. Returns undefined if the first is corrupt, in which case the
+   * log has noted that entry for repair.
    */
   async #readPiece(upTo: LogIndex): Promise<Piece | undefined> {
     const { log, state } = this.#context;
@@ -210,8 +211,8 @@ export class Applier {
   }
 
   /**
-   * Applies all entries up to `index`. `changes` lists those of them that do more than advance the
-   * high watermark.
+   * Applies all entries up to `index`. `changes` has the entries that modify the state machine. The
+   * others only contain records, and applying them just moves the end offset to `nextOffset`.
    */
   #reach(
     index: LogIndex,

@@ -7,13 +7,13 @@ import type { ClusterMembers } from "../cluster-members.ts";
 import type { Leadership } from "./leadership.ts";
 
 /**
- * The longest time that a campaign waits for handshakes. After it, this node campaigns anyway,
- * because it may be wrong about which voters are ready.
+ * The longest time that this node delays an election until it has had a handshake with a majority.
+ * It then campaigns anyway, because it may be wrong about which voters are ready.
  */
 const UNSETTLED_MS = 5000;
 /**
- * After a start, the other voters wait this many election timeouts, so that the preferred leader
- * can campaign first.
+ * When a log starts, its other voters wait this many election timeouts, so that the node that
+ * should normally lead it (the *preferred leader*) can campaign first.
  */
 const HEAD_START_TIMEOUTS = 2;
 
@@ -33,10 +33,10 @@ export interface GateContext {
 }
 
 /**
- * Delays the elections of a named log while the nodes are still opening it. A vote counts only
- * after the two nodes have checked in a handshake that neither disk has lost data, so an earlier
- * campaign would fail. The preferred leader campaigns first, because any other winner would have to
- * hand over to it.
+ * Delays the elections of a named log while the nodes are still opening it. An early campaign would
+ * fail, because a vote counts only after the two nodes have checked in a handshake that neither
+ * disk has lost data. The node that should normally lead the log (the *preferred leader*) campaigns
+ * first, because any other winner would have to hand over to it.
  */
 export class CampaignGate {
   readonly #context: GateContext;
@@ -62,17 +62,17 @@ export class CampaignGate {
   /** Returns how much longer this node should wait to campaign after its election timeout. */
   waitMs(): number {
     const { budgets, clock, leader, options } = this.#context;
-    // Do not wait if a leader is known, because only a campaign makes the core forget that leader
-    // after it has gone silent.
+    // The election timeout has expired, so a known leader has gone silent. Campaign at once,
+    // because the Raft core keeps naming that leader until this node campaigns.
     if (leader.leaderId !== undefined) return 0;
     if (!this.#hasSettledMajority)
       return budgets.processor.leftOf(UNSETTLED_MS, (this.#waitingSinceMs ??= clock.nowMs()));
     if (this.#hasHadLeader || this.#majoritySinceMs === undefined || !this.#awaitsPreferred)
       return 0;
     const headStartMs = HEAD_START_TIMEOUTS * options.electionTimeoutMsMax;
-    // A node runs the elections of its logs a few at a time, so this log's preferred leader may not
-    // have had its turn yet. The wait therefore restarts whenever some log elects its preferred
-    // leader.
+    // The preferred leader runs the elections of its logs a few at a time, and may not have reached
+    // this log yet. So the wait restarts whenever any log elects its preferred leader, which shows
+    // that those elections are still going on.
     const fromMs = Math.max(this.#majoritySinceMs, budgets.starting.preferredWonMs);
     return budgets.processor.leftOf(headStartMs, fromMs);
   }

@@ -13,8 +13,8 @@ type RunEffect = (effect: Effect, payload: EventPayload) => void;
 const STALLED_MS = 10_000;
 
 /**
- * Time in which this node ran late is *excused*: it does not count towards timeouts. The core is
- * told of it only once it adds up to this much.
+ * Time by which this node's event loop ran late does not count towards Raft's timeouts. The core is
+ * told of such time only once it adds up to this much.
  */
 const MIN_EXCUSED_MS = 10;
 
@@ -102,8 +102,9 @@ export class CoreLoop implements Core {
   }
 
   /**
-   * Tells the core when the peers of an idle log were last heard from, and by how much this node's
-   * event loop has been delayed.
+   * Updates the core's view of time before an event. If the log was idle and had stopped its
+   * heartbeats, the core learns when each peer's node was last heard from. Otherwise it learns by
+   * how much this node's event loop has been delayed.
    */
   #catchUp(nowMs: number): void {
     const excusedMs = this.#context.budgets.processor.excusedUntil(nowMs);

@@ -35,7 +35,8 @@ type FeatureContext = Pick<ReplicaContext, "core" | "defaultLog" | "leader" | "s
 export function requireFeature(context: FeatureContext, feature: keyof typeof FEATURE_NAMES): void {
   const { core, defaultLog, leader, state } = context;
   if (state.clusterVersion >= SINCE_VERSION[feature]) return;
-  // Only a leader that has applied its log knows the version.
+  // The cluster version is stored in the log. Only a leader that has applied its log is sure to
+  // know the current one, so any other node refuses with a retryable error.
   if (!core.status().ready) throw leader.refusal();
   refuseDuringUpgrade(defaultLog?.clusterVersion() ?? 0, feature);
   const message = `this cluster does not know ${FEATURE_NAMES[feature]} yet`;
@@ -47,8 +48,8 @@ export function requireFeature(context: FeatureContext, feature: keyof typeof FE
 }
 
 /**
- * Throws a retryable error if the cluster's version has a feature. Call it when a log lacks the
- * feature: if the cluster has it, the upgrade has merely not reached that log yet.
+ * Throws a retryable error if `clusterVersion` includes `feature`. Call it when one log lacks the
+ * feature. If the cluster as a whole has it, an upgrade is under way and has yet to reach that log.
  * @throws LogError UNAVAILABLE
  */
 export function refuseDuringUpgrade(
@@ -72,9 +73,9 @@ export function configuredSettings(settings: LogSettings, clusterVersion: number
 }
 
 /**
- * Returns the settings in which a topic created by a Kafka client differs from the configured ones.
- * Compaction keeps the last record of such a topic, because programs that restore their state from
- * a topic wait for the record at the last offset.
+ * Returns the settings that a topic created by a Kafka client has on top of the node's defaults.
+ * Compaction always keeps the last record of such a topic, because Kafka programs that restore
+ * their state from a topic read until they get the record at the last offset.
  */
 export function kafkaTopicChanges(clusterVersion: number): Partial<LogSettings> {
   return clusterVersion < SINCE_VERSION.keepLastRecord ? {} : { compactionKeepLastRecord: true };

@@ -69,7 +69,9 @@ interface Group extends Pick<Cursor, "id" | "name" | "encrypted"> {
 interface ReadingGroup extends Group {
   readonly lag: number;
   readonly lost: number;
-  /** The value is computed only on demand, because most gauges do not need it. */
+  /**
+   * Returns the group's members and time lag. It is a function because most gauges do not need it.
+   */
   readonly activity: () => GroupActivity | undefined;
 }
 
@@ -106,8 +108,8 @@ export interface ReplicaStatistics {
   /** The consumer groups that read another log. */
   readonly sourcedGroups: () => readonly (Group & { readonly isStopped: boolean })[];
   /**
-   * How much of the limit on the committed offsets of Kafka groups is used. Undefined if the log
-   * stores none.
+   * The used share of the limit on how many committed offsets the log stores for Kafka groups.
+   * Undefined if it stores none.
    */
   readonly kafkaUseRatio?: number | undefined;
 }

@@ -78,9 +78,9 @@ export class Admission {
   }
 
   /**
-   * Begins to check a group of appends that will be stamped (given offsets and timestamps)
-   * together, after all entries stamped so far.
-   * @param entries the group, to which the caller adds each append that enters the log
+   * Returns the checks for a group of appends that the leader writes together. The checks see the
+   * log as it will be after all entries that the leader has appended so far.
+   * @param entries the group, to which the caller adds each append that passes the checks
    */
   group(entries: readonly ProposedEntry[]): AppendChecks {
     const keys = new GroupKeys(() => this.#stampedKeys(), entries, this.#context.log.tail);

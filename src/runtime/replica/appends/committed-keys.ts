@@ -10,8 +10,8 @@ import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 /** The appends whose keys are read from the disk together. */
 const APPENDS_AT_ONCE = 128;
 /**
- * How many waiting appends are scanned for keys that can be looked up in advance. The number is
- * large, because only a few of the new keys need a read from the disk.
+ * How many waiting appends are scanned for keys that must be read from the index on disk, so that
+ * those reads happen together. The number is large, because few keys need such a read.
  */
 const LOOK_AHEAD = 1024;
 /** The longest time that appends wait for the disk. Then their conditions are refused. */
@@ -33,8 +33,8 @@ export class CommittedKeys {
   /** The appends for which the disk was read. None waits twice, so the queue always moves. */
   readonly #loaded = new WeakSet<ProposedEntry>();
   /**
-   * The number of upcoming conditional appends whose keys were looked up in advance. A wrong count
-   * affects only speed, not correctness.
+   * How many of the next conditional appends already have their keys loaded from the index on disk.
+   * A wrong count affects only speed, not correctness.
    */
   #prefetched = 0;
 
@@ -45,8 +45,8 @@ export class CommittedKeys {
   }
 
   /**
-   * Whether the index knows all records below `offset`. Unlike {@link problem}, it creates no error
-   * object while the index is merely behind.
+   * Whether the key index covers all records below `offset`. This is cheaper than {@link problem},
+   * which creates an error object whenever the index is behind.
    */
   hasReached(offset: Offset): boolean {
     const index = this.#keyIndex.isOn ? this.#keyIndex : this.#compacted;

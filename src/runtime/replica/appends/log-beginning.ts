@@ -58,8 +58,8 @@ export class LogBeginning {
       keyIndex,
       remoteStorageEnable,
       ...(state.clusterVersion < SINCE_VERSION.purges && { maxCompactionLagMs: undefined }),
-      // This cluster version lacks `retention.keep.unprocessed`. So turn off the size and age
-      // limits too, or they would delete records that the configuration wants to keep.
+      // The configuration asks to keep unprocessed records, which this cluster version cannot do.
+      // So the size and age limits are turned off too, because they could delete such records.
       ...(cannotWait && {
         retentionKeepUnprocessed: false,
         retentionBytes: undefined,
@@ -103,8 +103,8 @@ export class LogBeginning {
 }
 
 /**
- * Returns a message if the default log ignores the configured `max.compaction.lag.ms`, because it
- * began at a cluster version without that setting.
+ * Returns a message if the default log ignores the configured `max.compaction.lag.ms`. That happens
+ * if the log was created at a cluster version without that setting.
  */
 export function ignoredLag({ directory, options, state }: ReplicaContext): string | undefined {
   const lagMs = options.settings.maxCompactionLagMs;

@@ -49,8 +49,9 @@ interface AnsweredAppend {
   readonly append: ProposedEntry;
   readonly answer: DeferredAnswer;
   /**
-   * The number of entries that precede this append in the group of appends that is proposed
-   * together. The append's answer is valid only if the Raft core accepts those entries.
+   * The number of entries that precede this append in its group of appends that are proposed
+   * together. `answer` was computed as if those entries were in the log, so it is valid only if the
+   * Raft core accepts them.
    */
   readonly after: number;
 }
@@ -157,7 +158,8 @@ export class ProposalQueue {
       if (result instanceof LogError) changed.reject(result);
       else changed.resolve(settings);
     };
-    // New settings are accepted on full disks, because a shorter retention frees space.
+    // A change of settings is accepted even on full disks, because it may shorten the retention and
+    // so free space.
     if (!this.#gather({ ...ownEntry({ control: "settings", settings }, settle), makesRoom: true }))
       return Promise.reject(this.#context.leader.refusal("backpressure"));
     this.#changing = settings;
@@ -440,8 +442,8 @@ export class ProposalQueue {
     };
     const taken = this.#queue.takeGathered(isEncrypted ? ENCRYPTED_AT_ONCE : undefined);
     for (const [at, append] of taken.entries()) {
-      // On full disks, the core accepts a group only if all its entries help to free space. So such
-      // entries get a group of their own.
+      // On full disks, the Raft core accepts a group of entries only if each of them helps to free
+      // space (`makesRoom`). So those entries are never grouped with others.
       if (group.length > 0 && append.makesRoom !== group[0]?.makesRoom) proposeGroup();
       const asksKey = this.#open && append.expect?.lastKeyOffset !== undefined;
       const loading = asksKey ? this.#admission.load(taken, at) : undefined;
@@ -540,16 +542,18 @@ function ownEntry(entry: Control | "noop", settle: Settle | undefined): Proposed
 
 /**
  * The disk space that an entry may use. `ordinary` is the free space above the low-disk threshold.
- * `allowance` adds some space below that threshold, which is set aside for consumers. `all` also
- * includes the last reserve.
+ * `allowance` adds some space below that threshold, which is set aside for recording the progress
+ * of queues and consumer groups. `all` is any free space.
  */
 type Space = "ordinary" | "allowance" | "all";
 
 function spaceFor(entry: Control): Space {
   if (["settings", "createLog", "createLogs"].includes(entry.control)) return "ordinary";
-  // Retention may wait for a consumer, so an operator must always be able to delete one.
+  // A queue or consumer group can keep retention from freeing space, so deleting one must work even
+  // on a full disk.
   if (entry.control === "deleteQueue" || entry.control === "forget") return "all";
-  // A Kafka group can rebalance only after this entry has deleted its stored list of members.
+  // This entry deletes a Kafka group's stored list of members. The group cannot rebalance without
+  // it, so it must work even on a full disk.
   if (entry.control === "endGeneration") return "all";
   if (entry.control === "open") {
     const { kind } = entry.opened;

@@ -79,9 +79,9 @@ export class StampedKeys {
 }
 
 /**
- * Finds the newest record of each key, including the records in the group of appends that is being
- * built. So conditional appends can share a group, and with it one sync and one message to each
- * follower.
+ * Finds the newest record of each key, also among the appends that the leader is collecting to
+ * write as one group. A conditional append can thus be checked against earlier appends of its own
+ * group, and need not wait for a separate write.
  */
 export class GroupKeys {
   readonly #stamped: () => StampedKeys;
@@ -94,7 +94,7 @@ export class GroupKeys {
   #read = 0;
   #end: Offset;
 
-  /** @param entries the group, which may still grow */
+  /** @param entries the appends that will be written together. The caller may still add more. */
   constructor(
     stamped: () => StampedKeys,
     entries: readonly ProposedEntry[],
@@ -106,8 +106,8 @@ export class GroupKeys {
   }
 
   /**
-   * Returns the newest record of a key. If {@link StampedKeys.newest} returns an error, so does
-   * this method, even if the group contains the key.
+   * Returns the newest record of a key. If the lookup in the existing log fails, this method
+   * returns that error, even if the key also occurs in `#entries`.
    */
   newest(key: Uint8Array): NewestRecord | LogError | undefined {
     const before = this.#stamped().newest(key);

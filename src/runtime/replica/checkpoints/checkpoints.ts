@@ -29,8 +29,9 @@ import type { ReplicaContext } from "../replica-context.ts";
 import { UnappliedChanges } from "../unapplied-changes.ts";
 
 /**
- * The most memory in which one starting log keeps its unapplied entries. If they fit, the log need
- * not read them again when they are committed. The limit is small, because all logs start together.
+ * The most memory in which one log keeps the unapplied entries that it reads at startup. Entries
+ * that do not fit are read again when they are committed. The limit is small, because all logs of a
+ * node start at the same time.
  */
 const MAX_RESTORED_BYTES = 64 << 10;
 
@@ -186,14 +187,18 @@ export interface RestoredState {
   /** The encryption keys of `state`, followed by those that later entries introduce. */
   readonly keys: readonly KeyInForce[];
   /**
-   * The highest log start offset that a `trim` entry after `committed` sets, or 0 if there is none.
+   * The highest offset up to which an entry after `committed` deletes the log's oldest records, or
+   * 0 if no entry does.
    */
   readonly trimmedTo: number;
   /** The configuration in effect at `committed`, followed by those in all later entries. */
   readonly configurations: readonly Configuration[];
   /** The corrupt entries after `committed` that may change the membership. */
   readonly unread: readonly LogIndex[];
-  /** The states of the corrupt checkpoints, recomputed from the log so that they can be saved. */
+  /**
+   * For each corrupt checkpoint, its state as recomputed from the log, so that the checkpoint can
+   * be written again.
+   */
   readonly captured: readonly { readonly index: LogIndex; readonly image: StateImage }[];
   readonly corrupt: readonly CheckpointStatus[];
 }
@@ -224,15 +229,18 @@ export async function restoreState(
   return { state, captured, corrupt, committed: newest?.start.last, ...(await survey(log, state)) };
 }
 
-/** Ignores further corruption, because the newest checkpoint does not need the older entries. */
+/**
+ * Ignores a corrupt entry that is found while an old checkpoint is being recomputed. The node can
+ * start anyway, because it starts from a newer checkpoint.
+ */
 function unlessCorrupt(thrown: unknown): undefined {
   if (thrown instanceof LogError && thrown.code === "CORRUPT") return undefined;
   throw thrown;
 }
 
 /**
- * Scans the entries after `state` for what a node must know even before they are committed, such as
- * configurations, encryption keys and trims.
+ * Scans the entries after `state.appliedIndex` for what a node must know even before they are
+ * committed, such as configurations, encryption keys and deletions of old records.
  */
 async function survey(
   log: WriteAheadLog,
@@ -259,7 +267,7 @@ async function survey(
   return { changes, droppedUpTo, configurations, keys, trimmedTo, unread };
 }
 
-/** Applies all intact entries after `state` to it, whether or not they were committed. */
+/** Applies to `state` all intact entries that it has not applied yet, even uncommitted ones. */
 export async function applyRest(log: WriteAheadLog, state: LogState): Promise<void> {
   for await (const frame of changesBehind(log, state, [], log.tail.last.index)) state.apply(frame);
 }
@@ -286,8 +294,8 @@ async function* changesBehind(
   upTo: LogIndex,
 ): AsyncGenerator<Frame, void, undefined> {
   const from = LogIndex(appliedIndex + 1);
-  // Data entries matter to the state only once the log has had a named producer, a consumer group
-  // or a queue.
+  // Entries with records can change the state only through a named producer, a consumer group or a
+  // queue. So they are skipped up to the first entry that creates one of those.
   const hadNames = cursors.lastEpoch > 0 || queues.lastId > 0;
   const named = hadNames ? from : yield* changesWithoutNames(log, from, upTo);
   if (named === undefined || named > upTo) return;

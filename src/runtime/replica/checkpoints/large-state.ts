@@ -7,13 +7,13 @@ import type { CheckpointStore } from "../../../storage/snapshots/checkpoints.ts"
 import type { RollSettings, SegmentStatus } from "../../../storage/types.ts";
 
 /**
- * A state counts as large above this size. A smaller checkpoint costs little more than the syncs
- * that end a segment.
+ * A log's state machine counts as large if its checkpoint exceeds this size. Writing a smaller
+ * checkpoint adds little to the cost of closing a segment.
  */
 const LARGE_STATE_BYTES = 64 << 10;
 /**
- * Segments that end by age must last long enough that their checkpoints average at most this many
- * bytes per millisecond.
+ * A checkpoint is written at the end of each segment. The age limit of segments is raised if
+ * checkpoints would otherwise take more than this many bytes per millisecond on average.
  */
 const BYTES_PER_MS = 4;
 
@@ -44,8 +44,8 @@ export function withLongerSegments(
 }
 
 /**
- * Whether the active segment is large or old enough to justify the checkpoint that is written if
- * retention or compaction ends the segment early.
+ * Whether the active segment is large or old enough that retention or compaction may close it
+ * early. Closing it writes a checkpoint, which is expensive if the state is large.
  */
 export function isWorthCheckpoint(
   state: State,
@@ -56,9 +56,9 @@ export function isWorthCheckpoint(
 }
 
 /**
- * Returns the free space that a log needs for large checkpoints. Before the log can delete
- * anything, it may have to write two: one at its end, and one at its new start, where the state may
- * have been larger than it is now.
+ * Returns the free space that a log needs for large checkpoints. To delete old segments, the log
+ * may first have to write two checkpoints: one of its current state, and one of the state at its
+ * new first entry. That older state may be larger, so the stored checkpoints' sizes count too.
  */
 export function checkpointRoom(state: State, store: Pick<CheckpointStore, "list">): number {
   const stored = store.list().reduce((most, { bytes }) => Math.max(most, bytes), 0);

@@ -30,7 +30,7 @@ export function nextOpening(
   return { id: known?.id ?? FIRST_NAMED_ID + epoch, epoch };
 }
 
-/** Throws if retention has already deleted the record at `next`, to which a group wants to move. */
+/** Throws if a consumer group wants to move to an offset `next` whose record is deleted. */
 export function checkKept(group: string, next: number, logStartOffset: number): void {
   if (next >= logStartOffset) return;
   const message = `the group ${group} cannot move to offset ${next}, whose record is deleted`;

@@ -11,16 +11,16 @@ import type { KafkaGroupsApi } from "./kafka-groups-api.ts";
 export interface CursorsApi {
   readonly kafkaGroups: KafkaGroupsApi;
   /**
-   * Starts a new epoch of a named producer or a group, which fences its earlier epochs. Creates the
-   * producer or group if the name is new.
+   * Starts a new epoch of a named producer or a consumer group, after which calls with its earlier
+   * epochs are refused. Creates the producer or group if the name is new.
    * @throws LogError INVALID_ARGUMENT if the log has too many names or the group reads another log
    *   than the given one, PRODUCER_FENCED if another program has taken the name, BACKPRESSURE if
-   *   the epochs are used up
+   *   the epoch counter has reached its maximum
    */
   open(kind: CursorKind, name: string, opening?: CursorOpening): Promise<CursorOpened>;
   /**
-   * Moves the position of a group. The position moves backward only if `mayGoBack` is set.
-   * @throws LogError PRODUCER_FENCED if the epoch is fenced
+   * Sets the offset that a consumer group reads next. It can decrease only if `mayGoBack` is set.
+   * @throws LogError PRODUCER_FENCED if `epoch` is not the group's current epoch
    */
   move(id: number, epoch: number, next: Offset, mayGoBack?: boolean): Promise<void>;
   /** Sets the position of a group. Its members have to join again. */
@@ -42,7 +42,8 @@ export interface CursorsApi {
   /** Whether the log has the maximum number of named producers or groups of this kind. */
   isFull(kind: CursorKind): boolean;
   /**
-   * Looks up the age of each group's oldest unread record. Waits only briefly, and never rejects.
+   * Looks up the age of each group's oldest unread record, for {@link activityOf} to report. It
+   * waits only briefly for the lookups, and never rejects.
    */
   measureLags(readerOf: ReaderOf): Promise<void>;
   /**
@@ -55,7 +56,10 @@ export interface CursorsApi {
 /** Returns the reader of the log that a group reads. Throws if that log is not open. */
 export type ReaderOf = (source: SourceId | undefined) => Pick<ReadApi, "locate" | "offsets">;
 
-/** A named producer or a group that was just opened. All its earlier epochs are fenced. */
+/**
+ * A named producer or a consumer group that has just begun a new epoch. Calls with its earlier
+ * epochs are refused.
+ */
 export interface CursorOpened extends ProducerOpened {
   readonly id: number;
   readonly epoch: number;
@@ -69,8 +73,9 @@ export interface CursorStatus extends Omit<Cursor, "encrypted" | "hash" | "holde
 }
 
 /**
- * Options for opening a named producer or a group: which program opens it, and at which position.
- * By default an existing one continues where it was, and a new one begins at 0.
+ * Options for {@link CursorsApi.open}: which program takes over the named producer or consumer
+ * group, and at which position. By default an existing producer or group continues where it was,
+ * and a new one begins at 0.
  */
 export interface CursorOpening {
   /** A random number that identifies the program. */
@@ -90,7 +95,10 @@ export interface CursorOpening {
   readonly source?: SourceId | undefined;
 }
 
-/** A program that wants to read for a group. One member of each group is active. */
+/**
+ * A program that wants to read for a consumer group. Only one member of a group reads at a time
+ * (the *active* one), and the others stand by.
+ */
 export interface GroupMember {
   /** The name under which operators see the member. */
   readonly name?: string | undefined;
@@ -99,9 +107,9 @@ export interface GroupMember {
    */
   readonly leaseMs: number;
   /**
-   * The epoch in which the member was active until it lost its leader, or 0 if it was not active. A
-   * member that was active becomes active again, unless another member has been active since. In
-   * that case it ends with `PRODUCER_FENCED`.
+   * The epoch in which this member was the group's active reader before it reconnected, or 0 if it
+   * was not. Such a member becomes active again, unless another member has been active meanwhile.
+   * In that case `ended` is called with `PRODUCER_FENCED`.
    */
   readonly epoch: number;
   /** The offset at which the group begins if it is new. */
@@ -110,11 +118,11 @@ export interface GroupMember {
   readonly firstMayRise?: boolean | undefined;
   /** The log that the member reads. If omitted, it reads this log. */
   readonly source?: SourceId | undefined;
-  /** Called when this member becomes the active one. */
+  /** Called when this member becomes the one that reads for the group. */
   activated(opened: CursorOpened): void;
   /**
-   * Called when the membership ends. `PRODUCER_FENCED` means that another member has taken its
-   * place.
+   * Called when the member is removed from the group. The code `PRODUCER_FENCED` means that another
+   * member has replaced it.
    */
   ended(reason: LogError): void;
 }

@@ -215,8 +215,8 @@ export class Cursors implements CursorsApi {
     const group = this.#context.state.cursors.get(id);
     if (!this.#proposals.open || group === undefined || !isGroup(group)) return undefined;
     const { isPresent, members } = this.#membersOf(group);
-    // A group is stopped when its log has lost records that the group had read. Its position is
-    // then invalid, so it has no lag.
+    // `stopped` is set if the log has lost records that the group had read, as in a restore from a
+    // backup. The group's position is then invalid, so no lag can be computed.
     if (group.stopped === true) return { members, unattended: false };
     const { lag, lost } = backlogOf(group.next, range);
     if (lag === 0) return { members, lagMs: 0, unattended: false };
@@ -230,8 +230,8 @@ export class Cursors implements CursorsApi {
   }
 
   /**
-   * Returns the group's members that read the log to which this position belongs, and whether the
-   * group has any live member.
+   * Returns the members of a consumer group, and whether any is alive. A Kafka group has one
+   * `Cursor` for each partition, so only the members that subscribe to its topic are listed.
    */
   #membersOf(group: Cursor): { members: readonly GroupMemberInfo[]; isPresent: boolean } {
     const groupName = this.#nameOf(group) ?? "";
@@ -246,7 +246,7 @@ export class Cursors implements CursorsApi {
     const members = all
       .filter(({ topics }) => topics.includes(topic))
       .map(({ name }): GroupMemberInfo => ({ name, state: "subscribed" }));
-    // A running group counts as present even if it no longer subscribes to this topic.
+    // The group has members, so it counts as present even if none of them subscribes to this topic.
     return { members, isPresent: true };
   }
 

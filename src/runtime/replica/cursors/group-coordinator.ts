@@ -9,7 +9,10 @@ import type { CursorOpened, CursorsApi, GroupMember, GroupPlace } from "./cursor
 interface MemberLease {
   readonly member: GroupMember;
   time: Lease;
-  /** Whether the member has lost its connection. It stays the active one until `time` expires. */
+  /**
+   * Whether the member has lost its connection. If it is the one that reads for the group, it keeps
+   * that role until its lease `time` expires.
+   */
   isDisconnected?: boolean;
 }
 
@@ -64,7 +67,10 @@ export class GroupCoordinator {
     return this.#leases[0]?.member;
   }
 
-  /** Lists the members. An active member with an expired lease stays until another replaces it. */
+  /**
+   * Lists the members. The member that reads for the group is listed even after its lease has
+   * expired, until another replaces it or its connection is lost.
+   */
   members(): readonly GroupMemberInfo[] {
     const nowMs = this.#context.clock.nowMs();
     const present = this.#leases.filter(
@@ -135,8 +141,8 @@ export class GroupCoordinator {
     if (this.#next !== undefined) return;
     const { epoch } = this.#cursors.find("group", this.#name) ?? {};
     const waiting = this.#leases.filter((lease) => lease !== this.#active);
-    // Prefer the member that was active before it reconnected. Otherwise choose the member with the
-    // shortest lease.
+    // Choose who reads for the group next. A member that was reading before it reconnected comes
+    // first. Otherwise it is the member with the shortest lease.
     const shortestLease = waiting.toSorted((a, b) => a.member.leaseMs - b.member.leaseMs)[0];
     const next = waiting.find(({ member }) => member.epoch === epoch) ?? shortestLease;
     if (next === undefined) return;

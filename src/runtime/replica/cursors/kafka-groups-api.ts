@@ -23,17 +23,15 @@ export interface CommitOptions {
   /** The metadata to store with each offset. It is dropped before cluster version 9. */
   readonly metadata?: ReadonlyMap<LogId, string>;
   /**
-   * Called to check the commit again if it had to wait until retention was told to keep the records
-   * at its offsets. Throws to refuse the commit.
+   * A commit may have to wait until retention is told to keep the records at its offsets. This
+   * function is called after such a wait, and throws if the commit is no longer valid.
    */
   readonly confirm?: () => void;
 }
 
 /** The serialized members of a Kafka group, from which the next coordinator continues. */
 export interface Roster {
-  /**
-   * Identifies this version of the member list. Once the list changes, the value is never reused.
-   */
+  /** Identifies this version of the member list. No later version has the same value. */
   readonly revision: string;
   text(): string;
 }
@@ -49,8 +47,8 @@ export interface KafkaGroupsApi {
   /** Returns the positions of all groups without their metadata, by the name of the group. */
   all(): Promise<ReadonlyMap<string, readonly KafkaPosition[]>>;
   /**
-   * Moves the positions of a group, forward or backward. An undefined offset deletes the position.
-   * If the group's members have changed, the new member list is written to the log first.
+   * Sets a group's committed offset in each given log, forward or backward. Undefined deletes the
+   * committed offset. If the group's members have changed, the new list is stored first.
    */
   commit(
     group: string,
@@ -58,8 +56,9 @@ export interface KafkaGroupsApi {
     options?: CommitOptions,
   ): Promise<ReadonlyMap<LogId, CommitRefusal>>;
   /**
-   * Returns a function that tells whether the limit on stored positions lets the group have a
-   * position in one more log. Each call that returns true counts one position against that limit.
+   * Returns a function that tells whether the group may commit an offset in the log `source`
+   * without exceeding the limit on stored offsets. The function remembers the logs that it has
+   * allowed, and counts them against that limit.
    */
   roomFor(group: string): (source: LogId) => boolean;
   /**
@@ -95,6 +94,9 @@ export interface KafkaMemberships {
   membersOf(group: string): readonly KafkaMember[];
   /** Returns the group's members for storing, or undefined if there is nothing to store. */
   rosterOf(group: string): Roster | undefined;
-  /** Removes the group's members. Called before a `seek` or `forget` takes effect. */
+  /**
+   * Removes the group's members, so that they must join again. Called before an operator moves or
+   * deletes the group's committed offsets.
+   */
   reset(group: string): void;
 }

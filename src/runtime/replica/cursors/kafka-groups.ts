@@ -32,9 +32,14 @@ const KIND = "kafkaGroup";
 
 /** A position that is in use but does not move is written this often, or it would expire. */
 const RENEWAL_MS = 86_400_000;
-/** The limit on the metadata of all positions together, which every checkpoint must store. */
+/**
+ * The size limit for all metadata that Kafka groups commit with their offsets. It is needed because
+ * every checkpoint of the log contains that metadata.
+ */
 const MAX_KAFKA_METADATA_BYTES = 8 << 20;
-/** `expire` examines this many positions for each proposal, to keep proposals small. */
+/**
+ * `expire` examines this many committed offsets for each Raft proposal, to keep proposals small.
+ */
 const EXPIRY_BATCH = 256;
 
 /**
@@ -68,7 +73,8 @@ export class KafkaGroups implements KafkaGroupsApi {
     await this.#proposals.changeCursors(() => []);
     const { cursors } = this.#context.state;
     const groups = new Map<string, KafkaPosition[]>();
-    // Decrypt each group's name from its newest position, which uses the newest encryption key.
+    // Each of a group's committed offsets stores the group's name, possibly encrypted. The newest
+    // one is decrypted, because it uses the newest encryption key.
     for (const [hash, newest] of new Map(cursorsOf(cursors).map((one) => [one.hash, one]))) {
       const name = plainName(this.#context, newest);
       if (name !== undefined) groups.set(name, cursors.withHash(hash).map(positionOf));
@@ -93,9 +99,9 @@ export class KafkaGroups implements KafkaGroupsApi {
     };
     const held = this.#positionsToHold(group, offsets);
     if (held.length === 0) return commit(offsets);
-    // Before a position is created or moved back, retention in its topic must be told to keep the
-    // records from that offset on. Commit the other positions first, so that an unavailable topic
-    // cannot block them.
+    // `held` has the offsets that are new or move backward. They can be committed only after
+    // retention in their topics was told to keep the records from there on. The other offsets are
+    // committed first, so that an unavailable topic cannot block them.
     const others = new Map(offsets);
     for (const { source } of held) others.delete(source);
     const refusals = others.size > 0 ? await commit(others) : [];
@@ -116,8 +122,8 @@ export class KafkaGroups implements KafkaGroupsApi {
   }
 
   /**
-   * Returns the positions that are new or move back. Retention must be stopped at their offsets
-   * before they are committed.
+   * Returns those of `offsets` that are the group's first in their log, or that move backward.
+   * Before they are committed, retention must be told to keep the records from there on.
    */
   #positionsToHold(
     group: string,
@@ -130,7 +136,10 @@ export class KafkaGroups implements KafkaGroupsApi {
     });
   }
 
-  /** Returns the entries of an offset commit, and adds each refused position to `refusals`. */
+  /**
+   * Returns the log entries that store a group's committed offsets. Each offset that cannot be
+   * stored is added to `refusals`.
+   */
   #commitChanges(
     cursors: CursorTable,
     group: string,
@@ -180,8 +189,8 @@ export class KafkaGroups implements KafkaGroupsApi {
   }
 
   roomFor(group: string): (source: LogId) => boolean {
-    // Before cluster version 9, a group may read even if no more positions can be stored, because
-    // older releases allow that.
+    // Before cluster version 9, a group may read a partition even if the limit on stored offsets
+    // would keep it from committing there. That matches the behaviour of older releases.
     return this.#isUpgraded ? this.#roomIn(this.#context.state.cursors, group) : () => true;
   }
 
@@ -218,10 +227,13 @@ export class KafkaGroups implements KafkaGroupsApi {
     return rosterChanges(this.#context, cursors, hashOf(KIND, group), roster, hasSpace);
   }
 
-  /** Returns the entry that deletes a group's stored members. It works without a coordinator. */
+  /**
+   * Returns the entry that deletes a Kafka group's member list from the log. If this node runs the
+   * group coordinator, the members are removed from the coordinator too.
+   */
   #membersRemoval(cursors: CursorTable, group: string): readonly CursorControl[] {
-    // A new coordinator may have loaded the stored members while this request was waiting, so its
-    // copy of them is cleared too.
+    // The group coordinator may have restarted and loaded the member list from the log while this
+    // request was waiting. So the list in its memory is cleared too.
     this.#coordinator?.reset(group);
     return rosterChanges(this.#context, cursors, hashOf(KIND, group), undefined);
   }
@@ -265,8 +277,8 @@ export class KafkaGroups implements KafkaGroupsApi {
     const used = new Set([...this.#read, ...attended]);
     this.#read.clear();
     const { stampedCursors } = this.#proposals;
-    // Delete the stored members of groups that are no longer active. A failed write, for example,
-    // can leave them behind.
+    // The log may still store a member list for a group that has no members, for example after a
+    // failed write. Such lists are deleted.
     const leftOver = generationsOf(stampedCursors).filter(({ hash }) => !attended.has(hash));
     const ids = cursorsOf(stampedCursors).map(({ id }) => id);
     do {
@@ -282,8 +294,9 @@ export class KafkaGroups implements KafkaGroupsApi {
   }
 
   /**
-   * Returns the entry, if one is needed, that keeps a position in use from expiring, or that
-   * deletes a position which has expired or whose topic is deleted.
+   * Returns the log entry, if one is needed, that renews or deletes a group's committed offset. An
+   * offset in use is renewed so that it does not expire. An offset is deleted if it has expired or
+   * its topic is deleted.
    */
   #renewOrExpire(
     known: Cursor,
@@ -299,8 +312,9 @@ export class KafkaGroups implements KafkaGroupsApi {
     if (this.#mayHoldRecords(source)) return [];
     // Nothing expires by a time that no majority confirms.
     const nowMs = time.confirmedMs(log.tail.timestamp) ?? 0;
-    // A position is stopped when its log has lost records that the group had read. It never
-    // expires, because the group would then silently restart wherever its client chooses.
+    // `stopped` is set if the log has lost records that the group had read. Such an offset never
+    // expires, because the group would then restart at its client's default offset, and nobody
+    // would notice the loss.
     const isOld = byAge && known.stopped !== true && hasExpired(known, nowMs);
     return isOld ? this.#move(known, undefined) : [];
   }
@@ -314,8 +328,8 @@ export class KafkaGroups implements KafkaGroupsApi {
   }
 
   /**
-   * Whether the log `source` may have `retention.keep.unprocessed`. If so, the positions of groups
-   * in that log must not expire.
+   * Whether the log `source` has the setting `retention.keep.unprocessed`, or this node cannot
+   * tell. The committed offsets in such a log must not expire, because they protect unread records.
    */
   #mayHoldRecords(source: LogId): boolean {
     const { neighbour, whyUnreadable } = this.#context;

@@ -9,8 +9,8 @@ import type { LogState } from "../../../statemachine/log-state.ts";
  */
 export const MAX_KAFKA_POSITIONS = 16_384;
 /**
- * The limit on the total size of the group names and log names in all positions, so that the list
- * of positions fits into one message.
+ * The limit on the total size of the group names and log names in all committed offsets of Kafka
+ * groups, so that the list of those offsets fits into one message.
  */
 const MAX_POSITION_NAME_BYTES = 2 << 20;
 /** New groups may fill only this share of the limits, so that existing groups can still grow. */
@@ -31,7 +31,8 @@ export class PositionRoom {
   }
 
   /**
-   * How much of the limit for new groups is used, as a ratio. Existing groups can push it above 1.
+   * The used share of the limit that applies to new groups. It can exceed 1, because existing
+   * groups have a higher limit.
    */
   get useRatio(): number {
     return this.#usedShare / (this.#isLarge ? NEW_GROUPS_SHARE : 1);
@@ -45,7 +46,7 @@ export class PositionRoom {
     );
   }
 
-  /** Counts one more position, or returns false if it does not fit. */
+  /** Counts one more committed offset, or returns false if the limits leave no room for it. */
   take(group: string, source: LogId, isNewGroup: boolean): boolean {
     if ((isNewGroup ? this.useRatio : this.#usedShare) >= 1) return false;
     this.#add(source, 1, group.length);

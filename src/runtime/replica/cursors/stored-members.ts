@@ -10,8 +10,8 @@ import { plainText, storedText } from "../stored-texts.ts";
 import type { Roster } from "./kafka-groups-api.ts";
 
 /**
- * The size limits for the stored members of one group, and of all groups. The members of a group
- * that does not fit must join again after an election.
+ * The size limits for the member lists that the log stores: for one Kafka group, and for all
+ * together. A list that is too large is not stored, so its members must rejoin after an election.
  */
 const MAX_GENERATION_BYTES = 1 << 20;
 const MAX_GENERATIONS_BYTES = 8 << 20;
@@ -25,9 +25,9 @@ export function storedRosters(context: ReplicaContext, cursors: CursorTable): re
 }
 
 /**
- * Returns the entry, if one is needed, that stores a group's members. If they cannot be stored, the
- * entry deletes the previously stored members instead. That is safe, because the next coordinator
- * fences unknown members.
+ * Returns the entry, if one is needed, that stores a Kafka group's member list. If the list cannot
+ * be stored, the entry deletes the previously stored list instead. That is safe, because the next
+ * coordinator refuses the members that it does not know, and they join again.
  * @param hasSpace false if the disks are so full that they take only entries which free space
  */
 export function rosterChanges(

@@ -17,15 +17,15 @@ import type { FileRepair } from "../repair/file-repair.ts";
 import { hasStalled, IndexWatch, SlowDiskWatch } from "./watches.ts";
 
 /**
- * A fault makes the replica unfit to lead once this many checks in a row have found it. Most
- * repairs end sooner.
+ * A fault makes the replica unfit to lead only after this many checks in a row have found it. The
+ * delay avoids a change of leader for a fault that is quickly repaired.
  */
 const LASTING_CHECKS = 3;
 /** A disk still counts as slow for this long after it was last measured as slow. */
 const SLOW_DISK_MS = 600_000;
 /**
- * For this long after a leader has found its link saturated, it expects the other voters to elect a
- * new leader.
+ * For this long after a leader has found its network link saturated, it tries to step down, so that
+ * the other voters can elect a new leader.
  */
 const STEP_DOWN_WITHIN_MS = 3000;
 /**
@@ -34,7 +34,7 @@ const STEP_DOWN_WITHIN_MS = 3000;
  */
 const MAX_PAUSE_MS = 30_000;
 
-/** The parts of a replica whose faults its clients would notice. */
+/** The parts of a replica whose faults would make it a poor leader. */
 interface Parts extends KeyIndexes {
   readonly fileRepair: FileRepair;
   readonly queues: Queues;
@@ -86,8 +86,8 @@ export class Fitness implements FitnessApi {
     this.#considerHandOver();
     const { reader, standstill } = this.#parts;
     if (standstill !== undefined) reader.leftBehind(standstill);
-    // A log with queues is always checked soon, because the log from which a queue reads its jobs
-    // may fail without causing an event in this log.
+    // A log with job queues always asks for an early check. A queue may read its jobs from another
+    // log, and nothing notifies this log when that one fails.
     const hasQueues = this.#context.state.queues.all().length > 0;
     return this.#checksByCause.size > 0 || this.#hadSuccessor || hasQueues;
   }
@@ -113,8 +113,9 @@ export class Fitness implements FitnessApi {
   /** Called when a majority has the entries up to `index` on disk. */
   applied(index: LogIndex): void {
     const { budgets, leader } = this.#context;
-    // On a follower, a late sync may be caused by the network and not by the disk. So it counts
-    // only if this node had already found its disk slow while it was the leader.
+    // The watch detects a slow disk by entries that are committed before this node has synced them.
+    // On a follower the network can cause that too. So a follower is watched only if its disk was
+    // already found slow while it was the leader.
     if (leader.role === "leader" || this.#isDiskSlow)
       this.#disk.applied(index, budgets.processor.listenedMs());
   }
@@ -163,8 +164,8 @@ export class Fitness implements FitnessApi {
     const { state, whyUnreadable } = this.#context;
     for (const { definition } of state.queues.all())
       if (definition.source !== undefined) this.needsSource(definition.source);
-    // Retention needs to read all logs, because any of them may store a queue or a group whose
-    // unprocessed records must be kept.
+    // With this setting, retention must keep the records that any queue or consumer group has not
+    // processed. Their progress may be stored in any log, so all logs must be readable.
     if (state.settings?.retentionKeepUnprocessed === true)
       for (const id of allLogIds(this.#context)) this.needsSource(id);
     for (const id of this.#missedSources) {
@@ -176,7 +177,8 @@ export class Fitness implements FitnessApi {
   }
 
   #lasts(cause: HandicapCause): boolean {
-    // A saturated link counts at once, because `LinkWatch` reports only a lasting one.
+    // One check is enough for a slow network link, because `LinkWatch` reports it only after it has
+    // lasted for a while.
     return (this.#checksByCause.get(cause) ?? 0) >= (cause === "slowLink" ? 1 : LASTING_CHECKS);
   }
 
@@ -204,8 +206,8 @@ export class Fitness implements FitnessApi {
     const before = this.#statusAsLeader;
     this.#statusAsLeader = leader.role === "leader" ? core.status() : undefined;
     if (this.#statusAsLeader === undefined) return;
-    // Asking the peers about their links costs processor time, so a node that lacks it does not
-    // ask.
+    // `stalled` may ask the peers to test their network links. That costs processor time, so it is
+    // skipped if this node is short of processor time.
     if (hasStalled(before, this.#statusAsLeader) && !budgets.processor.isShort)
       validation.link.stalled();
     if (clock.nowMs() - validation.link.foundMs < STEP_DOWN_WITHIN_MS)
@@ -215,8 +217,8 @@ export class Fitness implements FitnessApi {
   #considerHandOver(): void {
     const { budgets, clock, policy, validation } = this.#context;
     const { isShort } = budgets.processor;
-    // Start handshakes, because their answers tell whether the other nodes are delayed too. Only
-    // the default log does so, and all logs use the result.
+    // This node is short of processor time, so it asks whether the other nodes are too. They report
+    // that in their answers to handshakes. Only the default log asks, and all logs use the answers.
     if (isShort && policy.managesCluster) validation.handshakes.askAll();
     const status = this.#context.core.status();
     if (status.handicap === FIT && !isShort) this.#attempts = 0;

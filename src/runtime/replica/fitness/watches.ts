@@ -1,7 +1,9 @@
 import type { LogIndex } from "../../../common/brand.ts";
 import type { RaftStatus } from "../../../raft/status.ts";
 
-/** An entry is late if it reaches this node's disk this long after it was on a majority. */
+/**
+ * An entry counts as late if this node syncs it at least this long after a majority has done so.
+ */
 const LATE_MS = 50;
 /** A disk is slow when all entries have been late for this long. */
 const SLOW_MS = 10_000;
@@ -38,8 +40,8 @@ export class SlowDiskWatch {
       if (hasArrived) this.reset();
       return false;
     }
-    // Syncs that have not reached the awaited entry count as late too. Otherwise, the longer the
-    // backlog of a slow disk, the later it would be detected.
+    // A sync counts as late even if it covers only entries before `awaited`. Otherwise a slow disk
+    // with a long backlog would be detected only after it had written that whole backlog.
     this.#slowSinceMs ??= awaited.sinceMs;
     this.#lateSyncs++;
     if (nowMs - this.#slowSinceMs < SLOW_MS || this.#lateSyncs < LATE_SYNCS_MIN) return false;
@@ -71,8 +73,9 @@ export class IndexWatch {
   #keepsUp = true;
 
   /**
-   * Returns whether the index keeps up. It does once it has reached the high watermark of the
-   * previous call, and stops doing so when it is behind and either new or not advancing.
+   * Returns whether the key index keeps up with the log. The result becomes true when the index
+   * reaches the `highWatermark` (the log's committed end) of the previous call. It becomes false
+   * when the index is short of that offset, and was empty at the previous call or has not advanced.
    * @param position the offset that the index has reached, or undefined if the log has no index
    */
   keepsUp(position: number | undefined, highWatermark: number): boolean {

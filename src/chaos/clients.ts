@@ -14,8 +14,8 @@ const LONG_TIMEOUT_MS = 60_000;
 const SHORT_TIMEOUT_MS = 800;
 
 /**
- * On the log that tests how an idle log wakes up, the clients work only for `AWAKE_MS` at the start
- * of each period of this length, and pause for the rest of it.
+ * One log of a chaos run tests how an idle log wakes up. Its clients work for `AWAKE_MS` at the
+ * start of each period of this length, and pause for the rest of the period.
  */
 const IDLE_PERIOD_MS = 4000;
 const AWAKE_MS = 300;
@@ -40,7 +40,10 @@ type LoadClient = (pace: Pace) => Promise<void>;
 /** The kinds of clients that work on a log. */
 export interface Load {
   readonly clients: (context: LoadContext) => readonly LoadClient[];
-  /** If true, all clients pause together most of the time, so that the log stops its heartbeats. */
+  /**
+   * If true, all clients pause together most of the time. That tests an idle log, whose leader
+   * stops sending heartbeats.
+   */
   readonly idles?: boolean;
   /**
    * After the faults, the clients keep working until this function returns true. @throws LogError

@@ -45,7 +45,8 @@ export interface ChaosCluster {
   pause(nodeId: NodeId): Promise<void>;
   resume(nodeId: NodeId): Promise<void>;
   /**
-   * Limits the node to this share of a CPU core, also after a restart. A share of 1 ends the limit.
+   * Limits the node to this share of a CPU core. The limit also applies after the node restarts. A
+   * share of 1 removes the limit.
    */
   throttle?(nodeId: NodeId, share: number): void;
   /** Returns the nodes' trace events since the run began, with times on the driver's clock. */

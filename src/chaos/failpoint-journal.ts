@@ -7,16 +7,25 @@ import {
   type Moment,
 } from "../common/moments.ts";
 
-/** The environment variable with the path of the journal, which each node's shim reads. */
+/**
+ * The environment variable that tells each node the path of the failpoint journal, the file through
+ * which a test and its nodes share their failpoints.
+ */
 export const JOURNAL_VARIABLE = "CHAOS_FAILPOINTS";
 export const JOURNAL_FILE = "failpoints.ndjson";
-/** The shim is always the built file, even if this one runs from `src/` or a bundle. */
+/**
+ * Nodes always load the built shim in `dist/`, even if this module runs from `src/` or a bundle.
+ */
 const SHIM = new URL("../../dist/chaos/failpoint-shim.js", import.meta.url).href;
 export const FAILPOINT_SHIM_FLAG: string = `--import=${SHIM}`;
 
 const POLL_MS = 10;
 
-/** A line of the journal. A `disarm` or a `takeOver` has the id of the line that it answers. */
+/**
+ * A line of the failpoint journal. `pass` says that a node has reached a moment (a named point in
+ * its code), and `takeOver` that the parent process has paused that node. A `disarm` has the id of
+ * its `arm` line, and a `takeOver` has the id of its `pass` line.
+ */
 type Line = { readonly id: string } & (
   | { readonly kind: "arm"; readonly rule: FailpointRule }
   | { readonly kind: "disarm" | "takeOver" }
@@ -29,23 +38,29 @@ interface OwnFailpoint {
 }
 
 /**
- * The failpoints of a cluster of real processes. The nodes and their parent (the "driver") append
- * lines to one file, and each of them applies all lines in the file's order. So they agree on the
- * occurrence at which a failpoint fires, without waiting for each other. That also works while the
- * driver is blocked, and a node that restarts learns what is armed.
+ * Shares failpoints between real nodes and their parent process (the "driver"). Each process
+ * appends lines to one file, and applies all lines in the file's order. All processes therefore
+ * agree on when a failpoint fires, without waiting for each other. That also works while the driver
+ * is blocked, and a restarted node learns from the file which failpoints are armed.
  */
 export class FailpointJournal extends ArmedFailpoints {
   readonly path: string;
-  /** During a `fire`, this is the time of its moment, in milliseconds since 1970. */
+  /**
+   * While a failpoint's `fire` callback runs, this is the time at which the node reached the
+   * failpoint, in milliseconds since 1970.
+   */
   passedAtMs = 0;
   #file: number | undefined;
   #readTo = 0;
   readonly #buffer = Buffer.alloc(64 << 10);
   readonly #unapplied: Line[] = [];
   readonly #counters = new Map<string, FailpointCounter>();
-  /** The armed failpoints of this process, by the id of their line. */
+  /** The failpoints that this process has armed, by the id of their `arm` line in the file. */
   readonly #own = new Map<string, OwnFailpoint>();
-  /** The rule that has fired at each line, until the driver takes over. */
+  /**
+   * The failpoints that have fired, by the id of the `pass` line that triggered each. An entry is
+   * deleted when the parent process reports that it has paused the node.
+   */
   readonly #fired = new Map<string, FailpointRule>();
   #polling: NodeJS.Timeout | undefined;
 
@@ -56,9 +71,9 @@ export class FailpointJournal extends ArmedFailpoints {
   }
 
   /**
-   * Arms a failpoint on all nodes at once. If its action is `pause`, the node waits only until
-   * `fire` has returned, so `fire` must send SIGSTOP. A node that stopped itself would be woken by
-   * the next SIGCONT of a throttle.
+   * Arms a failpoint on all nodes at once. If its action is `pause`, the node blocks only until
+   * `fire` has returned, so `fire` must send it SIGSTOP. The node cannot send itself that signal,
+   * because a CPU throttle, which alternates SIGSTOP and SIGCONT, would wake it again.
    */
   override arm(counter: FailpointCounter, fire: (moment: Moment) => void): void {
     const id = randomUUID();
@@ -66,7 +81,7 @@ export class FailpointJournal extends ArmedFailpoints {
     this.#append({ id, kind: "arm", rule: counter.rule });
   }
 
-  /** If a node has reached the failpoint just before, this still calls its `fire`. */
+  /** Disarms a failpoint. If a node reached it just before, its `fire` callback is still called. */
   override disarm(counter: FailpointCounter): void {
     const [id] = [...this.#own].find(([, own]) => own.counter === counter) ?? [];
     if (id !== undefined) this.#append({ id, kind: "disarm" });
@@ -76,7 +91,11 @@ export class FailpointJournal extends ArmedFailpoints {
     for (const id of [...this.#own.keys()]) this.#append({ id, kind: "disarm" });
   }
 
-  /** Reports a moment of this node. With the action `pause`, it blocks as `arm` describes. */
+  /**
+   * Reports that this node has reached a moment (a named point in its code), and returns the rule
+   * of the failpoint that fires there, if any. If the rule's action is `pause`, the call blocks
+   * until the parent process has paused the node.
+   */
   override pass(moment: Moment): FailpointRule | undefined {
     this.update();
     if (!this.rules.some((rule) => rule.moment === moment.name)) return undefined;
@@ -93,7 +112,8 @@ export class FailpointJournal extends ArmedFailpoints {
   /** Applies the lines that other processes have appended. */
   update(): void {
     while (this.#readLines());
-    // A `fire` may call this method again, so the waiting lines are not in a local variable.
+    // Applying a line may run a callback that calls this method again. The queue of lines is a
+    // field, so that the inner call continues with the next line.
     for (let line; (line = this.#unapplied.shift()); ) this.#apply(line);
     if (this.#own.size > 0 && this.#file !== undefined)
       this.#polling ??= setInterval(() => this.update(), POLL_MS).unref();
@@ -138,7 +158,8 @@ export class FailpointJournal extends ArmedFailpoints {
   }
 
   #append(line: Line): void {
-    // The first newline ends the torn line of a process that was killed while it wrote.
+    // A process that is killed while it writes may leave an incomplete line. The leading newline
+    // separates the new line from it.
     if (this.#file !== undefined) writeSync(this.#file, `\n${JSON.stringify(line)}\n`);
     this.update();
   }
@@ -153,7 +174,7 @@ export class FailpointJournal extends ArmedFailpoints {
       try {
         if (text !== "") this.#unapplied.push(JSON.parse(text) as Line);
       } catch {
-        // All processes skip a torn line alike.
+        // The line is incomplete, because its writer was killed. Every process skips it.
       }
     return whole > 0;
   }

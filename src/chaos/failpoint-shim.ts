@@ -10,7 +10,10 @@ import { MomentLog, MOMENTS_VARIABLE } from "./moment-log.ts";
 const path = process.env[JOURNAL_VARIABLE];
 const momentsPath = process.env[MOMENTS_VARIABLE];
 const moments = momentsPath === undefined ? undefined : new MomentLog(momentsPath);
-/** It is opened late, because worker threads and wrappers such as `npx` load this module too. */
+/**
+ * The journal file is opened on first use, because processes and threads that run no node, such as
+ * `npx` or a worker thread, load this module too.
+ */
 let journal: FailpointJournal | undefined;
 
 if (path !== undefined)

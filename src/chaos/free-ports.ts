@@ -11,8 +11,8 @@ const SLICES = 120;
 const SLICE_PORTS = 100;
 
 /**
- * The ports that this process has claimed and that no caller has reserved. The least recently used
- * port comes first.
+ * The ports that this process has claimed for itself, and that are not handed out by `reservePorts`
+ * at present. The least recently used port comes first.
  */
 const unused: number[] = [];
 const searches = new Sequencer();

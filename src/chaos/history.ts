@@ -29,7 +29,7 @@ interface KeyOfRecord {
   readonly deletes: boolean;
 }
 
-/** An append with the facts that only a chaos run records. */
+/** An append in the history of a chaos run, with some fields that a simulated run lacks. */
 export interface ChaosAppend extends AppendOperation {
   error?: LogError["code"];
   /**

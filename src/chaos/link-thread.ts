@@ -6,8 +6,8 @@ import type { Links } from "./cluster.ts";
 import { PeerNetwork } from "./peer-network.ts";
 
 /**
- * The thread always runs the built file in `dist/`, even if its parent runs from `src/` or a
- * bundle.
+ * The worker thread always runs the build of this file in `dist/`, even if the main thread runs
+ * from `src/` or a bundle.
  */
 const THIS_FILE = new URL("../../dist/chaos/link-thread.js", import.meta.url);
 const ANSWER_TIMEOUT_MS = 30_000;
@@ -73,7 +73,8 @@ export class LinkThread implements Links {
     if (this.#isClosed) return;
     const before = Atomics.load(this.#done, 0);
     this.#worker.postMessage(command, []);
-    // A late notification for the previous command can end the wait, so the counter is checked.
+    // A late `Atomics.notify` for the previous command can end the wait too early, so the loop
+    // repeats until the count of finished commands has changed.
     while (Atomics.load(this.#done, 0) === before)
       if (Atomics.wait(this.#done, 0, before, ANSWER_TIMEOUT_MS) === "timed-out")
         throw new Error("the proxies between the nodes do not answer", { cause: this.#failure });
@@ -90,5 +91,6 @@ async function serve({ proxiedPeers, done }: ThreadData): Promise<void> {
   parentPort?.postMessage(network.proxies, []);
 }
 
-// Serve only in the thread that `LinkThread` starts. A test runner's thread has other `workerData`.
+// Run the proxies only in the worker thread that `LinkThread` starts. A test runner may also load
+// this file in a worker thread, but with other `workerData`.
 if ((workerData as Partial<ThreadData> | null)?.proxiedPeers) void serve(workerData as ThreadData);

@@ -5,8 +5,8 @@ import { GROUP, JOBS_LOG, QUEUE } from "./pipeline.ts";
 import { jobHistories } from "./pipeline-checks.ts";
 
 /**
- * A log stops its heartbeats after one election timeout without calls. After this long without
- * calls, the report assumes that it has done so.
+ * The leader of a log stops sending heartbeats when no client has called for one election timeout.
+ * The report assumes that this has happened after this long without calls.
  */
 const IDLE_MS = 2000;
 

@@ -3,17 +3,24 @@ import type { Moment } from "../common/moments.ts";
 import { eventOfMoment, type RunEvent } from "../common/test-recording.ts";
 import { parseObject } from "../sim/campaign/trace-file.ts";
 
-/** The environment variable with the path of the file, which all nodes of a test share. */
+/**
+ * The environment variable with the path of the file to which all nodes of a test write when they
+ * have accepted, synced and committed records.
+ */
 export const MOMENTS_VARIABLE = "CHAOS_MOMENTS";
 export const MOMENTS_FILE = "moments.ndjson";
 
 const ROUND_MS = 100;
-/** Further moments of a round are merged, so that a busy node does not write for each append. */
+/**
+ * A node writes at most this many events at once in each period of `ROUND_MS`. It merges further
+ * events and writes them when the period ends, so that a busy node does not write for each append.
+ */
 const LINES_PER_ROUND = 30;
 
 /**
- * Writes down when a real node has accepted, synced and committed records, which its own output
- * does not say. A line is written at once, so that it survives a kill at that very moment.
+ * Writes to a file when a real node has accepted, synced and committed records, because the node's
+ * own output does not say so. Unless the node is busy, each event is written immediately, so that
+ * it is not lost if the node is killed right afterwards.
  */
 export class MomentLog {
   readonly #path: string;
@@ -33,7 +40,7 @@ export class MomentLog {
     this.#merged.set(key, mergedWith(this.#merged.get(key), event));
   }
 
-  /** Writes the merged moments. A failpoint calls this before it acts. */
+  /** Writes the events that were held back for merging. A failpoint calls this before it acts. */
   flush(): void {
     if (this.#merged.size > 0) this.#write([...this.#merged.values()]);
     this.#merged.clear();
@@ -48,12 +55,13 @@ export class MomentLog {
     try {
       appendFileSync(this.#path, events.map((event) => `${JSON.stringify(event)}\n`).join(""));
     } catch {
-      // The node must not fail because its test cannot be explained.
+      // The file only serves to explain a test afterwards, so a failed write must not crash the
+      // node.
     }
   }
 }
 
-/** Returns the later moment, with the records of both. */
+/** Returns the `later` event, with its range of offsets extended to cover the `earlier` one. */
 function mergedWith(earlier: RunEvent | undefined, later: RunEvent): RunEvent {
   if (earlier === undefined || later.facts["records"] === undefined) return later;
   const offset = Math.min(Number(earlier.facts["offset"]), Number(later.facts["offset"]));
@@ -65,7 +73,10 @@ export function readMomentLog(path: string): string {
   return existsSync(path) ? readFileSync(path, "utf8") : "";
 }
 
-/** Returns the events in the text of a moment log, with their times on the driver's clock. */
+/**
+ * Parses the file that {@link MomentLog} writes. The times of the events are converted to this
+ * process's `performance.now()` clock.
+ */
 export function parseMomentLog(text: string): readonly RunEvent[] {
   return text.split("\n").flatMap((line) => {
     const event = parseObject(line) as RunEvent | undefined;

@@ -79,8 +79,8 @@ export class NamedLogs implements Disposable {
   /** Creates logs that exist until the run ends. @throws LogError */
   async create(plans: readonly LogPlan[]): Promise<void> {
     const deadlineMs = driverMs() + CREATION_LIMIT_MS;
-    // A reused data directory may hold logs of an earlier run, with jobs that this run does not
-    // know.
+    // Delete existing logs with these names first. A reused data directory may still have them from
+    // an earlier run, with jobs that this run's checks do not expect.
     await this.#insist(async ({ logs }) => {
       for (const { id, name } of await logs.list())
         if (id !== null && plans.some((plan) => plan.name === name))
@@ -128,8 +128,8 @@ export class NamedLogs implements Disposable {
     this.#isGivingUp = true;
     await idle;
     const live = this.#logs.filter(({ deletedMs }) => deletedMs === undefined);
-    // The log that stores the jobs' results is awaited last, because it is complete only when no
-    // more jobs arrive.
+    // The log that stores the jobs' results is awaited last. Its clients must process every job, so
+    // they can finish only after the writers of jobs have stopped.
     const results = live.find(({ name }) => name === RESULTS_LOG);
     await Promise.all(live.filter((log) => log !== results).map(({ load }) => load.recover()));
     await results?.load.recover();

@@ -70,8 +70,8 @@ export class Nemesis {
       for (const used of uses) this.#busy.delete(used);
     }
     // Wait until the restarted nodes listen. On a slow machine, a start may take longer than the
-    // pause between faults, so the next fault would take down a second node and with it the
-    // majority. Fault sequences that run in parallel to this one may still hit a starting node.
+    // pause between faults. Without this wait, the next fault could take down a second node, and
+    // the cluster would lose its majority. Parallel fault sequences may still hit a starting node.
     const starts = fault.nodes.map(async (nodeId) => cluster.listening?.(nodeId, signal));
     // A node that fails to start is reported by the checks at the end of the run.
     await Promise.allSettled(starts);

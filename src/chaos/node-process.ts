@@ -13,9 +13,12 @@ export interface NodeCommand {
   /** The command-line arguments of the `node` executable. */
   readonly args: readonly string[];
   readonly env: NodeJS.ProcessEnv;
-  /** If true, the node gets its own process group, so a Ctrl-C reaches only its parent. */
+  /** If true, the node gets its own process group, so a Ctrl-C reaches only the parent process. */
   readonly detached: boolean;
-  /** Called when the process has ended. If it calls `end`, the exit counts as an intended one. */
+  /**
+   * Called when the process has ended. If this callback calls `NodeProcess.end`, the exit is not
+   * reported as unexpected.
+   */
   readonly exited?: (() => void) | undefined;
 }
 
@@ -159,8 +162,8 @@ export class NodeProcess {
   #describeExit(nodeId: NodeId, code: number | null, reason: string): NodeExit {
     const lines = this.#lines();
     const logged = lines.map((line) => parseObject(line));
-    // If the node has logged that it halted, the time of that event is used, because the process
-    // may exit seconds later.
+    // If the node has logged a fatal error (`node.halted`), that line's time counts as the time of
+    // the exit, because the process may take seconds longer to end.
     const halted = logged.find((fields) => fields?.["event"] === "node.halted")?.["time"];
     const atMs = typeof halted === "number" ? halted - performance.timeOrigin : driverMs();
     const plain = lines.filter((_, at) => logged[at] === undefined);

@@ -46,7 +46,7 @@ const PROXIES_FILE = "proxies.json";
 const START_TIMEOUT_MS = 240_000;
 const STOP_TIMEOUT_MS = 10_000;
 const POLL_MS = 25;
-/** The exit code for an I/O error, which includes a port that another program has taken. */
+/** A node exits with this code after an I/O error, for example if its port is already in use. */
 const EXIT_IO = 6;
 const START_ATTEMPTS = 3;
 
@@ -56,11 +56,11 @@ export interface OwnClusterOptions extends ConfigOptions {
   /** The number of nodes. The default is 3. */
   readonly size?: number | undefined;
   /**
-   * Whether faults can be injected: links then go through proxies, and disks through
-   * `disk-shim.ts`.
+   * Whether faults can be injected. If true, the nodes reach each other through proxies, and load
+   * `disk-shim.ts`, which can make their disk operations fail.
    */
   readonly faults?: boolean | undefined;
-  /** Whether the nodes load `failpoint-shim.ts`. */
+  /** Whether failpoints can be set. If true, the nodes load `failpoint-shim.ts`. */
   readonly failpoints?: boolean | undefined;
   /** The environment of the nodes and the proxies. The default is that of this process. */
   readonly environment?: NodeJS.ProcessEnv | undefined;
@@ -79,7 +79,7 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
   readonly disks: DiskSwitches | undefined;
   readonly failpoints: FailpointJournal | undefined;
   readonly directory: string;
-  /** When the cluster was created, on the clock of `driverMs`. */
+  /** When the cluster was created, on this process's `performance.now()` clock. */
   readonly createdMs: number = driverMs();
   readonly #options: OwnClusterOptions;
   readonly #reaper: Reaper;
@@ -372,7 +372,8 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
       },
       // A chaos run still checks the nodes after a Ctrl-C, so that signal must not reach them.
       detached: faults,
-      // A failpoint may have ended the process.
+      // A failpoint may have killed the node. Reading the fired failpoints now keeps such an exit
+      // from being reported as unexpected.
       exited: () => this.failpoints?.update(),
     };
   }

@@ -6,7 +6,7 @@ import { deferred } from "../common/promises.ts";
 import { backgroundScheduler } from "../common/system-ports.ts";
 import type { PeerProxy } from "../server/peer-proxies.ts";
 
-/** A delayed link stops reading while so many bytes wait in it. */
+/** A proxy that delays traffic stops reading while it has buffered more than this many bytes. */
 const MAX_DELAYED_BYTES = 1 << 20;
 
 /** A node and the address on which it listens for peers. */
@@ -143,7 +143,7 @@ async function holdUntil(socket: Socket, opened: Promise<unknown>): Promise<void
   if (socket.readable) socket.unshift(Buffer.concat(held));
 }
 
-/** Copies each chunk when the link lets it pass. */
+/** Copies data from one socket to the other, and holds it back while `link` is cut or delayed. */
 async function pump(from: Socket, to: Socket, link: PeerLink): Promise<void> {
   from.setNoDelay();
   const closeBoth = (): void => {
@@ -158,7 +158,8 @@ async function pump(from: Socket, to: Socket, link: PeerLink): Promise<void> {
     waitingBytes -= piece.length;
   };
   try {
-    // Reading goes on while chunks wait, because otherwise their delays would add up.
+    // The loop keeps reading while earlier chunks are being delayed. Otherwise a chunk's delay
+    // would begin only when the previous chunk was sent, and the delays would add up.
     for await (const piece of from as AsyncIterable<Buffer>) {
       const sentMs = performance.now();
       waitingBytes += piece.length;
@@ -182,7 +183,7 @@ function key(from: NodeId, to: NodeId): string {
 class PeerLink {
   #isCut = false;
   #delayMs = 0;
-  /** The functions that wake those who wait for this link. */
+  /** Callbacks that wake the pending calls of `passable` when the link's state changes. */
   readonly #waiting = new Set<() => void>();
 
   set cut(cut: boolean) {
@@ -199,7 +200,7 @@ class PeerLink {
     for (const wake of this.#waiting) wake();
   }
 
-  /** Resolves when the direction is not cut, and bytes that were sent at `sentMs` are due. */
+  /** Resolves when the link is not cut, and the link's delay has passed since `sentMs`. */
   async passable(sentMs = -Infinity): Promise<void> {
     for (;;) {
       const leftMs = sentMs + this.#delayMs - performance.now();

@@ -142,8 +142,8 @@ export function judgePipeline(record: RunRecord, verdict: Verdict): Verdict {
     }
     violations.push(...found.all);
   }
-  // The verdict lists these checks as skipped, because they do not apply to the default log. They
-  // did run on the logs of jobs and results, so they are taken off that list.
+  // The verdict lists the checks of jobs and keys as skipped, because they do not apply to the
+  // default log. They did run on the logs of jobs and results, so they are taken off that list.
   const made = new Set([newestOfKey.id, ...CHECKS.map(([{ id }]) => id)]);
   return { violations, skipped: verdict.skipped.filter(({ check }) => !made.has(check)) };
 }

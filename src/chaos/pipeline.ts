@@ -11,7 +11,8 @@ import type { ChaosAppend, RunHistory } from "./history.ts";
 export const JOBS_LOG = "chaos-jobs";
 export const RESULTS_LOG = "chaos-results";
 /**
- * The names of the group and the queue. The history also records their results under these names.
+ * The names of the consumer group and the queue that process the jobs. The run's history uses them
+ * as client names, too.
  */
 export const GROUP = "group";
 export const QUEUE = "queue";
@@ -130,9 +131,9 @@ async function writeJobs(name: string, run: Run): Promise<void> {
 }
 
 /**
- * Appends a result for each job, and commits the group's position in the same append. All members
- * write the same result for a given job, so the check `duplicate` finds a job that is committed
- * twice.
+ * Runs a member of the consumer group. It appends a result for each job, and commits the group's
+ * position in the same append. All members write the same value for a given job, so a job that is
+ * committed twice shows up as a duplicate record in the checks at the end of the run.
  */
 async function consume(results: Map<number, ChaosAppend>, run: Run): Promise<void> {
   const { history, log, signal } = run;

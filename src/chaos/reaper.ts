@@ -17,8 +17,8 @@ while read -r line; do pids=$line; done
 /**
  * A shell process that kills the nodes when their parent process has ended, even by SIGKILL. The
  * nodes cannot be relied on to exit, because a paused node does not run, and a node with a hung
- * disk cannot finish its shutdown. `GuardProcess` does the same for a user's commands, but it gives
- * them time to clean up, and needs a whole Node.js process.
+ * disk cannot finish its shutdown. `GuardProcess` does the same for the programs that `balsa` runs
+ * for a user, but it gives them time to clean up, and needs a whole Node.js process.
  */
 export class Reaper {
   readonly #shell: ChildProcess;
@@ -31,7 +31,8 @@ export class Reaper {
       detached: true,
       stdio: ["pipe", "ignore", "ignore"],
     });
-    // Without a shell there is no reaper, but a running node still exits when its stdin closes.
+    // Errors of the shell are ignored. Even without it, a node that is not paused exits when the
+    // parent process dies, because the node's stdin then closes.
     this.#shell.on("error", () => {});
     this.#shell.stdin?.on("error", () => {});
     this.#shell.unref();

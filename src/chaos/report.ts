@@ -40,8 +40,8 @@ export interface ChaosReport {
   /** How the user's command ended. Null in a run without a command. */
   readonly command: CommandReport | null;
   /**
-   * The results of the named logs. The appends and reads above are those of the default log, or
-   * those of the log `chaos-main` if a user's command was tested on the default log.
+   * The results of the named logs. The report's own counts of appends and reads are for one log
+   * only. That is the default log, or `chaos-main` if a user's command occupied the default log.
    */
   readonly logs: readonly LogReport[];
   /** The violations found in all logs. */

@@ -1,8 +1,8 @@
 import { Worker, workerData } from "node:worker_threads";
 
 /**
- * The thread always runs the built file in `dist/`, even if its parent runs from `src/` or a
- * bundle.
+ * The worker thread always runs the build of this file in `dist/`, even if the main thread runs
+ * from `src/` or a bundle.
  */
 const THIS_FILE = new URL("../../dist/chaos/throttle.js", import.meta.url);
 
@@ -12,8 +12,8 @@ const THIS_FILE = new URL("../../dist/chaos/throttle.js", import.meta.url);
  */
 const PERIOD_MS = 100;
 /**
- * The process runs for at least this long in each cycle. If its share would give it less, the cycle
- * is made longer.
+ * The throttled process runs for at least this long in each cycle of stopping and resuming. If its
+ * share of the CPU would give it less time, the cycle is made longer.
  */
 const MIN_TURN_MS = 1;
 
@@ -72,6 +72,6 @@ function cycle({ throttledPid, share, state }: ThreadData): void {
   while (signalAndWait("SIGSTOP", turnMs / share - turnMs) && signalAndWait("SIGCONT", turnMs));
 }
 
-// Run the cycle only in the thread that `Throttle` starts. A test runner's thread has other
-// `workerData`.
+// Send signals only in the worker thread that `Throttle` starts. A test runner may also load this
+// file in a worker thread, but with other `workerData`.
 if ((workerData as Partial<ThreadData> | null)?.throttledPid) cycle(workerData as ThreadData);

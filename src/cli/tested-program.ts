@@ -20,7 +20,8 @@ export interface ProgramOptions {
   readonly words: readonly [program: string, ...args: string[]];
   readonly timeoutMs: number | undefined;
   /**
-   * If true, the program's stdout is redirected to stderr, so that stdout has only the JSON report.
+   * If true, the tested program's stdout is redirected to stderr, so that the stdout of
+   * `balsa chaos run` has only its JSON report.
    */
   readonly redirectsStdout: boolean;
   readonly signal: AbortSignal;

@@ -307,8 +307,9 @@ const SIGNATURES: Signatures<Admin> = {
 };
 
 /**
- * These admin calls are not wrapped with the warning that a call acts only on partition 0. They
- * either cover the whole topic or cluster, or give the warning themselves.
+ * The admin calls that {@link withPartitionWarnings} leaves alone. The other calls act only on
+ * partition 0 of a topic, and must warn of that. The calls listed here either cover the whole topic
+ * or cluster, or give the warning themselves.
  */
 const WITHOUT_PARTITION_WARNING: ReadonlySet<string> = new Set<keyof Admin>([
   "settings",
@@ -495,7 +496,7 @@ function confirmedSettings(context: ClientContext, options: CallOptions): Promis
   return atConfirmedLeader(context, options, async (channel, signal) => {
     const { settings } = await channel.unary("GetSettings", {}, signal);
     if (settings !== null) return fromWireSettings(settings);
-    // The log's first leader is about to store the settings. This error makes the client retry.
+    // A new log has no settings until its first leader stores them. UNAVAILABLE causes a retry.
     throw new LogError("UNAVAILABLE", "no leader has stored the settings of the log yet");
   });
 }
@@ -682,8 +683,8 @@ async function changeSettings(
 ): Promise<LogSettings> {
   checkIsGiven("the change", changes, "give the new settings, such as { keyIndex: true }");
   const { meansTopic, name } = context.binding;
-  // Settings belong to a whole topic, so a name such as `orders@0` is refused. The client must do
-  // that itself, because a node sees `orders@0` as `orders`.
+  // All partitions of a topic share their settings, so a change to one partition, such as
+  // `orders@0`, is refused. The client must check this, because it sends `orders@0` as `orders`.
   if (!meansTopic && name !== DEFAULT_LOG_NAME && !namesOnePartition(name))
     throw noOwnSettings(exactName(name));
   const request = toWireChanges(changes);
@@ -705,8 +706,8 @@ async function changeSettings(
 
 /**
  * Turns `retention.keep.unprocessed` on in a separate request, before any other change. A leader of
- * an older release ignores that setting, so it would delete unprocessed records if a single request
- * also lowered a retention limit.
+ * an older release ignores that setting, which this function detects. If the same request also
+ * lowered a retention limit, such a leader would already have deleted unprocessed records.
  */
 async function keepUnprocessed(context: ClientContext, options?: CallOptions): Promise<void> {
   const request = toWireChanges({ retentionKeepUnprocessed: true });
@@ -820,7 +821,8 @@ async function atMember<Answer>(
       const nodes = await bestStatus(context, signal, fetch);
       const { leader, members } = clusterStatus(nodes);
       if (leader === null && member === undefined) throwIfLost(nodes);
-      // A node that has just started lists its initial members, which may not include the leader.
+      // The leader's address comes from the list of members. A node that has just started may still
+      // report the cluster's initial members, without the leader. Another node is then asked.
       isListed = leader === null || members.some(({ id }) => id === leader);
       if (!isListed && context.policy.enabled) {
         context.endpoints.avoid(retries.address);

@@ -112,8 +112,8 @@ export interface PendingAppend {
   /** The tracing span, or undefined if the append is not traced. */
   readonly span: AppendSpan | undefined;
   /**
-   * True while this append must not be sent, because the client is checking that the log's
-   * retention would not delete the job before its delay ends. Later appends wait behind it.
+   * True while this append must not be sent. It contains a delayed job, and the client is still
+   * checking that retention would not delete the job before it starts. Later appends wait too.
    */
   isHeld?: boolean;
   /** The position of this append among all appends of its producer. */
@@ -191,8 +191,8 @@ export class AppendBuffer {
   /** The sequence of the latest batch that the leader may refuse while accepting later batches. */
   #conditional: number | undefined;
   /**
-   * The highest sequence number of any batch that has left the buffer. A batch with a lower number
-   * that is still in the buffer has been overtaken by a later batch.
+   * The highest sequence number of any sent batch that was removed from the buffer, usually because
+   * it was answered. A batch with a lower number that is still unanswered counts as "overtaken".
    */
   #overtakenBelow = 0;
   #nextSerial = 0;
@@ -409,9 +409,9 @@ export class AppendBuffer {
   }
 
   /**
-   * Removes sent batches whose callers have all stopped waiting. It stops at a conditional batch
-   * that a caller still awaits, because the answers to later batches show whether they have
-   * overtaken that batch.
+   * Removes sent batches whose callers have all stopped waiting. Batches after a conditional batch
+   * that a caller still awaits are kept. Removing one would make {@link rejectOvertaken} conclude
+   * that the later batch was answered first, and fail the conditional batch.
    */
   dropAbandoned(): void {
     for (const batch of this.#sent.values()) {
@@ -422,9 +422,10 @@ export class AppendBuffer {
   }
 
   /**
-   * Fails each unanswered conditional batch that a later batch has overtaken. If such a batch were
-   * sent again, its condition might be true by then, and it would be written out of order. Call
-   * this only if no batch in the buffer has been written, and no sequence number was used twice.
+   * Fails each conditional batch that is still unanswered although a later batch was answered. If
+   * such a batch were sent again, its condition might be true by then, and it would be written
+   * after the later one. Call this only if no batch in the buffer has been written, and no sequence
+   * number was used twice.
    */
   rejectOvertaken(): void {
     for (const batch of this.#sent.values())
@@ -500,9 +501,9 @@ export class AppendBuffer {
 }
 
 /**
- * Returns the error for a conditional batch whose answer was lost and that a later batch has
- * overtaken. Its condition was most likely false. The code is still not `EXPECTATION_FAILED`,
- * because that error must carry an `actualOffset`, which only the lost answer had.
+ * Returns the error for a conditional batch that was not written and whose answer was lost, while a
+ * later batch was answered. Its condition was most likely false. But the error cannot have the code
+ * `EXPECTATION_FAILED`, because that needs an `actualOffset`, which only the lost answer had.
  */
 function overtakenError(): LogError {
   const message =

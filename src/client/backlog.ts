@@ -12,9 +12,10 @@ const SLOW_SHARE = 0.25;
 const GROWTH = 1.25;
 
 /**
- * After this long without any answer, the client assumes an outage and stops refusing calls, so
- * that callers see the real error. During a shorter silence it keeps refusing, so that a new leader
- * does not inherit a backlog that is already too long.
+ * After this long without any answer from the cluster, the client assumes an outage and not
+ * overload. It then stops refusing new calls with BACKPRESSURE, so that callers see the real error.
+ * During a shorter silence, such as an election, it keeps refusing them, so that the backlog does
+ * not grow further.
  */
 const OUTAGE_MS = 5000;
 
@@ -30,13 +31,13 @@ export interface TimeLimit {
  * ones. Otherwise, under overload, every call would reach the front just as its caller gives up,
  * and none would be served.
  *
- * Refusals begin only after the backlog has become too long while answers kept arriving. So neither
- * a stalled cluster nor callers that await each answer cause them. The user of this class chooses
- * the unit of work, such as bytes or calls.
+ * Refusals begin only if the backlog grows too long while answers keep arriving. A stalled cluster
+ * sends no answers, and callers that await each answer build no backlog, so neither causes
+ * refusals. The backlog is measured in "work", whose unit (bytes or calls) the caller chooses.
  */
 export class Backlog {
   readonly #clock: Clock;
-  /** The amount of recently answered work, as a sum that decays exponentially. */
+  /** The total size of the recently answered calls, as a sum that decays exponentially. */
   #answered = 0;
   #answeredMs = Number.NEGATIVE_INFINITY;
   /**
@@ -45,8 +46,8 @@ export class Backlog {
    */
   #slow: { readonly sinceMs: number; readonly queued: number; work: number } | undefined;
   /**
-   * The timeout that calls had when overload was detected, that is, when the backlog would have
-   * taken longer than this to clear. Undefined while there is no overload.
+   * Undefined unless the cluster is overloaded, which means that answering the backlog would take
+   * longer than a call's timeout. During an overload, this is that timeout.
    */
   #patienceMs: number | undefined;
   /**
@@ -77,8 +78,8 @@ export class Backlog {
     this.#answeredMs = nowMs;
     const slowMs = timeoutMs * SLOW_SHARE;
     if (nowMs - sinceMs <= slowMs) return void (this.#slow = undefined);
-    // Throughput is measured from the first slow answer on, because only then is the cluster
-    // saturated.
+    // Throughput is measured from the first slow answer on. Before that, the cluster had capacity
+    // to spare, so its throughput would not show how much it can do.
     const slow = (this.#slow ??= { sinceMs: nowMs, queued, work: 0 });
     slow.work += work;
     const measuredMs = nowMs - slow.sinceMs;

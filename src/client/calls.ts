@@ -75,9 +75,9 @@ export function openScope(context: ClientContext, options?: CallOptions): Scope 
 }
 
 /**
- * Creates the retry state for a call that runs in a scope from {@link openScope}. The scope's
- * default timeout is extended on a slow link, so that an attempt can finish transferring its data.
- * The retries get a fixed time limit of their own, so that they do not use that extra time.
+ * Creates the retry state for a call. The retries may go on for as long as the call's timeout. That
+ * limit is fixed, unlike the default limit of {@link openScope}, which is extended on a slow link
+ * so that an attempt that is under way can finish transferring its data.
  */
 export function callRetries(
   context: ClientContext,
@@ -135,8 +135,9 @@ export async function callCluster<Name extends UnaryName>(
       let isSent = false;
       try {
         using attempt = new Scope().follow(scope.signal);
-        // Only reads have a timeout for each attempt. A change has none, because it may have to
-        // wait while the leader finishes a large segment file. Pings detect a leader that is gone.
+        // Only reads have a timeout for each attempt. A change may legitimately take long, for
+        // example while the leader finishes a large segment file. If the leader dies meanwhile, the
+        // connection's keepalive pings detect that.
         if (!isChange) attempt.limit(scheduler, READ_TIMEOUT_MS, binding.congestion(address));
         const channel = await binding.channel(address, attempt.signal, isLocal);
         isSent = true;
@@ -150,8 +151,8 @@ export async function callCluster<Name extends UnaryName>(
         slot?.failed(error);
         const isOver = scope.signal.aborted;
         maybeDone ||= isChange && isSent && (error.outcome === "unknown" || isOver);
-        // The leader itself has answered with an error that a retry would not fix, so no other node
-        // is tried. ABORTED means that a leadership transfer has failed.
+        // A change is not retried if the leader has answered with an error that a retry would not
+        // fix. That includes ABORTED, which here means that a leadership transfer has failed.
         if (isChange && !isOver && (isFinal(error) || error.code === "ABORTED"))
           throw binding.failed(address, error);
         await retries.after(address, error, scope.signal);

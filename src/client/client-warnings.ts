@@ -7,7 +7,7 @@ let warn = (text: string): void => process.emitWarning(text, "BalsaWarning");
  */
 export const processMistakes = new Mistakes((text) => warn(text));
 
-/** Lets the command line print the warnings in its own way. */
+/** Sends the client library's warnings to `to`, so that the `balsa` command can format them. */
 export function redirectWarnings(to: (text: string) => void): void {
   warn = to;
 }

@@ -14,8 +14,8 @@ interface Origin {
 }
 
 /**
- * Appends the jobs that have failed for good in one worker to the dead-letter log. This class
- * remembers no offset in that log, so it keeps working if the log is deleted and created again.
+ * Appends copies of the jobs that a worker has given up to the queue's dead-letter log. It keeps
+ * working if that log is deleted and created again.
  */
 export class DeadLetters {
   readonly #origin: Origin;
@@ -47,7 +47,8 @@ export class DeadLetters {
       } catch (cause) {
         const error = LogError.from(cause);
         const message = `the dead letter cannot be written: ${error.message}`;
-        // The queue stores only an error's message, so the advice goes there and not into the hint.
+        // This error becomes the job's error, of which the queue stores only the message. The
+        // advice therefore goes into the message, and not into the error's `hint`.
         if (error.code === "LOG_NOT_FOUND")
           throw new LogError(error.code, `${message}; ${AFTER_DELETION}`);
         if (!isTransient(error)) throw copyError(error, { message });

@@ -16,9 +16,11 @@ import { isTransient } from "./retries.ts";
  * at once. Only queues wait until the time has come.
  */
 export interface DelayOptions {
-  /** Queues run the records this long after the call, at the earliest. The limit is a year. */
+  /** A queue runs the appended jobs no sooner than this long after the call. At most a year. */
   readonly delayMs?: number | undefined;
-  /** Queues do not run the records before this time. A number counts milliseconds since 1970. */
+  /**
+   * A queue does not run the appended jobs before this time: a Date, or milliseconds since 1970.
+   */
   readonly runAt?: number | Date | undefined;
 }
 
@@ -64,8 +66,8 @@ function checkedTime(runAt: unknown, clock: Clock): number {
   const nowMs = clock.wallMs();
   const timeMs = runAtOf(String(givenMs), nowMs, `runAt (${givenMs})`);
   if (typeof timeMs === "string") throw invalid(timeMs, hint);
-  // A time in 1970 is probably a duration given by mistake, unless a simulated clock is in 1970
-  // too.
+  // A small `runAt` is a time in 1970, and so probably a duration given by mistake. It is accepted
+  // only if the clock itself is near 1970, as a simulated clock can be.
   const isDuration = timeMs > 0 && timeMs <= MAX_JOB_DELAY_MS && nowMs > 2 * MAX_JOB_DELAY_MS;
   if (isDuration) throw invalid(`runAt (${givenMs}) is a time in 1970`, hint);
   return timeMs;
@@ -73,7 +75,10 @@ function checkedTime(runAt: unknown, clock: Clock): number {
 
 /** How long the client caches the log's retention and the cluster's time after fetching them. */
 const CACHE_MS = 10_000;
-/** Delays are not corrected if the client's clock is behind the cluster's by less than this. */
+/**
+ * If the client's clock is behind the cluster's, a job's start time is moved later to make up for
+ * that. A difference of less than this is ignored.
+ */
 const TOLERATED_SKEW_MS = 1000;
 /** The client warns if its clock differs from the cluster's by at least this much. */
 const REPORTED_SKEW_MS = 10_000;
@@ -136,9 +141,9 @@ export class DelayLimit {
   }
 
   /**
-   * Returns the batch with a later start time if the client's clock is behind the cluster's, so
-   * that the delay is not cut short. If the client's clock is ahead, the client only warns, because
-   * its clock may be the correct one.
+   * Returns the batch, with its jobs' start time moved later if the client's clock is behind the
+   * cluster's. The cluster's clock decides when a job starts, so the delay would otherwise be too
+   * short. A client clock that is ahead is not corrected, because it may be the right one.
    * @param runAtMs the start time that was computed from `delayMs` with the client's clock
    */
   corrected(batch: Uint8Array, runAtMs: number): Uint8Array {
@@ -154,8 +159,8 @@ export class DelayLimit {
     const { clock, mistakes } = this.#context;
     this.#originMs = logMs - clock.nowMs();
     const behindMs = logMs - clock.wallMs();
-    // The node may have read its clock as early as when the request was sent, so the round-trip
-    // time is subtracted from the skew.
+    // The node read its clock (`logMs`) up to one round trip ago, which makes the client's clock
+    // seem further ahead than it is. The round-trip time is therefore subtracted.
     const aheadMs = -behindMs - (clock.nowMs() - askedMs);
     if (Math.max(behindMs, aheadMs) < REPORTED_SKEW_MS) return;
     const apart = elapsedText(Math.round(Math.max(behindMs, aheadMs) / 1000) * 1000);

@@ -11,10 +11,10 @@ interface Search {
 }
 
 /**
- * Yields the producer's committed appends from the offset `from` up to `barrier`. Everything that
- * the producer sent on its earlier streams lies below `barrier`, if it was written at all. The
- * generator ends only when the node has committed up to `barrier`, because only then is it certain
- * that an append that was not found was never written.
+ * Yields a producer's committed appends from the offset `from` up to the offset `barrier`. Any
+ * append that the producer sent before it reconnected is either below `barrier` or never written.
+ * The generator ends only when the node has committed up to `barrier`, so an append that it has not
+ * yielded was certainly not written.
  * @throws LogError OFFSET_TRIMMED if a part of that range is trimmed or compacted
  */
 export async function* committedAppends(
@@ -38,7 +38,7 @@ export async function* committedAppends(
   }
 }
 
-/** Downloads the whole range, and searches it in the client. */
+/** Finds the producer's appends by downloading all records from `from` up to `barrier`. */
 async function* searchInTail(
   channel: Channel,
   { producerId, from, barrier }: Search,
@@ -63,8 +63,8 @@ async function* searchInTail(
 }
 
 /**
- * Returns the error for a compacted range. Such a range cannot show that an append was never
- * written, because compaction may have removed its records.
+ * Returns the error for a search for a producer's appends in a compacted part of the log. Not
+ * finding an append there proves nothing, because compaction may have removed its records.
  */
 function compacted(from: number, logStartOffset: number): LogError {
   const message = `the log from offset ${from} on is compacted`;

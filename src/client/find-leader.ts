@@ -8,8 +8,8 @@ const ASK_TIMEOUT_MS = 500;
 
 /**
  * Asks one node whether it has taken over from a leader that has stopped answering. The request
- * counts against the client's limit on retries, because an overloaded node stops answering for all
- * logs that it leads, and the client would otherwise send a burst of requests, one for each log.
+ * uses up some of the client's retry budget, to prevent a burst of such requests. A burst could
+ * arise because one overloaded node may lead many logs, and the client asks once for each log.
  */
 export async function askIfLeader(
   context: ClientContext,
@@ -39,7 +39,10 @@ async function ask(
   return leader && { id: leader.nodeId, term: leader.term };
 }
 
-/** Asks all nodes, and sends later reads to the one that leads. Returns whether there is one. */
+/**
+ * Asks all nodes whether they lead the log, and sends later reads to the leader. Returns whether a
+ * leader was found.
+ */
 export async function turnToLeader(context: ClientContext, signal: AbortSignal): Promise<boolean> {
   const addresses = [...context.endpoints.addresses];
   const answers = await Promise.all(addresses.map((one) => ask(context, one, signal)));

@@ -35,9 +35,9 @@ export function reportPartitions(
 }
 
 /**
- * Returns the names of a topic's partitions after partition 0. They are not cached, because
- * partitions may have been added. The list of logs is stored in the default log. If that log has no
- * majority, the possibly stale list of a single node is used.
+ * Returns the names of a topic's partitions after partition 0. They are fetched on every call,
+ * because partitions may have been added. The lookup needs a majority for the default log, which
+ * stores the list of logs. Without one, a single node's possibly stale list is used.
  */
 export async function furtherPartitions(
   { binding, forLog }: ClientContext,
@@ -52,8 +52,8 @@ export async function furtherPartitions(
   }).catch(async (thrown: unknown) => {
     if (LogError.from(thrown).code === "LOG_NOT_FOUND") throw thrown;
     const local = await ask("CONSISTENCY_LOCAL", { signal, timeoutMs });
-    // The node's answer is used only if the log's id matches, because a node that is behind may
-    // still have a deleted log of the same name.
+    // This answer comes from one node, which may be behind and still know a deleted log of the same
+    // name. It is therefore used only if the log's id is the expected one.
     if (local.id === (binding.id ?? local.id)) return local;
     throw thrown;
   });

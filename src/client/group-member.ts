@@ -26,8 +26,8 @@ export interface MemberSettings {
 /** Maintains the membership in a group. It opens a new stream to the leader whenever one ends. */
 export class GroupMember {
   /**
-   * The error that explains why the member has no stream to the leader. Undefined while it has a
-   * stream, even if it is only a standby for the active member.
+   * The error that explains why this group member has no stream to the leader. Undefined while it
+   * has a stream, even if another member is the one that consumes the records.
    */
   lastFailure: LogError | undefined;
   readonly #context: ClientContext;
@@ -92,8 +92,8 @@ export class GroupMember {
       if (reason.code === "LOG_NOT_FOUND") this.#settings.lostTurn(reason);
       if (closing.aborted) return this.leave(LogError.from(closing.reason));
       const end = retries.failed(address, reason);
-      // If another member has taken over as the group's active member, this one rejoins as a
-      // standby, even if its retries are used up.
+      // A group has one active member, and the others wait as standbys. A member that another has
+      // replaced (`isReplaced`) rejoins as a standby, even if its retries are used up.
       if (end !== undefined && !isReplaced) return this.leave(end);
       this.lastFailure = retries.last;
       await retries.pause(reason, left);

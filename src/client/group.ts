@@ -556,8 +556,8 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 
   /**
-   * Sends a request on the member's stream, and retries until it is answered. `GroupMember`
-   * reconnects to a new leader, so this loop chooses no node.
+   * Sends a request on this group member's stream to the leader, and retries until it is answered.
+   * The loop never picks a node itself, because `GroupMember` reconnects after a change of leader.
    */
   async #untilAnswered<T>(
     signal: AbortSignal,

@@ -88,7 +88,7 @@ export class JobRunner<V> {
   /** @throws LogError INVALID_ARGUMENT | RECORD_TOO_LARGE */
   #encode(returned: unknown): Uint8Array {
     if (returned === undefined || returned === null) return NO_RESULTS;
-    // A RetryLater or GiveUp that the handler returns, instead of throwing it, is not a success.
+    // A handler should throw RetryLater or GiveUp. If it returns one, that is treated as a throw.
     if (verdictOf(returned) !== undefined) throw returned as Error;
     if (!this.#settings.hasResults) {
       if (looksLikeResults(returned))

@@ -19,7 +19,7 @@ export class RetryLater extends Error {
 
   /**
    * @param delayMs from 0 to a year
-   * @throws LogError INVALID_ARGUMENT, which fails the job as any other error does
+   * @throws LogError INVALID_ARGUMENT if the delay is invalid; in a handler, this fails the job
    */
   constructor(delayMs: number, options?: { readonly cause?: unknown }) {
     const retryAfterMs = checkedDelay(delayMs);

@@ -69,8 +69,8 @@ export class LogBinding {
   }
 
   /**
-   * Calls `listener` with the topic's number of partitions, as soon as a node has looked up the
-   * log's name. A later listener replaces one that is still waiting.
+   * Calls `listener` with the number of partitions in this log's topic, as soon as a node has
+   * reported it. Only one listener can wait at a time, so a second call replaces the first one's.
    */
   whenResolved(listener: (partitions: number) => void): void {
     if (this.isResolved) listener(this.#partitions);

@@ -241,8 +241,8 @@ const MEMBERS_TIMEOUT_MS = 1000;
 /** Matches a wildcard listening address, to which a client cannot connect. */
 const ANY_ADDRESS = /^(0\.0\.0\.0|\[::\]):/;
 /**
- * The delay before the client first asks for the cluster's members. Many clients make one call and
- * close, so they never need more nodes than the endpoints that they were given.
+ * The delay before the client first asks for the addresses of all cluster members. The delay spares
+ * that request for the many clients that make one call and then close.
  */
 const FIRST_MEMBERS_DELAY_MS = 500;
 

@@ -60,9 +60,9 @@ export interface Logs {
    */
   create(name: string, settings?: Partial<LogSettings>, options?: CreateLogOptions): Promise<Log>;
   /**
-   * Adds partitions until the log has `partitions` of them. Afterwards, Kafka's producers send most
-   * keys to a different partition than before.
-   * @throws LogError LOG_NOT_FOUND; INVALID_ARGUMENT unless the number is higher than it is now
+   * Adds partitions until the log has `partitions` of them. Kafka's producers choose a partition by
+   * a key's hash and the number of partitions, so most keys go to a different partition afterwards.
+   * @throws LogError LOG_NOT_FOUND; INVALID_ARGUMENT if the log already has that many or more
    */
   extend(name: string, partitions: number, options?: LogOptions & CallOptions): Promise<void>;
   /** Lists the default log and the logs to which the caller has a right, oldest first. */

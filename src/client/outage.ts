@@ -3,7 +3,8 @@ import type { Cancel } from "../common/ports.ts";
 import type { ClientContext } from "./calls.ts";
 
 /**
- * The worker reports an outage only after this long, so that a normal election causes no message.
+ * A queue worker tells the user that it cannot reach a leader only after this long, so that a
+ * normal election causes no message.
  */
 const FIRST_NOTICE_MS = 3000;
 const NEXT_NOTICE_MS = 60_000;

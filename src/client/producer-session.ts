@@ -46,8 +46,8 @@ export class ProducerSession {
   readonly #name: string | undefined;
   /**
    * Whether later batches may be sent while a batch with a conditional append is unanswered. False
-   * if the producer has a `name` or uses `stopOnFailure`, because in both cases a failed append
-   * affects the later appends.
+   * if the producer has a `name` or uses `stopOnFailure`. Such a producer must know whether an
+   * append has failed before it can send the next one.
    */
   readonly #mayPipelineConditions: boolean;
   /** A random number with which a named producer identifies itself when it reopens its name. */
@@ -58,7 +58,7 @@ export class ProducerSession {
   #lastFailure: LogError | undefined;
   /** The address of the node that has accepted the current append stream. */
   #uploadsTo: string | undefined;
-  /** The last time at which the network link of an earlier append stream was congested. */
+  /** The last time at which an earlier append stream was still sending data over a slow link. */
   #congestedMs = Number.NEGATIVE_INFINITY;
   /** True if the last stream ended because the leader temporarily accepts no appends. */
   #isRefused = false;
@@ -112,7 +112,8 @@ export class ProducerSession {
     const isStuck = this.#isRefused && this.#sender.stream?.acknowledged !== true;
     if (isStuck) return Number.POSITIVE_INFINITY;
     const { binding, clock } = this.#context;
-    // Without an open stream, any congestion on the link is due to other calls, and does not count.
+    // This producer has no open stream, so any current traffic on the link belongs to other calls.
+    // Only the time recorded for its earlier streams counts.
     if (address === undefined) return clock.nowMs() - this.#congestedMs;
     return Math.min(clock.nowMs() - this.#congestedMs, binding.congestion(address)());
   }
@@ -183,9 +184,9 @@ export class ProducerSession {
 
   /** Opens a stream and appends on it. Resolves with the reason when the stream ends. */
   async #serve(address: string, retries: Retries): Promise<LogError> {
-    // A producer with a name keeps its epoch if its last stream was closed for being idle. A new
-    // epoch serves to make the leader reject late appends from the old stream, but an idle stream
-    // has none, and a new epoch would cost a log entry.
+    // A new stream normally gets a new producer epoch, so that the leader rejects late appends from
+    // the old stream. A stream that was closed for being idle has no late appends. A named producer
+    // then keeps its epoch, because for such a producer each new epoch costs a log entry.
     const keepsEpoch = this.#wasIdle && this.#name !== undefined;
     this.#wasIdle = false;
     const channel = await this.#context.binding.channel(address, this.#closing.signal);
@@ -219,9 +220,9 @@ export class ProducerSession {
       else this.#resend(stream, this.#unwritten());
       this.#sender.stream = stream;
       this.#sender.schedule();
-      // After a failure, a retry searches the log for appends whose acknowledgements were lost.
-      // Closing an idle stream serves only to keep that search short, so it is done only if retries
-      // are on.
+      // When a stream breaks, the producer searches the log for appends whose acknowledgements were
+      // lost. On a stream that was idle for long, that search would cover all that others wrote
+      // meanwhile, so an idle stream is closed. Without retries there is no search.
       if (this.#context.policy.enabled)
         this.#closeWhenIdle(stream, scope.signal).catch(() => undefined);
       return await stream.ended;

@@ -296,7 +296,8 @@ async function retry(
   try {
     return (await unlessAlreadyApplied(change, isApplied))?.count ?? new Set(offsets).size;
   } catch (thrown) {
-    // An older leader ignores `delayed` and `failed`, and answers that the request names no job.
+    // A leader of an older release ignores `delayed` and `failed`, and answers INVALID_ARGUMENT
+    // because the request seems to select no job. That case gets a clearer error.
     if (!(which.delayed || which.failed) || LogError.from(thrown).code !== "INVALID_ARGUMENT")
       throw thrown;
     const found = await describeQueue(queue, { ...options, maxJobs: 1 }).catch(() => undefined);
@@ -357,15 +358,15 @@ async function askForQueues(
     (await askLeader({ timeoutMs })) ??
     (await callCluster(context, "read", "Queues", request, { ...options, signal }));
   if (answer.queues.length > 0 || answer.unconfirmed !== true) return answer;
-  // The list is empty, but no majority has confirmed it, so it may be out of date. The call
-  // therefore keeps waiting for a leader.
+  // The list of queues is empty, but it comes from a node that could not reach a majority and may
+  // be out of date. The leader is asked again, this time with the caller's full timeout.
   return (await askLeader(options)) ?? answer;
 }
 
 /**
- * Requests the state of the queues, confirmed by a majority. The node waits only briefly for the
- * majority, which may not be enough after an election or on a slow network. If its answer is
- * unconfirmed, this function makes a linearizable read and then asks again.
+ * Requests the state of the queues, and makes sure that it is up to date. A node marks its answer
+ * `unconfirmed` if it cannot reach a majority quickly, as after an election. This function then
+ * makes a linearizable read, which waits until the node is up to date, and asks again.
  */
 async function confirmedQueues(
   channel: Channel,
@@ -382,8 +383,8 @@ async function confirmedQueues(
 }
 
 /**
- * Validates the changes and converts them for the request. Without the checks, Protobuf would
- * silently alter an invalid number, and an invalid rate would remove the limit.
+ * Validates changes to a queue's settings, and converts them for the request. Without the checks,
+ * Protobuf would silently alter an invalid number, and an invalid rate would remove the rate limit.
  */
 function settingsOf(changes: QueueChanges): Settings {
   refuseMistakes("changeQueue()", changes, CHANGES);

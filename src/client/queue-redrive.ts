@@ -1,8 +1,8 @@
 // This file appends a queue's dead letters (the copies of jobs that were given up) to the log that
-// the queue reads, called the source log. It uses a producer with a name, whose last sequence
-// number the source log stores. Each letter's offset serves as its sequence number, so the source
-// log itself remembers which letters were sent. A consumer group could track that too, but between
-// two calls of `redriveQueue` it would look like a lagging consumer.
+// the queue reads, called the source log. No letter is sent twice, because a named producer sends
+// them with their offsets as sequence numbers, and the source log stores that producer's last
+// sequence number. A consumer group could track the progress too, but between two calls of
+// `redriveQueue` it would look like a lagging consumer.
 import { createHash } from "node:crypto";
 import { LogError } from "../common/errors.ts";
 import { deletedSource } from "../common/log-errors.ts";
@@ -61,8 +61,8 @@ interface LetterLog {
   readonly end: number;
   readonly producerName: string;
   /**
-   * What the log that the queue reads has stored about the producer `producerName`, if an earlier
-   * redrive has used that producer.
+   * What the queue's source log has stored about the producer `producerName`, such as its next
+   * sequence number. Undefined unless an earlier call of `redriveQueue` has used that producer.
    */
   readonly earlier: WireName | undefined;
 }
@@ -175,8 +175,8 @@ export class Redrive {
       !(await producer.append(jobOf(letter), { ...this.#call, sequence: letter.offset })).duplicate;
     const askSourceMs = async (): Promise<number> => {
       using scope = openScope(this.#source, this.#call);
-      // Reading `lastSequence` connects the producer. The source log's leader then stores its
-      // current time as the producer's `usedTimestamp`, so that field tells the leader's time.
+      // This finds out the time on the clock of the source log's leader. Awaiting `lastSequence`
+      // connects the producer, and the leader then stores its own time as `usedTimestamp`.
       await within(scope.signal, producer.lastSequence);
       const names = await askNames(this.#source, this.#call);
       return producerIn(names, log.producerName)?.usedTimestamp ?? Number.POSITIVE_INFINITY;
@@ -194,9 +194,9 @@ export class Redrive {
 
   /**
    * Waits until the clock of the source log's leader has passed the timestamps of these dead
-   * letters, and returns the time reached. The source log stores when the producer was last used
-   * (`usedTimestamp`). Because of this wait, a later redrive can be sure that a letter with a later
-   * timestamp has not been sent.
+   * letters, and returns the time reached. The leader records when letters were last sent
+   * (`usedTimestamp`), and the wait makes that time later than every sent letter's timestamp. A
+   * later `redriveQueue` can thus tell that a letter with a newer timestamp was never sent.
    */
   async #waitUntilAfter(letters: readonly LogRecord[], sourceMs: number): Promise<number> {
     const { closing, scheduler } = this.#source;
@@ -231,8 +231,8 @@ export class Redrive {
   #isFirstLetter({ headers, key, value }: LogRecord): boolean {
     if (headers.get("balsa-queue") !== this.#name) return false;
     if (headers.get("balsa-log") !== this.#source.binding.name) return false;
-    // The hash includes the key and the value, because two jobs can have the same offset after a
-    // restore, or after the log was created again.
+    // A job is identified by its offset, key and value. The offset alone is not enough, because
+    // offsets are reused after a log is restored from a backup, or deleted and created again.
     const job = hashOf([headers.get("balsa-offset") ?? "", key ?? "", value ?? ""]);
     if (this.#seen.has(job)) return false;
     this.#seen.add(job);
@@ -275,7 +275,8 @@ class ExactHeaders extends Map<string, string> {
  */
 function jobOf({ createTime, headers, key, value }: LogRecord): AppendInput<Uint8Array> {
   const { stored } = headers as ExactHeaders;
-  // The headers that were added to the dead letter come last, and `balsa-log` is the first of them.
+  // A dead letter has the job's original headers, followed by those that Balsa added. The added
+  // ones begin with `balsa-log`, and are dropped.
   const own = stored.findLastIndex(({ name }) => name === "balsa-log");
   const kept = stored.slice(0, own).filter(({ name }) => name !== RUN_AT_HEADER);
   const pairs = kept.map((header) => [header.name, header.value]);

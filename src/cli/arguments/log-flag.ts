@@ -29,8 +29,9 @@ export function chosenLog(args: LogArguments): string | undefined {
 
 /**
  * Returns the arguments with a log name that means exactly one partition (`orders` becomes
- * `orders@0`). A command that handles all partitions itself uses the result to avoid the warning
- * that it ignores the other partitions.
+ * `orders@0`). Using the bare name of a topic with several partitions prints a warning that only
+ * partition 0 is used. A command that handles all partitions itself calls this to avoid the
+ * warning.
  */
 export function inOnePartition<Arguments extends LogArguments>(args: Arguments): Arguments {
   return { ...args, log: exactName(chosenLog(args) ?? DEFAULT_LOG_NAME) };
@@ -57,8 +58,9 @@ export function logNameIn(source: string, name: string): string {
 }
 
 /**
- * Returns ` --log TOPIC` for a suggested `balsa config set`, because settings belong to the whole
- * topic. Returns an empty string for the default log.
+ * Returns ` --log TOPIC` for a `balsa config set` command that a hint suggests. It names the topic
+ * and not one of its partitions, because they share their settings. Returns an empty string for the
+ * default log.
  */
 export function topicOption(args: LogArguments): string {
   const name = chosenLog(args) ?? DEFAULT_LOG_NAME;

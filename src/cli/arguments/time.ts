@@ -65,8 +65,8 @@ function durationIn(text: string): number | undefined {
 
 /**
  * Parses a time as {@link timeIn} does, and prints the result on stderr so that the user can check
- * it. A date alone is in UTC, but a time of day without a zone is local, so the same text can mean
- * different times on different machines.
+ * it. The result may surprise, because a date alone is read as UTC, but a date with a time of day
+ * and no zone is read as local time.
  * @param what the name of the flag or argument, for the message
  */
 export function readTime(what: string, text: string): number | undefined {

@@ -80,8 +80,8 @@ export const create = defineCommand({
       throw invalidValue(path, "exists already", "`balsa certs renew` replaces certificates");
     }
     mkdirSync(dir, { recursive: true, mode: 0o700 });
-    // A new certificate authority would overwrite ca.crt, and so invalidate all issued
-    // certificates.
+    // An existing certificate authority is reused, because a new one would overwrite ca.crt, and
+    // the certificates issued earlier would stop being trusted.
     const hasAuthority = existsSync(authorityPath(dir)) || existsSync(join(dir, "ca.crt"));
     const authority = hasAuthority ? await readAuthority(dir) : await newAuthority(dir);
     await issue(authority, dir, subjects, days);

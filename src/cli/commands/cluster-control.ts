@@ -151,7 +151,10 @@ function parseMoment(text: string): MomentName {
   );
 }
 
-/** Kills or pauses nodes, at once or at the moment that `--at` names. */
+/**
+ * Kills or pauses nodes. With `--at`, that happens when a node reaches the named failpoint, and
+ * otherwise at once.
+ */
 async function harm(
   request: Pick<ControlRequest, "verb" | "signal">,
   args: ArgumentsOf<typeof momentFlags & typeof nodePositional> & OutputArguments,
@@ -169,8 +172,9 @@ async function harm(
     throw badUsage("--at always sends KILL", "leave out --signal");
   const timeoutMs = detach ? undefined : (timeout ?? MOMENT_TIMEOUT_MS);
   const at = { moment, skip: skip ?? 0, timeoutMs };
-  // The supervisor disarms the failpoint when this process ends, too. But an answer to Ctrl-C can
-  // say whether it has fired.
+  // Ctrl-C cancels the request instead of ending this process. The supervisor (the process that
+  // runs the nodes) disarms the failpoint in both cases, but this way its answer can tell the user
+  // whether the failpoint had already fired.
   const interruption = new AbortController();
   process.once("SIGINT", () => interruption.abort());
   const answer = await requireAnswer(

@@ -235,7 +235,7 @@ interface SeekArguments extends LogArguments {
   readonly topic?: string | undefined;
 }
 
-/** Returns the names of the partitions in which `group seek` moves a Kafka group. */
+/** Returns the names of the partitions in which `group seek` changes a Kafka group's offset. */
 async function partitionsToSeek(
   client: Client,
   args: SeekArguments,

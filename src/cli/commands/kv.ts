@@ -84,8 +84,8 @@ export const del = defineCommand({
       await printObject(writeOut, ack, offsetText(writeOut, ack.offset));
       for (const { log: name, offset } of ack.partitions?.slice(1) ?? [])
         say(`also deleted in ${name}, at offset ${offset}`);
-      // The key has already been deleted, so the command succeeds even if the settings cannot be
-      // read.
+      // The settings are needed only for a hint. The key is already deleted, so a failure to read
+      // them must not fail the command.
       const settings = await log.admin.settings().catch(() => undefined);
       if (settings?.keyIndex === true) say(HISTORY_STAYS);
     });

@@ -97,8 +97,8 @@ export const extend = defineCommand({
 });
 
 /**
- * Whether the term and offsets of a log are known. A node that has not loaded the log knows them
- * only if it got an answer from the log's leader.
+ * Whether `LogInfo` has a valid term and offsets. If the node that was asked has not loaded the log
+ * (`notOpen`), it knows them only if the log's leader has told it.
  */
 function hasStatus({ notOpen, term }: LogInfo): boolean {
   return notOpen !== true || term > 0;
@@ -116,7 +116,7 @@ function total(logs: readonly LogInfo[], valueOf: (log: LogInfo) => number | "?"
   return logs.map(valueOf).reduce((a, b) => (a === "?" || b === "?" ? "?" : a + b), 0);
 }
 
-/** A row of a table has one log, or all partitions of a topic. */
+/** The data of one table row: a single log, or all partitions of a topic. */
 type Row = Some<LogInfo>;
 
 const COLUMNS: readonly Column<Row>[] = [

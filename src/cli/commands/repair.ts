@@ -142,8 +142,8 @@ function hintFor(remaining: readonly RepairFinding[], path: string, isAlone: boo
   const has = (wanted: RepairKind) => remaining.some(({ kind }) => kind === wanted);
   const isOfNamedLog = ({ file }: RepairFinding) =>
     file.startsWith(join(path, `${LOGS_DIRECTORY}/`));
-  // If files were copied from another node without that node's journal (its write-ahead log), the
-  // copy must be redone first, because a node that starts from it may lose its right to vote.
+  // A log's folder was copied from a running or crashed node, so its newest entries may be missing.
+  // The user must copy it again first, because starting with it may cost the node its vote.
   if (remaining.some(({ what }) => what.endsWith(COPY_AGAIN))) return COPY_AGAIN;
   if (has("stuck") && remaining.every((found) => found.kind !== "stuck" || isOfNamedLog(found)))
     return "start the node: its message or `balsa check` says how to get this log back";

@@ -163,9 +163,9 @@ export function statusText(nodes: Nodes, log?: string): string {
 }
 
 /**
- * Returns a footnote for the column SNAPSHOT, if the leader still keeps entries that its newest
- * snapshot covers. The leader can then send those entries, and not that snapshot, to a follower
- * that is far behind.
+ * Returns a footnote for the column SNAPSHOT if the leader has not deleted all entries that its
+ * newest snapshot covers. The footnote explains that a follower which is far behind gets those
+ * entries instead of the newest snapshot.
  */
 function snapshotNote(leader: WireNodeStatus | undefined): string {
   if (leader === undefined) return "";

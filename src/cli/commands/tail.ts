@@ -145,7 +145,7 @@ function checkLast({ group, key, last, offset }: Arguments): void {
   throw invalidValue("--last", `${other} also says where to begin`, "leave out one of them");
 }
 
-/** Explains why `-o -N` with a key prints fewer than N records. */
+/** Tells a user who combines `-o -N` with `--key` why fewer than N records may be printed. */
 function suggestLast(from: ReadFrom): void {
   if (typeof from !== "object" || !("last" in from)) return;
   say(`-o -${from.last} counts the records of all keys; --last ${from.last} counts this key's`);

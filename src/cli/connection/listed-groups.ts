@@ -1,6 +1,6 @@
-// This file finds the consumer groups for `balsa group`. The names of Kafka groups are separate
-// from those of Balsa's own groups. A Kafka group's positions (its committed offsets, one for each
-// partition) are stored in the default log.
+// This file finds the consumer groups for `balsa group`. A Kafka group (one that Kafka clients use)
+// may have the same name as one of Balsa's own groups. A Kafka group's positions (its committed
+// offsets, one for each partition) are stored in the default log.
 import type { Client, ConsumerGroup, Log } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { namingLog } from "../../common/log-hints.ts";
@@ -65,7 +65,10 @@ export function askGroups(args: LogCommandArguments, only?: string): Promise<Sel
   });
 }
 
-/** Returns a note for each Kafka group that has a position in only some partitions of its topic. */
+/**
+ * Returns a note for each Kafka group that has committed an offset in only some partitions of its
+ * topic.
+ */
 function missingPositions(
   groups: readonly ListedGroup[],
   logs: readonly { readonly name: string }[],
@@ -102,8 +105,8 @@ function reads({ source }: ConsumerGroup, log: string): boolean {
 }
 
 /**
- * Returns a key by which table rows are merged. All positions of one Kafka group in one topic get
- * the same key.
+ * Returns the key by which the rows of a table of groups are merged. A Kafka group has one row for
+ * each partition that it reads, and its rows for the same topic get the same key.
  */
 export function topicKeyOf(group: ListedGroup): unknown {
   const { kafka, name, source } = group;

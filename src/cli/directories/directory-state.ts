@@ -35,8 +35,9 @@ export async function isOnlyMember(path: string, journals: Journals): Promise<bo
   });
   const { membership } = state?.configuration ?? {};
   if (membership !== undefined) return membersOf(membership).size === 1;
-  // The current membership is unreadable, so the initial one is used. A node records the disks of
-  // the other members that it meets, so any such disk shows that the cluster has grown since.
+  // The current membership is unreadable, so the initial one is used. But the cluster may have
+  // grown since. A node stores an id for the disk of each other member that it meets (`marks`), so
+  // it counts as the only member only if it has stored none.
   const names = (await nodeFileSystem.list(path)) ?? [];
   const disks = winnerOf(await lookAtPair(nodeFileSystem, path, KNOWN_DISKS_FORMAT, names));
   return cluster.voters.length === 1 && (disks?.value.marks.size ?? 0) === 0;

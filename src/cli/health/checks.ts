@@ -235,7 +235,7 @@ function whyApart(node: WireNodeStatus, leader: string | undefined): Finding | u
 function fixForDown(node: WireNodeStatus, leader: string | undefined): string {
   const { error, nodeId, problems = [] } = node;
   if (problems.length > 0) return "see the check `problems`";
-  // Replacing a member needs a leader, so that step is advised only if there is one.
+  // `balsa members replace` works only with a leader, so it is suggested only if there is one.
   const start =
     leader === undefined
       ? "start it with its data directory"

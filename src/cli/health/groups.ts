@@ -31,8 +31,9 @@ const FINDINGS: Readonly<Record<string, (sample: GroupSample) => Finding>> = {
     const stopped = `log ${group.log}: ${groupText(group)} is stopped, because`;
     const seek = `${listAdvice(group)}; ${stoppedAdvice(group)}`;
     if (group.isOfKafka) return warning(`${stopped} the log has lost records`, seek);
-    // A node reports a group's lag only while it has loaded the log that the group reads. So if a
-    // lag is reported, that log has not been deleted.
+    // The group has stopped either because its source log was deleted, or because that log has lost
+    // records. A node reports a lag only while it has loaded the source, so a lag rules out the
+    // first.
     if (groupMetric(sample, "balsa_group_lag") !== undefined)
       return warning(`${stopped} its source has lost records`, seek);
     return warning(
@@ -74,8 +75,8 @@ function listAdvice(group: GroupSample["group"]): string {
 }
 
 /**
- * Returns the log under which a group is reported. For a Kafka group it is the topic, so that the
- * group gets one finding and not one for each partition.
+ * Returns the log name to print in a finding about a group. For a Kafka group it is the topic's
+ * name, so that the group gets one finding and not one for each partition.
  */
 function listedIn({ isOfKafka, log }: GroupSample["group"]): string {
   return isOfKafka ? topicOf(log) : log;

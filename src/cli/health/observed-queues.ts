@@ -14,7 +14,7 @@ const NEED_DETAILS = [
 ];
 /**
  * If a queue has reached its limit of unfinished jobs, `balsa check` fetches this many of the
- * oldest ones to explain why.
+ * oldest unfinished jobs, to explain why they do not finish.
  */
 const SAMPLED_JOBS = 1024;
 

@@ -39,7 +39,8 @@ type Asking = Pick<ClusterArguments, "connection" | "endpoints" | "timeout">;
 const LOGS_AT_ONCE = 10;
 
 /**
- * To find the consumer that blocks retention, only this many of the oldest segments are searched.
+ * A consumer that has not read a segment yet can keep retention from deleting it. To find that
+ * consumer's name, `balsa check` looks at this many of the oldest segments.
  */
 const OLDEST_SEGMENTS = 100;
 
@@ -137,9 +138,9 @@ function withLogNames(nodes: Observed["nodes"], logs: readonly LogOnNodes[]): Ob
 }
 
 /**
- * Adds the name of the consumer that blocks retention to the leader's `retentionHeld` problem. The
- * leader omits that name, because some callers have no right to see it. The name is taken from the
- * leader's list of segments, which shows it to callers who have that right.
+ * Adds a consumer's name to the leader's problem report `retentionHeld`, which says that a slow
+ * consumer keeps old segments from being deleted. The report omits the name, because not every
+ * caller may see it. The leader's list of segments shows it to callers who may.
  */
 async function withBlockingConsumer(
   nodes: Observed["nodes"],

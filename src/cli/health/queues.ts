@@ -108,8 +108,9 @@ function fullWindow({ details, error, name, valueOf, who }: Facts): Finding | un
 }
 
 /**
- * Returns the advice for a queue that has reached its limit of unfinished jobs. It never suggests
- * `retry --delayed`, which would also run the jobs that are scheduled for later.
+ * Returns the advice for a queue that has reached its limit of unfinished jobs. For failed jobs it
+ * suggests `retry --failed` and never `retry --delayed`, because the latter would also start jobs
+ * that were deliberately scheduled for later.
  */
 function windowAdvice(name: string | undefined, details: QueueDetails): readonly string[] {
   const { delayed, jobs, parked, window } = details;

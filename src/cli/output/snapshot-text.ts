@@ -53,7 +53,8 @@ export function replacedUpTo(
 }
 
 /**
- * Explains why a follower that is far behind gets an older snapshot than the newest one, or none.
+ * Returns a note that a node still keeps entries which its newest snapshot covers, and that a
+ * follower which is far behind therefore gets an older snapshot from it, or none.
  */
 export function stillKeptText(nodeId: string, covered: number, replaced: number): string {
   const sent =

@@ -48,7 +48,10 @@ export interface LocalProcesses {
    */
   run(verb: string, nodeId: string | undefined): Promise<void>;
   dataDirectoryOf(nodeId: string): string | undefined;
-  /** The credentials for the web page's requests. By default, those of the command are used. */
+  /**
+   * The credentials with which the web page's requests are sent to the nodes. By default they are
+   * those of the `balsa` command that serves the page.
+   */
   readonly client?: IdentityArguments | undefined;
 }
 

@@ -68,7 +68,8 @@ async function openDirectory(directory: string): Promise<OpenedRecording> {
   const names = await readdir(directory);
   const recording = [TEST_RECORDING_FILE, "scene.ndjson"].find((name) => names.includes(name));
   if (recording !== undefined) return openRecording(join(directory, recording));
-  // A test that was ended before it closed its cluster leaves only the output of the nodes.
+  // The directory has no recording, which happens if a test is killed before it closes its cluster.
+  // The events are then read from the nodes' output files.
   const nodes = names.flatMap((name) => /^(n\d+)\.ndjson$/.exec(name)?.[1] ?? []);
   const trace = new NodeTrace();
   for (const node of nodes) {
@@ -97,7 +98,10 @@ function isRunEvent({ timeMs, event, facts }: Readonly<Record<string, unknown>>)
   return typeof timeMs === "number" && typeof event === "string" && facts instanceof Object;
 }
 
-/** The run of a test has a scene for each log, and opens with the log that matters most. */
+/**
+ * Prepares a recorded test for the web page, with one replay ("scene") for each log. The page first
+ * shows the log in which the last failpoint fired, or else the one with the most appends.
+ */
 function openTest(run: RecordedRun, events: readonly RunEvent[]): OpenedRecording {
   const names = [...new Set([DEFAULT_LOG_NAME, ...events.flatMap(({ log }) => log ?? []).sort()])];
   const sourceOf = (log: string): ViewSource => ({

@@ -10,8 +10,8 @@ export class GuardProcess implements Disposable {
   readonly #child: ChildProcess;
 
   /**
-   * @param owner What the guard's message calls this process, such as `the worker`.
-   * @param cleanUpMs The time that the commands get between SIGTERM and SIGKILL.
+   * @param owner How the helper process names this process in its message, such as `the worker`.
+   * @param cleanUpMs The time that the spawned commands get between SIGTERM and SIGKILL.
    */
   constructor(owner: string, cannotStart: (error: Error) => void, cleanUpMs: number = CLEAN_UP_MS) {
     const args = [packagePath("dist/cli/workers/command-guard.js"), owner, String(cleanUpMs)];

@@ -15,9 +15,9 @@ const STDERR_BYTES = 64 << 10;
 /** A process that the command has left behind may keep its output open, so the wait is short. */
 const LAST_OUTPUT_MS = 200;
 /**
- * If a worker is killed and its queue is ordered by key, the worker's commands get this long
- * between SIGTERM and SIGKILL. They must have exited before the leader reassigns their jobs, which
- * it does after 250 ms.
+ * If a worker is killed and its queue is ordered by key, its commands get only this long between
+ * SIGTERM and SIGKILL. The leader gives their jobs to another worker after 250 ms, and the commands
+ * must have exited by then, or two commands would run for the same key at once.
  */
 const ORDERED_CLEAN_UP_MS = 100;
 
@@ -87,8 +87,8 @@ export class JobProcesses implements AsyncDisposable {
    */
   async run(input: JobInput, lane: string, taken: AbortSignal): Promise<Buffer> {
     // Commands with the same `lane` (the job's key in an ordered queue, or else its offset) must
-    // not overlap. This one waits for earlier ones, because the leader may revoke a job and assign
-    // the next one while the revoked job's command is still exiting.
+    // not overlap, so the new command waits for earlier ones. An earlier command may still be
+    // exiting if the leader has taken its job away from this worker and assigned the next job.
     const earlier = [...this.#runs.values()].filter((run) => run.lane === lane);
     await Promise.allSettled(earlier.map(({ ended }) => ended));
     taken.throwIfAborted();

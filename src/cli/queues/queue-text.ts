@@ -69,8 +69,8 @@ export const BUDGET_ADVICE =
 export const FAILING_ADVICE = "repair or stop each such worker";
 
 /**
- * Names the workers that fail jobs which other workers then complete. Returns undefined if there
- * are no such workers.
+ * Returns a text that names the workers which seem broken, because jobs fail on them and then
+ * succeed on other workers. Returns undefined if there are none.
  */
 export function failingText({ workers = [] }: QueueInfo): string | undefined {
   const names = workers.filter(({ failing }) => failing).map(({ id, name }) => name || String(id));

@@ -10,8 +10,9 @@ import { BUDGET_ADVICE, parkedAdvice, pausedAdvice, largerWindowAdvice } from ".
 
 const POLL_MS = 200;
 /**
- * The pause after a poll is extended by the poll's duration times this factor, because polling many
- * jobs burdens the leader.
+ * After each request for the queue's state, the worker pauses longer by that request's duration
+ * times this factor. A slow request means that the queue has many jobs, and listing them often
+ * would burden the leader.
  */
 const PAUSE_FACTOR = 5;
 const MAX_PAUSE_MS = 10_000;
@@ -28,7 +29,8 @@ interface Watch {
    */
   readonly isBusy: () => boolean;
   /**
-   * The worker waits for the retry of a failed job only if the retry delay is at most this long.
+   * With `--until-empty`, the worker stays to retry a failed job only if the job's retry delay is
+   * at most this long.
    */
   readonly retryMs: number;
   readonly signal: AbortSignal;
@@ -66,7 +68,8 @@ async function queueIfIdle(
   name: string,
   { retryMs, signal }: Watch,
 ): Promise<QueueInfo | undefined> {
-  // A request for one job is far cheaper than a full page, and usually shows that work remains.
+  // First ask for just one job. That is far cheaper than listing all jobs, and is usually enough to
+  // show that the queue still has work.
   const brief = await admin.describeQueue(name, { maxJobs: 1, signal });
   if (!hasNothingToRun(brief, Date.now(), retryMs)) return undefined;
   let from: number | undefined;
@@ -79,8 +82,9 @@ async function queueIfIdle(
 }
 
 /**
- * Whether no job in this page can run soon. That is so if the queue is paused, or if each job waits
- * for an operator (is parked), is scheduled for much later, or waits for an earlier job of its key.
+ * Whether none of the jobs listed in `queue` can run soon. That is so if the queue is paused, or if
+ * each job waits for an operator (is parked), is scheduled for much later, or waits for an earlier
+ * job with the same key.
  */
 export function hasNothingToRun(queue: QueueDetails, nowMs: number, retryMs: number): boolean {
   const {
@@ -100,8 +104,9 @@ export function hasNothingToRun(queue: QueueDetails, nowMs: number, retryMs: num
   if (paused) return true;
   const open = queue.waiting + queue.parked;
   if (lag > open && open < window && !overBudget) return false;
-  // A node of an older release does not send `waitsFor`. A job then counts as blocked if an earlier
-  // job with the same key is parked, which means that it waits for an operator.
+  // `waitsFor` names the earlier job that blocks a job, but a node of an older release omits it. A
+  // job then counts as blocked if an earlier job with the same key is parked (waits for an
+  // operator).
   const isOldNode = queue.delayed === undefined;
   const parkedKeys = new Set<string>();
   return jobs.every(({ attempt, dueTimestamp = 0, key, state, waitsFor }) => {

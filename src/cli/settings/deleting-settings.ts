@@ -67,9 +67,9 @@ export function changesAge(given: Partial<LogSettings>): boolean {
 }
 
 /**
- * Lowers `local.retention.*` to the wanted `retention.*`, because the nodes refuse a limit for the
- * local disk that exceeds the limit for the whole log. A value that the user has given is not
- * changed.
+ * Returns `wanted`, with the limits for the local disk (`local.retention.*`) lowered to the wanted
+ * limits for the whole log (`retention.*`), because the nodes refuse a local limit that is higher.
+ * A local limit that `wanted` sets itself is not changed.
  */
 export function withImpliedLimits(
   current: LogSettings,
@@ -85,9 +85,9 @@ export function withImpliedLimits(
 }
 
 /**
- * Lowers `segment.bytes` to the wanted `retention.bytes`, because a cluster before version 10
- * refuses segments larger than that limit. Returns undefined if that would not help, or if the user
- * has given `segment.bytes`.
+ * Returns `wanted`, with `segment.bytes` lowered to the wanted `retention.bytes`, because a cluster
+ * of an older release (cluster version below 10) refuses a larger segment size. Returns undefined
+ * if the change would not help, or if `wanted` sets `segment.bytes` itself.
  */
 export function withSmallerSegments(
   current: LogSettings,

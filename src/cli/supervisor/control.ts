@@ -39,7 +39,10 @@ export interface ControlRequest {
    */
   readonly log?: string | undefined;
   readonly signal?: NodeJS.Signals;
-  /** For `kill` and `pause`, the moment at which they happen. By default they happen at once. */
+  /**
+   * For `kill` and `pause`, the failpoint that a node must reach before it is killed or paused. By
+   * default that happens at once.
+   */
   readonly at?: MomentRequest | undefined;
   /** For a restart, whether each node waits until the one before has caught up. */
   readonly rolling?: boolean;
@@ -50,7 +53,10 @@ export interface ControlRequest {
 export interface MomentRequest {
   readonly moment: MomentName;
   readonly skip: number;
-  /** How long the command waits for the moment. If undefined, it returns when that is armed. */
+  /**
+   * How long the command waits for a node to reach the failpoint. If undefined, the command returns
+   * as soon as the failpoint is armed.
+   */
   readonly timeoutMs: number | undefined;
 }
 
@@ -235,7 +241,8 @@ export async function requireAnswer(
   requester?: Requester,
 ): Promise<ControlAnswer> {
   const file = readClusterFile(clusterFilePath(dirname(resolve(procfile))));
-  // This is checked here, because an older supervisor would ignore `at`, and kill the node at once.
+  // The command checks that the supervisor (the process that runs the nodes) has failpoints,
+  // because one of an older release would ignore `at` and kill the node at once.
   const lacksFailpoints = request.at !== undefined && file?.failpoints !== true;
   if (lacksFailpoints && (await findSupervisor(procfile)).kind === "running")
     throw new Failure(
@@ -244,7 +251,8 @@ export async function requireAnswer(
       "--at needs `balsa cluster up --failpoints`",
       "stop the cluster, and start it that way or with `npm start -- --failpoints`; the data stays",
     );
-  // An older supervisor would ignore `log`, and so act on the leader of the wrong log.
+  // A supervisor (the process that runs the nodes) of an older release lacks `isolate` and `heal`.
+  // It would also ignore `log`, and so act on the leader of the wrong log.
   const isNew = request.log !== undefined || request.verb === "isolate" || request.verb === "heal";
   if (isNew && file?.proxies === undefined && (await findSupervisor(procfile)).kind === "running")
     throw new Failure(

@@ -17,7 +17,7 @@ import { systemScheduler } from "../../common/system-ports.ts";
 import { formatDuration } from "../../runtime/config/quantity.ts";
 import { EXIT, Failure } from "../failure.ts";
 
-/** How a command waits for its failpoint. */
+/** How long a command waits for its failpoint to fire, and the signal that cancels the wait. */
 interface Wait {
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
@@ -36,12 +36,13 @@ export class LocalFailpoints {
   constructor(directory: string) {
     const path = join(directory, "data", JOURNAL_FILE);
     mkdirSync(dirname(path), { recursive: true });
-    // The failpoints of a supervisor that was killed must not fire now.
+    // An earlier `cluster up` that was killed may have left this file with armed failpoints. It is
+    // deleted, so that they do not fire in the new cluster.
     rmSync(path, { force: true });
     this.#journal = new FailpointJournal(path);
   }
 
-  /** The environment variables that make a node preload the shim. */
+  /** The environment variables that make a node preload the module that executes failpoints. */
   get environment(): NodeJS.ProcessEnv {
     const options = `${process.env["NODE_OPTIONS"] ?? ""} ${FAILPOINT_SHIM_FLAG}`;
     return { NODE_OPTIONS: options.trim(), [JOURNAL_VARIABLE]: this.#journal.path };
@@ -52,15 +53,15 @@ export class LocalFailpoints {
     return this.#journal.rules.map(armedText);
   }
 
-  /** Takes note of the failpoints that have fired. */
+  /** Checks which failpoints the nodes have reached, and calls the `fire` callbacks of those. */
   update(): void {
     this.#journal.update();
   }
 
   /**
-   * Arms a failpoint, and resolves with the result of `fire`. Without `wait`, the failpoint stays
-   * armed until the cluster stops.
-   * @throws Failure if it has not fired, and is now disarmed
+   * Arms a failpoint, calls `fire` when a node reaches it, and resolves with the result. Without
+   * `wait`, the failpoint stays armed until it fires or the cluster stops.
+   * @throws Failure if the wait ends before the failpoint fires; the failpoint is then disarmed
    */
   async arm<T>(rule: FailpointRule, fire: (moment: Moment) => Promise<T>, wait?: Wait): Promise<T> {
     const counter = new FailpointCounter(rule);

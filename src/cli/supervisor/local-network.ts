@@ -44,7 +44,7 @@ export class LocalNetwork {
 
   async close(): Promise<void> {
     this.#links.close();
-    // A leftover file does no harm, because the next supervisor overwrites it.
+    // A failure to delete the list of proxies is ignored, because the next cluster overwrites it.
     await rm(this.#path).catch(() => undefined);
   }
 

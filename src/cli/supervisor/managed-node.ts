@@ -22,7 +22,10 @@ interface NodeObserver {
   ended(node: ManagedNode): void;
 }
 
-/** What a supervisor has set up to inject faults. Each part exists only with its flag. */
+/**
+ * The tools for injecting faults. `network` exists only with `cluster up --proxies`, and
+ * `failpoints` only with `--failpoints`.
+ */
 export interface FaultTools {
   readonly network?: LocalNetwork | undefined;
   readonly failpoints?: LocalFailpoints | undefined;
@@ -164,7 +167,7 @@ export class ManagedNode {
     return this.#ending;
   }
 
-  /** When the last process was killed, or was seen to end, in milliseconds since 1970. */
+  /** When the node's latest process was killed or found dead, in milliseconds since 1970. */
   get endedAtMs(): number | undefined {
     return this.#endedAtMs;
   }
@@ -236,7 +239,8 @@ export class ManagedNode {
     this.#endedAtMs ??= Date.now();
     // Somebody may delete the data directory now. The next start makes a new file.
     await this.#log.close();
-    // If a failpoint has ended the process, this calls `kill` with the reason.
+    // A failpoint may have killed the process. In that case, `update` calls this node's `kill`
+    // method, which records the failpoint as the reason for the exit.
     this.#tools.failpoints?.update();
     const { exitCode, signalCode } = child;
     this.exitCode = exitCode ?? undefined;

@@ -131,7 +131,10 @@ export class NodeActions {
     return `${node.name} continues`;
   }
 
-  /** Kills or pauses a node when it reaches a moment. The selector `any` means every node. */
+  /**
+   * Kills or pauses a node when it reaches the failpoint `moment`. If `nodes` is `any`, the first
+   * node to reach the failpoint is hit.
+   */
   async atMoment(
     { verb, nodes, log }: ControlRequest,
     { moment, skip, timeoutMs }: MomentRequest,
@@ -141,7 +144,8 @@ export class NodeActions {
     if (failpoints === undefined || this.#supervisor.isStopping())
       throw refusal("the cluster takes no failpoints now");
     const named = log === undefined || log === DEFAULT_LOG_NAME ? undefined : storedName(log);
-    // Without a majority the log cannot be looked up, but a failpoint may wait for the election.
+    // Check that the log exists. Other errors of the lookup are ignored, because it needs a
+    // majority, and a user may arm a failpoint while there is none, to hit the next election.
     if (named !== undefined)
       await this.resolve(named).catch((thrown: unknown) => {
         if (reportOf(thrown).code === "LOG_NOT_FOUND") throw thrown;
@@ -443,8 +447,8 @@ export class NodeActions {
   }
 
   /**
-   * Finds the leader of the default log from what the nodes have printed. It sends status requests
-   * to the nodes only if the supervisor may not have seen the leader's output.
+   * Finds the leader of the default log from what the nodes have printed. If no node's output
+   * claims leadership, but there are signs of a leader, the nodes are asked for their status.
    */
   async #defaultLeader(): Promise<Leader | undefined> {
     const leading = this.#nodes.filter((node) => canLead(node) && roleOf(node) === "leader");

@@ -5,8 +5,9 @@ import { readLocalCluster } from "./local-cluster.ts";
 import { survivorsOf } from "./processes.ts";
 
 /**
- * Checks that no other tool, such as honcho, runs the nodes of this Procfile. It looks at the locks
- * of the data directories, because the ports may belong to a cluster in another folder.
+ * Checks that no other tool, such as honcho, runs the nodes of this Procfile. It tests whether the
+ * nodes' data directories are locked. Testing their ports would not do, because a cluster in
+ * another folder may use the same ports.
  * @throws Failure if another tool runs the nodes
  */
 export async function requireNoOtherTool(
@@ -15,7 +16,8 @@ export async function requireNoOtherTool(
 ): Promise<void> {
   const cluster = await readLocalCluster(procfile).catch(() => undefined);
   if (cluster === undefined) return;
-  // Nodes that a killed supervisor has left running do not count as run by another tool.
+  // If an earlier `balsa cluster up` was killed, its nodes may still be running. They do not count
+  // as run by another tool.
   const former = readClusterFile(clusterFilePath(cluster.directory))?.nodes ?? [];
   if ((await survivorsOf(former.flatMap(({ process }) => process ?? []))).length > 0) return;
   const running: string[] = [];

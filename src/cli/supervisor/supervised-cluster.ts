@@ -34,7 +34,10 @@ export class SupervisedCluster implements ChaosCluster {
     }
   }
 
-  /** @throws Failure when no cluster runs here, or a node is isolated */
+  /**
+   * Finds the cluster that `balsa cluster up` runs from this Procfile.
+   * @throws Failure if that cluster is not running, or if one of its nodes is cut off from the rest
+   */
   static async find(procfile: string): Promise<SupervisedCluster> {
     const { nodes } = await requireAnswer(procfile, { verb: "status", nodes: [] });
     const cutOff = nodes.find(({ isolated }) => isolated === true);

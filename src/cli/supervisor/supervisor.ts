@@ -273,8 +273,8 @@ export class Supervisor {
       throw new RequestError(404, `${nodeId} was started elsewhere: only there can it be stopped`);
     const known = PAGE_VERBS.get(verb);
     if (known === undefined) throw new RequestError(400, `"${verb}" is not an action on a node`);
-    // Reconnecting ("healing") a node that is not itself isolated reconnects all nodes, because
-    // such a node can be cut off only by the isolation of its peers.
+    // The user may click "reconnect" (`heal`) on a node that was not isolated itself. Its links can
+    // be cut only because other nodes were isolated, so all nodes are reconnected.
     const isForAll = node === undefined || (known === "heal" && !node.isIsolated);
     const page = { signal: new AbortController().signal, progress: () => undefined };
     try {

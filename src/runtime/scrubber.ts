@@ -8,8 +8,8 @@ const READ_BYTES = 1 << 20;
 /** The shortest pause after all logs have been read. */
 const REST_MS = 1000;
 /**
- * The pause after reading all logs grows by this much per log, because even an empty log costs
- * time.
+ * After checking all logs for corruption, the scrubber pauses. Each log makes that pause this much
+ * longer, because checking even an empty log costs processor time.
  */
 const REST_MS_PER_LOG = 100;
 /** A log that has been read completely waits for larger logs, but at most for this many reads. */

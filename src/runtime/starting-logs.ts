@@ -15,9 +15,9 @@ const MAX_WAIT_MS = 500;
  */
 export class StartingLogs {
   /**
-   * The time at which one of the starting logs last elected its preferred leader. The logs hold
-   * their elections one after another. As long as preferred leaders keep winning, the remaining
-   * logs keep waiting for theirs.
+   * The time at which a starting log last elected its preferred leader. In the other starting logs,
+   * this node lets the preferred leader campaign first, and counts that wait from this time. The
+   * wait restarts in this way because the logs hold their elections one after another.
    */
   preferredWonMs = Number.NEGATIVE_INFINITY;
   readonly #logs = new Set<LogId>();

@@ -1,11 +1,15 @@
 import type { Moment } from "../common/moments.ts";
 
-/** Is called at each moment of a node. `disconnect` ends the node's connections to its clients. */
+/**
+ * Is called whenever a node reaches a failpoint (a `Moment`), where a test may inject a fault.
+ * `disconnect` ends the node's connections to its clients.
+ */
 export type MomentHook = (moment: Moment, disconnect: () => void) => void;
 
 /**
- * Only a module that Node.js has preloaded can set the hook, so no setting, file or call turns
- * failpoints on. The hook is global, because the bundled program has its own copy of this file.
+ * The global key of the hook that runs a test's failpoints. Only a module that Node.js has
+ * preloaded can set it, so no setting, file or request can turn failpoints on. It is global,
+ * because that module and the bundled server each have their own copy of this file.
  */
 const HOOK = Symbol.for("balsa.momentHook");
 
@@ -13,7 +17,7 @@ export function setMomentHook(hook: MomentHook): void {
   Reflect.set(globalThis, HOOK, hook);
 }
 
-/** Returns the preloaded hook. A production node has none. */
+/** Returns the failpoint hook that a test has preloaded. A production node has none. */
 export function momentHook(): MomentHook | undefined {
   return Reflect.get(globalThis, HOOK) as MomentHook | undefined;
 }

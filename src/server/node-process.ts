@@ -127,7 +127,10 @@ export async function runNode(
   }
 }
 
-/** Connects the hook of a test's failpoints, if one is preloaded, to the ports that are open. */
+/**
+ * Returns the failpoint hook, if a test has preloaded one. The hook also gets a function that
+ * closes all client connections on `ports`.
+ */
 function failpointHook(ports: Readonly<Record<string, CountedPort>>): NodePorts["atMoment"] {
   const hook = momentHook();
   const disconnect = (): void => {

@@ -3,8 +3,9 @@ import type { NodeId } from "../common/brand.ts";
 import type { PeerRoute } from "../transport/grpc-connection.ts";
 
 /**
- * The supervisor of a local cluster can cut links by routing them through proxies. It sets this
- * environment variable to the path of a JSON file that lists the proxies.
+ * The process that starts a local cluster can cut the links between its nodes, by routing them
+ * through proxies. It sets this environment variable to the path of a JSON file that lists the
+ * proxies.
  */
 export const PROXIES_VARIABLE = "BALSA_SUPERVISOR_PROXIES";
 
@@ -36,7 +37,8 @@ export async function supervisedRoute(self: NodeId): Promise<PeerRoute | undefin
       return found?.proxy ?? address;
     },
     async refresh() {
-      // If the file cannot be read, the last list stays, so that a cut link does not come back.
+      // If the file cannot be read, keep the previous list. Without it, this node would bypass the
+      // proxies, and so use links that were cut on purpose.
       own = await read().catch(() => own);
     },
   };

@@ -269,9 +269,9 @@ export class AccessControl implements PortGuard {
   }
 
   /**
-   * Whether the call is a settings change that a member node forwards for a Kafka client, whose
-   * rights that node has checked. Membership is checked because a removed node keeps its
-   * certificate.
+   * Whether the call is a settings change that a member node forwards for a Kafka client. That node
+   * has already checked the client's rights. A node's certificate alone is not enough, because a
+   * node that was removed from the cluster still has one.
    */
   #isForwardedChange(call: GuardedCall): boolean {
     const name = call.connection.caller?.name;

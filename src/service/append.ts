@@ -98,8 +98,8 @@ export function appendStream(context: ServiceContext, pending: PendingAppends, c
 }
 
 /**
- * The call queue limits how many calls begin in one turn of the event loop. It counts this many
- * streamed appends, or this many bytes, as one call.
+ * A node limits how many calls begin in one turn of the event loop. For that limit, this many
+ * streamed appends, or this many bytes of them, count as one call.
  */
 const WORK_PER_CALL = { appends: 8, bytes: 32 << 10 };
 
@@ -130,9 +130,7 @@ class AppendStream {
   #opened: Opened | undefined;
   readonly #pending: PendingAppends;
   readonly #share: PendingShare = { bytes: 0 };
-  /**
-   * The appends that wait for their turn in the call queue. The oldest is at the end of the array.
-   */
+  /** The appends that were received but not proposed yet. The oldest is at the end of the array. */
   #untaken: StreamedAppend[] = [];
   readonly #turn: QueuedCall = { kind: AppendStream, begin: () => this.#take() };
   /** The reason why the stream accepts no more appends. Undefined while it accepts them. */
@@ -346,8 +344,8 @@ class AppendStream {
   readonly #pauseOrResume = (): void => {
     if (this.#ended) return;
     const pending = this.#pending;
-    // Ask for a callback when the shared limit on pending appends has room again. This stream may
-    // have no pending append of its own whose answer would resume it.
+    // Ask for a callback when the limit on pending appends, which all streams share, has room
+    // again. Otherwise a paused stream with no pending append of its own would never resume.
     if (pending.full) pending.whenRoom(this.#pauseOrResume);
     const lacksRoom = pending.full || pending.isUsedUp(this.#share);
     const mustPause = lacksRoom || this.#writesBlocked || this.#untaken.length > 0;

@@ -52,12 +52,13 @@ export async function names(
   await measureLags(node, [log]);
   const activityOf = (id: number) => {
     const source = sources.get(id);
-    // An empty name means that the caller may not see the source log, so its readers are hidden
-    // too.
+    // `source` is the log that this group reads. Its name is empty if the caller may not see that
+    // log, and then the group's activity is hidden too.
     if (source?.name === "") return undefined;
     return log.replica().cursors.activityOf(id, source ?? { highWatermark, logStartOffset });
   };
-  // A Kafka producer has no name of a user's, and a Kafka group's position ends with its topic.
+  // Leave out Kafka producers, because users do not name them. Also leave out a Kafka group's
+  // position if its topic is gone.
   const isListed = ({ id, kind }: CursorStatus): boolean =>
     kind !== "kafkaProducer" && (kind !== "kafkaGroup" || sources.get(id)?.name !== undefined);
   const found = cursors.filter(isListed).map(({ epoch, id, kind, name, next, usedMs }) => ({

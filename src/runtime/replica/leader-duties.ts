@@ -27,7 +27,10 @@ export class LeaderDuties {
     this.#updateVersion();
   }
 
-  /** Whether a control entry may be needed soon, so that the next check must not be put off. */
+  /**
+   * Whether the leader may soon have to correct its timestamps or raise the cluster version. If so,
+   * the next call of `check` must not be postponed.
+   */
   get isUrgent(): boolean {
     const { defaultLog, state, time } = this.#context;
     return time.isDisputed || state.clusterVersion < (defaultLog?.clusterVersion() ?? 0);

@@ -10,11 +10,11 @@ const CLIENT_CLOSES_MS = 2000;
 /** A node closes a connection itself after a little more than this much silence. */
 const NODE_CLOSES_MS = 9000;
 /**
- * When a network link recovers and the client has closed its connection meanwhile, this node sees
- * the close at most this long after the client's delayed messages.
+ * A client may close its connection while the network is down. When the network recovers, this node
+ * first receives the client's delayed messages, and sees the close at most this long after.
  */
 const BACKLOG_MS = 1000;
-/** A living client has this long to connect again over a link that has just begun to work. */
+/** A client whose connection broke in a network outage has this long to reconnect afterwards. */
 const RETURN_MS = 10_000;
 
 /** How long the leader waits for a silent client. Times are those of the monotonic clock. */
@@ -42,8 +42,9 @@ export class Lease {
 
   /**
    * Returns how much of the lease is left once the client's connection has ended. If heartbeats
-   * were arriving regularly, the client's process has died, so nothing is left. After a silence the
-   * client may still be alive, because either side may have closed the connection.
+   * were arriving regularly until then, the client is taken to have died, so nothing is left. If
+   * they had stopped, either side may have closed the connection on a timeout, and the client may
+   * still be alive.
    */
   leftAfterBreakMs(nowMs: number): number {
     const silentMs = nowMs - this.#heardMs;

@@ -82,7 +82,8 @@ export class PeerMessages {
     const { clock, state } = this.#context;
     this.#leaderCommit.last = index;
     this.#leaderCommit.first ||= index;
-    // A lower index replaces a higher one, so that one false message has no lasting effect.
+    // A lower index replaces a higher one. Otherwise, one message with a wrong, very high commit
+    // index would make this node seem to lag forever.
     if (this.#unappliedCommit.index <= state.appliedIndex || index < this.#unappliedCommit.index)
       this.#unappliedCommit = { index, sinceMs: clock.nowMs() };
   }
@@ -92,8 +93,8 @@ export class PeerMessages {
     if (frames.length === 0) return true;
     const bytes = byteLengthOf(frames);
     if (!budgets.lowDisk.isLow) return budgets.lowDisk.mayReceive(logRef.id, bytes);
-    // Count the space for checkpoints too, because each segment ends with one, and it may be larger
-    // than a small segment.
+    // Each segment ends with a checkpoint (a saved copy of the replicated state), which may be
+    // larger than a small segment. So count the space for checkpoints too.
     const settings = state.settings && withLongerSegments(state.settings, state);
     const segments = bytes / (settings?.segmentBytes ?? Infinity);
     const checkpointBytes = directory.checkpoints.list().at(-1)?.bytes ?? 0;

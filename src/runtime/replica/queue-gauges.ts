@@ -164,9 +164,9 @@ function oldestDueSeconds(status: QueueStatus, { nowMs }: QueueStatistics): numb
 }
 
 /**
- * Whether jobs that could run are blocked although at least half of the workers' capacity is free.
- * That happens when delayed jobs and parked ones (set aside after their last attempt) fill the
- * queue's *window*, its limit on tracked jobs. It is false for a queue that is paused or at its
+ * Whether the queue's *window*, its limit on unfinished jobs, keeps new jobs from running although
+ * at least half of the workers' capacity is free. That happens when the window is full of delayed
+ * jobs and jobs without attempts left. The result is false for a queue that is paused or at its
  * rate limit, because a larger window would not help there.
  */
 function holdsJobsBack(status: QueueStatus, { nowMs, queue, range }: QueueStatistics): boolean {

@@ -30,7 +30,7 @@ export interface ReplicaApi {
   readonly fileServer: FileServerApi;
   /** Returns the terms of all entries in the log. */
   terms(): LogTerms;
-  /** Returns the offsets of the newest entries from the index `from` on, for the page. */
+  /** Returns the record offsets of the newest entries from index `from` on, for the web page. */
   newestBatches(from?: number): readonly BatchRun[];
   /** Returns the cluster version of this log, according to the applied entries. */
   clusterVersion(): number;

@@ -138,8 +138,8 @@ export class Replica implements ReplicaApi {
     this.messages = new PeerMessages(context);
     const pins = new TransferPins((worthBytes) => {
       const { segmentBytes } = withLongerSegments(this.proposals.settings, this.state);
-      // When the disk is nearly full, room for appends matters more than keeping entries for a
-      // follower that is catching up.
+      // Keep fewer old segments for a follower that is catching up if the disk is nearly full,
+      // because room for appends matters more.
       const extraBytes = context.budgets.lowDisk.isLow ? 0 : worthBytes;
       return MAX_HELD_BACK_SEGMENTS * segmentBytes + extraBytes;
     });
@@ -385,7 +385,7 @@ export class Replica implements ReplicaApi {
     return this.#entryRepair.answer(request);
   }
 
-  /** The free space that this log needs for its next checkpoints. */
+  /** The disk space that this log needs for its next checkpoints (saved copies of its state). */
   get checkpointRoom(): number {
     return checkpointRoom(this.state, this.#context.directory.checkpoints);
   }
@@ -672,7 +672,7 @@ class LogEvents implements LogListener {
 
   segmentRolled({ baseOffset: offset, file, firstIndex }: SegmentStatus): void {
     this.#context.tracer.trace("segment.rolled", { file, firstIndex });
-    // The first segment of a log follows no other.
+    // The creation of a log's first segment is not a roll, so it triggers no failpoint.
     if (firstIndex > 1) this.#context.reach?.("segment.rolled", { file, offset });
   }
 

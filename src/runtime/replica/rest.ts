@@ -6,9 +6,9 @@ import type { DiskMarks } from "../peers/disk-marks.ts";
 import type { LogTime } from "./log-time.ts";
 
 /**
- * The leader of an idle log *rests*, which means that it sends no heartbeats. If a follower has not
- * opened the log, the leader sends a heartbeat anyway after this many election timeouts, so that
- * the follower's node still learns who leads the log.
+ * The leader of an idle log sends no heartbeats. If a follower's node is running but has not opened
+ * the log, the leader sends a heartbeat anyway after this many election timeouts, so that the
+ * follower's node still learns who leads the log.
  */
 const RETRY_TIMEOUTS = 6;
 
@@ -47,8 +47,9 @@ export class Rest {
     const pulseEveryMs = Math.max(beatMs, Math.min(2 * beatMs, silenceMs / 2));
     const leftMs = (heardMs: number): number => budgets.processor.leftOf(silenceMs, heardMs);
     const beganMs = clock.nowMs();
-    // A restarted node may answer *pulses* (heartbeats between nodes, shared by all their logs)
-    // long before it has opened its logs.
+    // Decides whether a silent follower is worth new heartbeats once its node responds again. A
+    // restarted node responds long before it has opened this log, so wait for the log's handshake
+    // with that node, or for `RETRY_TIMEOUTS` election timeouts.
     const mayAnswer = (peer: NodeId): boolean =>
       this.#marks.isSettled(peer) ||
       budgets.processor.leftOf(RETRY_TIMEOUTS * silenceMs, beganMs) <= 0;
@@ -59,10 +60,10 @@ export class Rest {
   }
 
   /**
-   * Whether a message may be a late answer to a heartbeat that the leader sent before it began to
-   * *rest* (to send no heartbeats while the log is idle). Such an answer must not wake the leader.
-   * Otherwise the leader would send new heartbeats, whose late answers would wake it again. A
-   * follower that really wants to wake the leader succeeds later, at the latest with a pre-vote.
+   * Whether a message may be a late answer to a heartbeat. The leader of an idle log stops its
+   * heartbeats, and normally resumes them on any message. It must not do so for a late answer,
+   * because the new heartbeats would get late answers again. A follower whose message is ignored by
+   * mistake gets through later, at the latest with a pre-vote.
    */
   isLateAnswer(from: NodeId, message: Message, term: number): boolean {
     if (!this.isResting || message.type !== "AppendEntriesResult") return false;

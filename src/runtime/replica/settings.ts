@@ -88,8 +88,9 @@ export class Settings implements SettingsApi {
     const { leader } = this.#context;
     const { term } = leader;
     const source = this.#partitionZero();
-    // An earlier leader may have copied newer settings than this node has applied. A linearizable
-    // read that begins and ends in this term sees those settings, or still newer ones.
+    // Catch up with partition 0 first. This node's replica of it may be stale, and copying from
+    // that could undo newer settings that an earlier leader has copied. For the same reason, give
+    // up if the term changes meanwhile.
     await source?.catchUp();
     const wanted = source?.state.settings;
     if (wanted === undefined || leader.term !== term || !this.differFromTopic) return;
@@ -106,8 +107,8 @@ export class Settings implements SettingsApi {
     if (partition === 0) return undefined;
     if (this.#partitionZeroId === undefined) {
       const { logs = [] } = neighbour(DEFAULT_LOG.id)?.state.catalogue ?? {};
-      // Look up partition 0 by name only if the catalogue (the cluster's list of logs) has this
-      // log. Otherwise the name may belong to an earlier or a later topic.
+      // Look up partition 0 by name only if the cluster's list of logs has this log. Otherwise this
+      // log's topic is deleted or not known here yet, and the name may belong to another topic.
       if (logs.some(({ id }) => id === logRef.id))
         this.#partitionZeroId = [DEFAULT_LOG, ...logs].find(({ name }) => name === topic)?.id;
     }

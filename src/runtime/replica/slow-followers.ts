@@ -8,8 +8,9 @@ import type { ReplicaContext } from "./replica-context.ts";
 /** Once a follower has stored nothing for this long, the leader stops keeping segments for it. */
 const STALLED_MS = 30_000;
 /**
- * A follower is reported if a catch-up {@link Round} takes longer than the previous one, and also
- * longer than this time. The minimum keeps a burst of appends from being reported.
+ * A follower is reported as slow if a round of catching up (see {@link Round}) takes longer than
+ * the previous round, and also longer than this time. This minimum keeps a short burst of appends
+ * from causing a report.
  */
 const LONG_ROUND_MS = 30_000;
 
@@ -55,7 +56,8 @@ export class SlowFollowers {
   /** Notes that the transfer of a snapshot up to `index` begins. */
   offered(to: NodeId, index: LogIndex): void {
     const follower = this.#of(to);
-    // The same snapshot may be offered again while the follower installs it.
+    // Only a newer snapshot shows that the follower has not caught up. The same snapshot may be
+    // offered again while the follower still installs it.
     if (follower.snapshot !== undefined && index > follower.snapshot.index)
       follower.needsAnother = true;
   }

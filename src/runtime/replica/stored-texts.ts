@@ -11,9 +11,9 @@ const RECENT_TEXTS = 256;
 type Context = Pick<ReplicaContext, "encryption" | "random" | "state">;
 
 /**
- * Returns a text of a cursor (a named producer or a consumer group) as the log stores it, which is
- * encrypted if the log is.
- * @param hash the hash of the cursor's name
+ * Returns a text in the form in which the log stores it: encrypted if the log is encrypted. The
+ * text belongs to a named producer or a consumer group.
+ * @param hash the hash of that producer's or group's name
  */
 export function storedText(
   { encryption, random, state }: Context,

@@ -74,8 +74,8 @@ export class TimeoutsInTurns implements Timeouts {
       return core.post({ type: "timedOut", ...(early && { early }) });
     const waitMs = Math.max(this.#backoffMs(), this.#gate.waitMs());
     if (waitMs < 1) return this.#getInLine();
-    // Wait at most one election timeout, because a leader may appear meanwhile and then fail, which
-    // must be noticed in time.
+    // Postpone the campaign, but check again after at most one election timeout. A leader may be
+    // elected and fail during a longer wait, and this node would notice that too late.
     const { electionTimeoutMsMax } = this.#context.options;
     this.#cancelDelayedCampaign = scheduler.after(Math.min(waitMs, electionTimeoutMsMax), () =>
       this.#resumePutOff(),
@@ -103,8 +103,9 @@ export class TimeoutsInTurns implements Timeouts {
   }
 
   /**
-   * Resumes a postponed campaign, unless the log has begun to rest (it is idle and needs no
-   * heartbeats). A resting log has no election deadline, and a timeout would only wake it.
+   * Resumes a postponed campaign, unless the log has meanwhile become idle and its leader has
+   * stopped the heartbeats. Such a log has no election deadline, so a timeout would only disturb
+   * it.
    */
   #resumePutOff(): void {
     this.#cancelDelayedCampaign?.();

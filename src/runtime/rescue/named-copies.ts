@@ -133,7 +133,8 @@ export function descriptorOf({ id, name, rescue }: KeptLog, node: Voter): LogDes
 }
 
 /**
- * Returns the descriptor of a lost partition, which is recreated empty with `node` as its voter.
+ * Describes a lost partition for the cluster's list of logs. The partition is recreated empty,
+ * with `node` as its only voter.
  */
 export function emptiedDescriptor(
   { id, name, sibling }: EmptiedLog,

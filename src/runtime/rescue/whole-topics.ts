@@ -10,7 +10,8 @@ import type { EmptiedLog, KeptLog, LeftOutLog, NamedPlan } from "./named-copies.
  * Adds the missing partitions of every topic that has a surviving log, and makes the topics' names
  * unique. A lost partition is recreated empty, because a different partition count would send keys
  * to different partitions.
- * @param created the highest sequence number of a log id that the rescued catalogue knows
+ * @param created the highest log number that the rescued default log has given out. Each log id
+ * begins with such a number.
  */
 export function wholeTopics(
   found: readonly (KeptLog | LeftOutLog)[],
@@ -60,10 +61,9 @@ function nameOfOlder({ id, name }: NamedLog): string {
 }
 
 /**
- * Returns an id for a lost partition whose id is unknown. Ids begin with a sequence number, and
- * this one gets an unused number, if possible below that of the log `next`. The number must be
- * above `created`, because a log with a number up to `created` counts as deleted unless the
- * catalogue (the cluster's list of logs) has it.
+ * Makes up an id for a lost partition. A log id begins with a sequence number, and this id gets an
+ * unused one, if possible below that of `next`. The number must be above `created`, the highest
+ * that the cluster has given out, because an unlisted log with an older number counts as deleted.
  */
 function takeIdBefore(next: LogId, taken: Set<number>, created: number): LogId {
   let sequence = sequenceOf(next);

@@ -138,7 +138,10 @@ class Planner {
     return named.at(-1) ?? { ...DEFAULT_LOG, ofTopic: [DEFAULT_LOG.id] };
   }
 
-  /** Whether the restore point applies to this log. An offset applies to one partition only. */
+  /**
+   * Whether this log is restored only up to the requested time or offset. A time applies to all
+   * partitions of the chosen topic, and an offset only to the chosen partition.
+   */
   #endsAtPoint(id: LogId, chosen: Chosen | undefined): boolean {
     const { to } = this.#request;
     if (to === undefined || chosen === undefined) return true;
@@ -248,8 +251,8 @@ class Planner {
   }
 
   /**
-   * Keeps one topic per name, and returns its logs. If several topics have had a name, the newest
-   * one that existed at the restore point is kept.
+   * Returns the logs of `topics`, but of only one topic per name. If several topics have had the
+   * same name, it keeps the newest one that existed at the point to which the cluster is restored.
    */
   #withOwnNames(
     topics: readonly (readonly PlannedLog[])[],

@@ -11,29 +11,29 @@ import type { ReplicaContext } from "../replica-context.ts";
 import type { Consumer, Unprocessed } from "./consumers.ts";
 
 /**
- * The list of logs that store consumers is updated this often. It is updated at once for a new
- * *hold*, which stops retention while a consumer is being created or moved back.
+ * How often the leader updates the list of the logs that store this log's consumers (the queues and
+ * groups that read it). It does so at once when a consumer is being created or moved back.
  */
 const REVIEW_EVERY_MS = 10_000;
 /**
- * After a start, all records count as unprocessed until this node has replayed the other logs,
- * which may store consumers. Without `retention.keep.unprocessed`, the node waits at most this long
- * for that replay.
+ * After a node starts, retention treats all records as unprocessed until the node has replayed the
+ * other logs, because they may store queues or groups that read this log. Without
+ * `retention.keep.unprocessed`, the node waits at most this long for that replay.
  */
 const REPLAY_MS = 30_000;
 
 /**
- * Finds the queues and groups that read this log, by looking at this node's replicas of all logs. A
- * replica that lags cannot hide a consumer, because before a consumer is created or moved back,
- * this log records the index up to which the consumer's log must be applied
- * (docs/internals/log-maintenance.md#unprocessed-records).
+ * Finds the consumers of this log: the queues and groups that read it. Any log may store their
+ * state, so this class looks at all replicas on this node. To notice a replica that lags, this log
+ * records how far each of those logs must be applied. It does so before a consumer is created or
+ * moved back (docs/internals/log-maintenance.md#unprocessed-records).
  */
 export class ConsumerWatch {
   readonly #context: ReplicaContext;
   readonly #startedMs: number;
   /**
-   * The result of `#searchLogs`. `logs` has the commit index of each log. `after` is the list of
-   * consumer logs that was current when the search began.
+   * The result of `#searchLogs`. `logs` has the index up to which this node has applied each log.
+   * `after` is the replicated list of logs that store consumers, as it was when the search began.
    */
   #search: { readonly after: ConsumerLogs; readonly logs: readonly ConsumerLog[] } | undefined;
   #isSearching = false;
@@ -58,8 +58,9 @@ export class ConsumerWatch {
   }
 
   /**
-   * Returns the entry, if one is needed, that updates the list of logs that store consumers. That
-   * entry also confirms their new requests to stop retention (*holds*).
+   * Returns the entry, if one is needed, that updates the list of the logs that store this log's
+   * queues and groups. If one of those logs has asked this log to stop retention (a *hold*), the
+   * entry also confirms that request.
    */
   review(): readonly HoldControl[] {
     const { clock, state } = this.#context;
@@ -136,9 +137,10 @@ export class ConsumerWatch {
   }
 
   /**
-   * Whether this node may not know all Kafka groups that read this partition. A group that is older
-   * than the partition has never registered with it. This node is sure to know such groups once its
-   * replica of the default log lists the partition.
+   * Whether this node may not know all Kafka groups that read this partition. A group reads all
+   * partitions of a topic, but does not announce itself to those that are added later. The default
+   * log stores the groups, so this node knows the older groups once its replica of the default log
+   * lists this partition.
    */
   #mayMissGroups(): boolean {
     const { logRef, state } = this.#context;
@@ -157,7 +159,7 @@ export class ConsumerWatch {
 
   /**
    * Whether this node has applied all entries that the other logs had on disk when it started.
-   * Until then, it knows only the consumers in the checkpoints of those logs.
+   * Until then, it may miss a queue or group that such an entry creates.
    */
   #areOthersReplayed(): boolean {
     const { clock, logRef, neighbour } = this.#context;

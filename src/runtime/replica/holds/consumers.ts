@@ -32,7 +32,10 @@ export interface Neighbour {
   readonly isReplayed: boolean;
   /** Resolves when `state` has every entry that was committed before the call. */
   catchUp(limitMs?: number): Promise<void>;
-  /** Lists the consumers of `source` that this log stores. Jobs below `start` do not count. */
+  /**
+   * Lists the queues and groups that read the log `source` and are stored in this log. Unfinished
+   * jobs below the offset `start` are ignored.
+   */
   consumersOf(source: LogId, start: number): readonly Consumer[];
   /**
    * Called when this node has applied another log's entry that asks this log to stop retention at

@@ -19,8 +19,8 @@ import type { Consumer, Neighbour } from "./consumers.ts";
 /** A log counts as unavailable if this node cannot catch up with it within this time. */
 const CATCH_UP_MS = 1000;
 /**
- * How long a call waits for the leader of the consumed log to confirm that it has stopped retention
- * at an offset. That normally takes two heartbeats, but a link may be slow.
+ * Before a queue or group begins to read a log, that log's leader must confirm that it has stopped
+ * retention. This is the longest wait for the confirmation, which normally takes two heartbeats.
  */
 const CONFIRMATION_MS = 5000;
 const POLL_MS = 10;
@@ -140,10 +140,10 @@ export class StoredConsumers implements Neighbour {
   }
 
   /**
-   * Works like {@link whileHeld} for a Kafka group. A group's first position in a topic makes it a
-   * consumer of all partitions. So this method stops retention in all of them, even in those added
-   * during the wait.
-   * @param own returns the cursors that the group has now
+   * Runs `change`, which sets a Kafka group's positions, while retention is stopped at `positions`.
+   * A group's first position in a topic makes it a consumer of all partitions, so retention is then
+   * stopped in all of them, even in partitions that are added during the wait.
+   * @param own returns the positions that the group has now
    */
   whileTopicsHeld<T>(
     positions: readonly WantedHold[],
@@ -166,9 +166,10 @@ export class StoredConsumers implements Neighbour {
   }
 
   /**
-   * Returns the extra logs in which retention must be stopped for a group: all partitions of
+   * Returns the extra logs in which retention must be stopped for a Kafka group: all partitions of
    * `source`'s topic, if the group has no position in that topic yet. Without
-   * `retention.keep.unprocessed` it returns none, so that other partitions cannot delay a commit.
+   * `retention.keep.unprocessed` it returns none, so that an unavailable partition cannot delay the
+   * group's offset commit.
    */
   #partitionsToHold(source: LogId, read: ReadonlySet<LogId | undefined>): readonly LogId[] {
     if (!this.#keepsUnprocessed(source)) return [];
@@ -208,8 +209,8 @@ export class StoredConsumers implements Neighbour {
   }
 
   /**
-   * Returns the entries that let retention continue where finished calls or earlier leaders had
-   * stopped it.
+   * Returns the entries that cancel this log's requests to stop retention (*holds*). A request is
+   * cancelled once no call in progress on this node needs it.
    */
   endedHolds(): readonly HoldControl[] {
     return this.state.holds.taken
@@ -218,8 +219,8 @@ export class StoredConsumers implements Neighbour {
   }
 
   /**
-   * Notifies this node's replica of each log that is asked to stop retention. If that replica is
-   * the leader, it can then confirm the request at once.
+   * Called after entries were applied. If they ask a log to stop retention, it notifies this node's
+   * replica of that log. If that replica is the leader, it can then confirm the request at once.
    */
   applied(): void {
     const { taken } = this.state.holds;
@@ -274,7 +275,10 @@ export class StoredConsumers implements Neighbour {
   }
 }
 
-/** Whether a group is new or moves back, so that retention does not yet keep this offset. */
+/**
+ * Whether retention must be stopped before a group is set to `offset`. That is so if the group is
+ * new or moves back, because retention keeps only the records from a group's current position on.
+ */
 export function needsHold(group: Cursor | undefined, offset: number): boolean {
   return group === undefined || offset < group.next;
 }

@@ -87,7 +87,10 @@ export class IndexTasks {
     if (!this.#context.signal.aborted) for (const task of tasks) task.wake();
   }
 
-  /** Wakes the maintenance tasks only if their inputs changed, because they look at all files. */
+  /**
+   * Wakes the tasks that maintain the index files, but only if the state that they depend on has
+   * changed. Running them needlessly is expensive, because they look at all index files.
+   */
   #wakeMaintenance(): void {
     const { keys, reader, replica } = this.#context;
     const { leader, state } = replica;

@@ -195,8 +195,8 @@ export class Cleaner {
 
   #isHeldTooMuch(): boolean {
     const { settings } = this.#context.state;
-    // Count only the segments that wait for nothing but the compaction. Those that a follower still
-    // needs would stay anyway.
+    // Count only the segments that could be deleted as soon as they are compacted. Segments that a
+    // follower still needs would stay on disk even then.
     const { pinnedFrom = Number.POSITIVE_INFINITY } = this.pins;
     const waiting = this.#deletable().filter(({ lastIndex }) => lastIndex < pinnedFrom);
     return bytesOf(waiting) > this.#patience * (settings ? segmentLimit(settings) : 0);
@@ -374,8 +374,9 @@ export class Cleaner {
   }
 
   /**
-   * Ensures that the checkpoint at the end of `segment` exists. The checkpointer saves it when the
-   * segment is sealed, but it may have been pruned since. It is then computed from the log.
+   * Ensures that there is a checkpoint (a saved copy of the replicated state) for the end of
+   * `segment`. One is saved when a segment is sealed. If it has been deleted since, it is computed
+   * again from the log.
    */
   async #saveCheckpoint(segment: SegmentStatus): Promise<void> {
     const { log, directory } = this.#context;
@@ -399,8 +400,8 @@ function orderOf(state: LogState, settings: LogSettings, compactedTo: LogIndex):
     keyId: state.encryptionKeys.at(-1)?.keyId,
     periodStarts: state.periods.map(({ index }) => index),
     logStartOffset,
-    // A purge is a compaction that the leader has made mandatory. If this node has missed one, its
-    // compaction for a later snapshot takes the place of that purge.
+    // A purge is a compaction that the leader has made mandatory. If this node has not carried out
+    // the latest purge yet, this compaction counts as that purge, even if its snapshot is newer.
     isPurge: (purge?.index ?? 0) > compactedTo,
     cover: purge && {
       nextOffset: purge.nextOffset,

@@ -126,7 +126,7 @@ export class LogMaintenance implements MaintenanceApi {
     this.stateReplaced();
   }
 
-  /** Rewrites the checkpoints that were corrupt at the start. */
+  /** Rewrites the checkpoints (saved copies of the state) that were corrupt when the log opened. */
   start({ captured, corrupt }: Pick<RestoredState, "captured" | "corrupt">): void {
     for (const { file, corruption = "it cannot be used" } of corrupt)
       this.#context.tracer.trace("snapshot.damaged", { file, reason: corruption });
@@ -178,7 +178,9 @@ export class LogMaintenance implements MaintenanceApi {
     });
   }
 
-  /** Whether the next check must be on time, because a user may be waiting for its effect. */
+  /**
+   * Whether the next retention check must not be postponed, because a user may be waiting for it.
+   */
   get isUrgent(): boolean {
     const { state } = this.#context;
     const { settings } = this.#proposals;
@@ -236,7 +238,10 @@ export class LogMaintenance implements MaintenanceApi {
     this.#rolls.abandon(this.#context.leader.lost());
   }
 
-  /** Checks the retention rules before the next tick, because a call waits for the result. */
+  /**
+   * Checks the retention rules now instead of at the next tick, because a request to create or move
+   * a queue or group waits for that check.
+   */
   checkSoon(): void {
     this.#context.scheduler.defer(() => {
       this.#isCheckQueued = this.#isProposing;
@@ -252,8 +257,8 @@ export class LogMaintenance implements MaintenanceApi {
     if (this.#held === undefined) return undefined;
     const { bytes, sinceMs } = this.#held;
     const { retentionBytes = 0, retentionKeepUnprocessed } = this.#proposals.settings;
-    // Consumers record their progress in control entries, so a log that is somewhat above its size
-    // limit is normal.
+    // Tolerate an excess of up to `retention.bytes`. Some excess is normal, because the entries in
+    // which queues and groups record their progress make the log larger too.
     if (!retentionKeepUnprocessed && bytes <= retentionBytes) return undefined;
     if (this.#context.clock.nowMs() < sinceMs + LASTING_HOLD_MS) return undefined;
     return `retention keeps ${bytesText(bytes)} beyond its limits for unprocessed records`;
@@ -303,8 +308,9 @@ export class LogMaintenance implements MaintenanceApi {
     const offset = next?.baseOffset ?? log.start.nextOffset;
     const isCovered = index > 0 && index <= state.snapshot.index;
     const snapshot = !isCovered ? "none" : index > previous ? "taken" : "unchanged";
-    // Build the "before" picture from the current segments, because the active one has grown since
-    // the call. Add the segments that were deleted since then.
+    // `before` lists the files as they were before the cleanup. It uses the segments' current
+    // sizes, because the active segment has grown since this method was called. The segments that
+    // were deleted meanwhile come from `atCall`.
     const gone = atCall.segments.filter(({ firstIndex }) => firstIndex <= log.start.last.index);
     const before = { ...atCall, segments: [...gone, ...sealed] };
     for (;;) {

@@ -91,7 +91,10 @@ export interface SegmentRetention {
   readonly explanation: string;
   /** The time at which the segment will expire by age. Undefined if that is not known. */
   readonly goesAtWallMs: number | undefined;
-  /** The size of the segment's records, if it is at or after the oldest unprocessed record. */
+  /**
+   * The size of the segment's records. It is set only for the segment with the oldest record that a
+   * queue or group has not processed, and for later segments.
+   */
   readonly unprocessedBytes?: number;
   /** The ids of the keys that the segment's records need, and `plain` if some are not encrypted. */
   readonly keyIds?: readonly string[];

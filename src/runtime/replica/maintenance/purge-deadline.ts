@@ -13,16 +13,17 @@ interface Unpurged {
 }
 
 /**
- * Notices when this node misses `max.compaction.lag.ms`. It looks at the node's own files, and not
- * at the purges (forced compactions) that the leader has ordered, because without a majority the
- * leader can order none.
+ * Notices when this node keeps superseded records for longer than `max.compaction.lag.ms`. It looks
+ * at the node's own files. Looking at the compactions that the leader has ordered would not be
+ * enough, because a leader without a majority cannot order any.
  */
 export class PurgeDeadline {
   readonly #context: ReplicaContext;
   readonly #cleaner: Pick<Cleaner, "delay">;
   /**
-   * The oldest record that no forced compaction (purge) has covered on this node. It is remembered,
-   * because its age is estimated from its file's newest timestamp, which appends and merges raise.
+   * The oldest record that this node has not compacted yet. Its age is estimated from the newest
+   * timestamp in its file. The earliest estimate is kept here, because appending to the file or
+   * merging it would make the record seem younger.
    */
   #oldest: Unpurged | undefined;
   /** The index of the first forced compaction (purge) that the leader has ordered for `#oldest`. */
@@ -68,8 +69,8 @@ export class PurgeDeadline {
     const uncompared = compacted.segments().find(({ nextOffset }) => nextOffset > from);
     const file = uncompared ?? log.segments().find(hasRecords);
     if (file === undefined) return undefined;
-    // Subtract the tolerated clock skew, because this node's wall clock may be that far ahead of
-    // the clock that timestamps records.
+    // Estimate the current time on the clock that timestamps records. This node's wall clock may be
+    // ahead of that clock by up to `2 * MAX_SKEW_MS`, so subtract that much.
     const reachedMs = Math.max(log.tail.timestamp, clock.wallMs() - 2 * MAX_SKEW_MS);
     const ageMs = reachedMs - writtenMs(state.period, file.lastIndex, file.lastTimestamp);
     return {
@@ -103,8 +104,8 @@ export class PurgeDeadline {
     const { log, state } = this.#context;
     const { coveredMs = 0, index = 0 } = state.purge ?? {};
     const isYoung = log.tail.timestamp < coveredMs + (state.settings?.minCompactionLagMs ?? 0);
-    // The timestamps also stand still when there is no majority. A second purge rules that case
-    // out, because the leader needs a majority to order one.
+    // Timestamps also stop advancing when the leader has no majority, which is a different problem.
+    // If a second forced compaction was committed, the leader did have a majority.
     return isYoung && index > (this.#firstPurgeIndex ?? index);
   }
 }

@@ -10,8 +10,9 @@ import type { ReplicaContext } from "../replica-context.ts";
 import type { Rolls } from "./rolls.ts";
 
 /**
- * The part of `max.compaction.lag.ms` that is set aside for the wait until the leader's next check,
- * and for overwriting the copies of old records in the node's write-ahead journal.
+ * The part of `max.compaction.lag.ms` that is not available for compacting. It covers the wait
+ * until the leader next checks whether a compaction is due, and the time until old records are
+ * overwritten in the node's journal (a file that holds copies of recent entries).
  */
 const RESERVED_MS = 6000;
 
@@ -26,12 +27,15 @@ export class Purges {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
   readonly #rolls: Rolls;
-  /** The purges that are being prepared. The snapshot of each will be at `from` or later. */
+  /**
+   * The purges (forced compactions) that are not committed yet. Each will take its snapshot at the
+   * index `from` or later.
+   */
   readonly #pending = new Set<{ readonly from: number }>();
   /**
-   * The time of the next purge on the monotonic clock, and the state from which it was computed.
-   * The clock that timestamps records is not enough, because it stands still after a leader whose
-   * clock was ahead.
+   * The time of the next purge (forced compaction) on the monotonic clock, and the state from which
+   * it was computed. Record timestamps cannot serve as the timer. They never go back, so they stand
+   * still for a while if the previous leader's clock was ahead.
    */
   #plan: (Pick<LogState, "purge" | "settings"> & { readonly atMs: number }) | undefined;
 
@@ -41,7 +45,7 @@ export class Purges {
     this.#rolls = rolls;
   }
 
-  /** Whether a purge could now remove records that the last purge has left. */
+  /** Whether a purge (forced compaction) could now remove records that the last one has left. */
   get isUseful(): boolean {
     const { log, state, time } = this.#context;
     const { settings } = this.#proposals;
@@ -50,14 +54,16 @@ export class Purges {
   }
 
   /**
-   * Whether a purge in preparation may need its snapshot at this index. If so, no ordinary snapshot
-   * may be taken there.
+   * Whether a purge (forced compaction) that is being prepared may take its snapshot at this index.
+   * If so, no ordinary snapshot may be taken there.
    */
   reserves(index: number): boolean {
     return [...this.#pending].some(({ from }) => from <= index);
   }
 
-  /** Orders a purge of all records. Returns the index of the snapshot. */
+  /**
+   * Makes every node compact all records (a *purge*). Returns the index of the purge's snapshot.
+   */
   async order(): Promise<LogIndex> {
     const { log, state } = this.#context;
     const purge = { from: log.tail.segmentFirstIndex - 1 };
@@ -65,15 +71,16 @@ export class Purges {
     try {
       for (;;) {
         let index = LogIndex((await this.#rolls.roll()) - 1);
-        // Nodes compact only once for each snapshot, so a purge needs a new one.
+        // A node compacts only once for each snapshot. If this index is in a snapshot already,
+        // start another segment, so that there is a higher index for a new snapshot.
         if (index <= Math.max(state.snapshot.index, log.start.last.index))
           index = LogIndex((await this.#rolls.force()) - 1);
         await this.#rolls.sealedAt(index);
         const next = log.segments().find(({ firstIndex }) => firstIndex > index);
         const purgeTo = next?.baseOffset ?? log.start.nextOffset;
         await this.#proposals.appendMaintenance([{ control: "snapshot", index, purgeTo }]);
-        // Try again unless the purge took effect. It has none if an ordinary snapshot at the same
-        // index was appended first.
+        // The entry is ignored if an ordinary snapshot at the same index was appended before it. In
+        // that case, try again.
         if ((state.purge?.index ?? 0) >= index) return state.snapshot.index;
       }
     } finally {
@@ -81,12 +88,12 @@ export class Purges {
     }
   }
 
-  /** Orders a purge if `max.compaction.lag.ms` requires one by now. */
+  /** Orders a purge (forced compaction) if `max.compaction.lag.ms` requires one by now. */
   orderIfDue(): void {
     const { embedded, fail } = this.#context;
     const { isChangingSettings, open } = this.#proposals;
     if (!open || isChangingSettings || embedded !== undefined) return;
-    // If an entry is refused or lost, the purge is still due at the next call.
+    // A failure needs no handling, because the next call finds the purge due and orders it again.
     if (this.#pending.size === 0 && this.#isDue()) this.order().catch(exceptLogErrors(fail));
   }
 
@@ -107,9 +114,9 @@ export class Purges {
 }
 
 /**
- * Returns the log time at which `max.compaction.lag.ms` requires the next purge, or undefined if it
- * requires none. The purge is ordered after half of the available time, so that the nodes have the
- * other half to compact.
+ * Returns the timestamp at which `max.compaction.lag.ms` requires the next purge (forced
+ * compaction), or undefined if it requires none. The purge is ordered after half of the available
+ * time, so that the nodes have the other half to compact.
  */
 function purgeDueMs(
   settings: LogSettings,
@@ -122,10 +129,11 @@ function purgeDueMs(
   const { coveredMs, lastMs } = timesOf(state);
   const due: number[] = [];
   if (hasNewRecords(state)) due.push(Math.max(lastMs, firstNewMs(state, segments)) + waitMs);
-  // The last purge had to keep records younger than `min.compaction.lag.ms`, even superseded ones,
-  // so another purge must follow.
+  // The last forced compaction had to keep records younger than `min.compaction.lag.ms`, even
+  // superseded ones, so another must follow.
   if (lastMs < coveredMs + minCompactionLagMs) due.push(lastMs + waitMs);
-  // The last purge also had to keep young tombstones, and a quiet log may never compact again.
+  // The last forced compaction had to keep tombstones younger than `delete.retention.ms`. Schedule
+  // another to remove them, because a log without appends gets no ordinary compaction.
   if (lastMs < coveredMs + deleteRetentionMs)
     due.push(Math.max(lastMs + waitMs, coveredMs + deleteRetentionMs));
   return due.length === 0 ? undefined : Math.min(...due);
@@ -143,8 +151,8 @@ function hasNewRecords({ highWatermark, purge }: State): boolean {
 }
 
 /**
- * Returns when the newest purge was ordered (`lastMs`), and the time of the newest entry that it
- * covers (`coveredMs`). Both are minus infinity if there was no purge.
+ * Returns when the newest purge (forced compaction) was ordered (`lastMs`), and the time of the
+ * newest entry that it covers (`coveredMs`). Both are minus infinity if there was no purge.
  */
 function timesOf({ period, purge }: State): Record<"coveredMs" | "lastMs", number> {
   if (purge === undefined)
@@ -155,11 +163,14 @@ function timesOf({ period, purge }: State): Record<"coveredMs" | "lastMs", numbe
   };
 }
 
-/** Returns a lower bound for the time of the first record that the newest purge does not cover. */
+/**
+ * Returns a lower bound for the timestamp of the first record after those that the newest purge
+ * (forced compaction) covers.
+ */
 function firstNewMs({ period, purge }: State, segments: readonly SegmentStatus[]): number {
   const from = purge?.nextOffset ?? 0;
   const first = segments.find(({ nextOffset }) => nextOffset > from);
-  // An ordinary compaction or retention has already deleted the segment of that record.
+  // The timestamp is unknown if compaction or retention has deleted the segment with offset `from`.
   if (first === undefined || first.baseOffset > from) return 0;
   return writtenMs(period, first.lastIndex, first.firstTimestamp);
 }

@@ -39,11 +39,12 @@ const REPLACE_AGAIN_MS = 600_000;
  */
 const LASTING_FAILURES = 6;
 /**
- * How long a node counts as unable to use the store. The time is limited, because the node can find
- * out that the store works again only by becoming the leader and writing to it.
+ * How long a node counts as unable to use the remote store after repeated failures. During that
+ * time it avoids leading the log. The time is limited, because only a leader writes to the store,
+ * so a follower would never find out that the store works again.
  */
 const UNUSABLE_MS = 600_000;
-/** How often a leader lists the store, to find the loss of objects that nobody reads. */
+/** How often the leader lists the remote store, to notice missing objects that nobody reads. */
 const LIST_EVERY_MS = 3_600_000;
 /** The maximum number of objects that one entry reports as deleted. */
 const MAX_ERASED = 100;

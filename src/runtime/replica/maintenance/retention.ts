@@ -179,10 +179,10 @@ function beyondLimits(input: RetentionInput): RetentionDecision["expired"] {
 }
 
 /**
- * Returns how many of the segments that exceed the size or age limit can be deleted without waiting
- * for a queue or a consumer group. Without `retention.keep.unprocessed`, unprocessed records are
- * deleted too, but only if they are too old or the records alone exceed `retention.bytes`. The
- * control entries that consumers write about their progress do not count towards that size.
+ * Returns how many of the segments that exceed the size or age limit may be deleted now. A segment
+ * with records that a queue or group has not processed is kept. Without
+ * `retention.keep.unprocessed` even such a segment is deleted, if it is too old or if the log's
+ * records alone (without the other entries) exceed `retention.bytes`.
  */
 function countReleased(input: RetentionInput, beyond: RetentionDecision["expired"]): number {
   const unprocessed = beyond.length > 0 ? input.unprocessed() : undefined;

@@ -5,8 +5,8 @@ export interface Pin {
   /** Returns the index of the last entry that the follower has, or will have with its snapshot. */
   last: () => LogIndex;
   /**
-   * The size of the snapshot that the follower would need without this pin. Keeping up to that many
-   * bytes of entries is cheaper than sending it.
+   * The size of the snapshot that the follower would need if its next entries were deleted. Keeping
+   * up to that many bytes of entries is cheaper than sending the snapshot.
    */
   worthBytes: number;
   readonly release: () => void;
@@ -21,7 +21,10 @@ export class TransferPins {
   readonly #maxBytes: (worthBytes: number) => number;
   readonly #pins = new Set<Pin>();
 
-  /** @param maxBytes returns how many bytes a pin may keep, given its `worthBytes` */
+  /**
+   * @param maxBytes returns how many bytes of entries may be kept for one follower, given the size
+   * of the snapshot that the follower would need without them
+   */
   constructor(maxBytes: (worthBytes: number) => number) {
     this.#maxBytes = maxBytes;
   }

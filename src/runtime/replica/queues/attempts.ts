@@ -81,9 +81,9 @@ export function isSuspect({ crashes, step }: OpenJob): boolean {
 }
 
 /**
- * Returns how many jobs a worker may run at once while it runs this job. Once the job is suspected
- * of causing crashes, each crash halves that number, so a job that kills its workers eventually
- * runs alone. A harmless job that was merely caught in two restarts halves it only once.
+ * Returns how many jobs a worker may run at once while it runs this job. From the job's second
+ * crash on, each crash halves that number, so a job that kills its workers eventually runs alone. A
+ * harmless job whose workers happened to restart twice costs only half of a worker's capacity.
  */
 export function capacityWith(job: OpenJob, { places }: WorkerOptions): number {
   if (!isSuspect(job)) return places;

@@ -24,12 +24,15 @@ import { planRound } from "./round.ts";
 const REFUSED_PAUSE_MS = 20;
 
 /**
- * The dealer sleeps at most this long, because two things change without waking it: the clock that
- * timestamps records may jump, and other queues may free part of the node's limit on jobs in
- * progress.
+ * The longest time between two attempts to assign jobs. A timer is needed, because two changes
+ * raise no event: the clock that timestamps records may jump, and other queues may free part of the
+ * node's limit on unfinished jobs.
  */
 const LONGEST_SLEEP_MS = 5000;
-/** One call of `#step` adds at most `SCHEDULED_ROUNDS * #roundJobs` jobs to the `JobSchedule`. */
+/**
+ * Limits how many jobs one call of `#step` adds to the in-memory schedule, as a multiple of the
+ * number of jobs that one log entry may change.
+ */
 const SCHEDULED_ROUNDS = 2;
 
 /** An operator's command in progress. A command for many jobs takes several log entries. */
@@ -173,8 +176,8 @@ export class Dealer {
     if (state.appliedIndex < this.#awaitedIndex) return this.#wakeAfter(REFUSED_PAUSE_MS);
     if (state.queues.get(this.#queue.id) === undefined) return this.end(deletedQueue(this.#name));
     const nowMs = clock.nowMs();
-    // Start waiting for the workers that have jobs to reconnect. This cannot be done sooner,
-    // because they are known only once all earlier entries that assign jobs are applied.
+    // Give the workers that got jobs from an earlier leader time to reconnect. Their time starts
+    // here, because this leader knows these workers only once it has applied all earlier entries.
     if (!this.#hasBegun) this.pool.awaitHolders(nowMs);
     this.#hasBegun = true;
     const leaseLookMs = this.pool.checkLeases(nowMs);
@@ -295,7 +298,8 @@ export class Dealer {
     } catch (thrown) {
       const error = LogError.from(thrown);
       this.#context.unexpected(error);
-      // The log with the jobs is still being recovered. The read loops retry until it is open.
+      // Ignore this error. It means that the log with the jobs is still being recovered, and the
+      // read is retried until that log is open.
       if (error.code === "UNAVAILABLE") return;
       this.pool.stopAll(error);
       this.#stopReading();

@@ -1,4 +1,4 @@
-/** A job and the time at which it is due. The entry is stale if the job's attempt has changed. */
+/** A job and the time at which it may run. It is stale if the job's attempt number has changed. */
 export interface Due {
   readonly dueMs: number;
   readonly offset: number;

@@ -10,7 +10,10 @@ import type { JoinedWorker } from "./joined-worker.ts";
  * goes to a riskier worker.
  */
 const BETTER_WORKER_WAIT_MS = 5000;
-/** A last attempt waits up to this long before it goes to a worker that may be broken. */
+/**
+ * A job with only one attempt left waits up to this long for a healthy worker, before it goes to a
+ * worker that may be broken.
+ */
 const LAST_ATTEMPT_WAIT_MS = 300_000;
 
 interface Load {
@@ -43,7 +46,7 @@ export class JobAssigner {
 
   /**
    * @param workers the workers, beginning with the one that has waited longest for a job
-   * @param jobsOf returns the jobs that a worker still holds after this deal
+   * @param jobsOf returns the jobs that a worker already has and will keep running
    */
   constructor(
     workers: readonly JoinedWorker[],
@@ -86,7 +89,8 @@ export class JobAssigner {
   }
 
   /**
-   * Gives a job that the queue already tracks, such as a retry, to the least busy suitable worker.
+   * Gives a job that is already in the queue's state, such as a retry, to the least busy suitable
+   * worker.
    * @returns the waiting list (*lane*) in which the job must wait, or undefined if a worker got it
    */
   give(job: OpenJob, dueMs: number): Lane | undefined {
@@ -150,8 +154,9 @@ export class JobAssigner {
   }
 
   /**
-   * Whether a job that is suspected of crashing workers may reduce this worker's capacity. At most
-   * half of the workers, but at least one, may be cut to less than half of their capacity.
+   * A worker runs fewer jobs at once while it has a job that is suspected of crashing workers.
+   * Returns whether `job` may reduce this worker's capacity in that way. Up to half of the workers
+   * (and always one) may be reduced to less than half of their capacity.
    */
   #mayReduceCapacity(load: Load, job: OpenJob): boolean {
     if (!isBelowHalfCapacity(load, capacityAfter(job, load)) || isBelowHalfCapacity(load))

@@ -7,7 +7,7 @@ import type { Queue } from "../../../statemachine/queues.ts";
 import type { LogRecord } from "../../../wire/messages/log-messages.ts";
 import type { QueueTexts } from "../stored-texts.ts";
 
-/** Operators are shown at most this many bytes of a job's key. */
+/** The status of a queue shows at most this many bytes of a job's key. */
 const SHOWN_BYTES = 100;
 const SECRET_BYTES = 16;
 

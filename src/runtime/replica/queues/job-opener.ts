@@ -15,7 +15,7 @@ export class JobOpener {
   readonly #records: KnownRecords;
   readonly #closed: ReadonlySet<number>;
   readonly #ahead: Iterator<LogRecord, undefined>;
-  /** The next record to open. Undefined if all records that were read ahead are opened. */
+  /** The next record that becomes a job. Undefined if no prefetched record is left. */
   #record: LogRecord | undefined;
   readonly #open: number[] = [];
   readonly #keyHashes: number[] = [];
@@ -23,7 +23,7 @@ export class JobOpener {
   readonly #busyKeys = new Set<number>();
   #waiting = 0;
 
-  /** @param closed the jobs that the same `deal` entry removes from the queue */
+  /** @param closed the jobs that the log entry being built removes from the queue */
   constructor(input: RoundInput, records: KnownRecords, closed: ReadonlySet<number>) {
     this.#input = input;
     this.#records = records;

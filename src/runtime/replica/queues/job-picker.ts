@@ -18,7 +18,8 @@ const OPEN_JOBS_PER_NEW_JOB = 3;
 const LOOK_AHEAD = 16;
 
 /**
- * Decides which waiting and new jobs the next `deal` entry assigns to workers with free capacity.
+ * Decides which jobs the queue's next log entry assigns to workers with free capacity. It picks
+ * both jobs that already wait in the queue and new ones from the log.
  */
 export class JobPicker {
   readonly pace: Pace;
@@ -36,7 +37,7 @@ export class JobPicker {
   readonly #misses = new Map<Lane, number>();
   #jobsLeftToExamine: number;
 
-  /** @param closed the jobs that the same `deal` entry removes from the queue */
+  /** @param closed the jobs that the log entry being built removes from the queue */
   constructor(input: RoundInput, assigner: JobAssigner, closed: ReadonlySet<number>) {
     this.pace = new Pace(input.queue, input.logMs);
     this.#input = input;
@@ -54,8 +55,8 @@ export class JobPicker {
   pick(opener: JobOpener): void {
     const { schedule } = this.#input;
     while (!this.#assigner.isFull) if (!this.#dealFrom("dead")) break;
-    // Jobs that are suspected of crashing workers are assigned before ordinary ones, because they
-    // reduce a worker's capacity.
+    // Assign the jobs that are suspected of crashing workers first. Each must run beside few other
+    // jobs, so it would find no worker once ordinary jobs have filled them all.
     while (this.#mayStart) if (!this.#dealFrom("suspect")) break;
     while (this.#mayStart) {
       if (schedule.dealtSinceNewJob >= OPEN_JOBS_PER_NEW_JOB && this.#dealNew(opener)) continue;

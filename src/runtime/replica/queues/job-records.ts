@@ -14,15 +14,15 @@ import { ReadLoop, type ReadLoopPorts } from "./read-loop.ts";
 import type { SourceReader } from "./queues-api.ts";
 
 /**
- * The sizes in bytes of two kinds of reads: one prefetches new jobs, and the other fetches the
- * record of a job that the queue already tracks.
+ * The sizes in bytes of two kinds of reads: one prefetches the records of new jobs, and the other
+ * reads the record of an unfinished job again, for example for a retry.
  */
 const AHEAD_READ_BYTES = 256 << 10;
 const OPEN_READ_BYTES = 32 << 10;
 /**
- * A batch with more than `SMALL_BATCH_RECORDS` records is decoded whole only if the previous read
- * was at a nearby offset. Nearby means within the fraction `NEAR_SHARE` of the batch's record
- * count.
+ * To read one job's record, the node may decode and cache the record's whole batch. For a batch of
+ * more than `SMALL_BATCH_RECORDS` records, it does so only if the previous read was nearby: at a
+ * distance of at most `NEAR_SHARE` times the batch's record count.
  */
 const SMALL_BATCH_RECORDS = 64;
 const NEAR_SHARE = 1 / 8;
@@ -30,11 +30,14 @@ const NEAR_SHARE = 1 / 8;
 const RECORD_OVERHEAD_BYTES = 256;
 /** The keys of at most this many jobs are read from the log at a time. */
 const KEYS_AT_ONCE = 256;
-/** After this long without a new record, the node checks that its replica is not lagging. */
+/**
+ * If no new job arrives for this long, the node checks that its replica of the log with the jobs is
+ * not lagging.
+ */
 const QUIET_MS = 5000;
 /**
- * After a failed read, the node checks again this soon whether its replica lags, because workers
- * may be waiting.
+ * If reading new jobs has failed, the node checks after this short time whether its replica lags.
+ * It does not wait for `QUIET_MS`, because workers may be waiting for jobs.
  */
 const ASK_AGAIN_MS = 100;
 
@@ -69,7 +72,7 @@ export class JobRecords implements KnownRecords {
   readonly #openLoop: ReadLoop;
   /** The offset of the last read that failed. */
   #failedAt: Offset | undefined;
-  /** The offset of the latest read for a job that the queue already tracks. */
+  /** The offset of the job whose record was most recently read again, for example for a retry. */
   #lastReadAt = Number.NEGATIVE_INFINITY;
 
   constructor(queue: Queue, reader: SourceReader, maxBytes: number, ports: ReadLoopPorts) {
@@ -183,7 +186,10 @@ export class JobRecords implements KnownRecords {
     return true;
   }
 
-  /** Reads the records at the `missing` offsets, notes their keys, and caches the `wanted` ones. */
+  /**
+   * Reads the records of the jobs at the `missing` offsets and passes their keys to `keys`. Caches
+   * those records whose offsets are in `wanted`.
+   */
   async #readOpen(
     missing: readonly number[],
     wanted: ReadonlySet<number>,

@@ -23,8 +23,9 @@ export interface Moment {
  */
 const STALE_ENTRIES = 4096;
 /**
- * One call of `follow` may index this many times more jobs by key than it may schedule. Indexing is
- * more urgent, because the queue takes no new job until all its unfinished jobs are indexed.
+ * One call of `follow` adds up to `maxJobs` jobs to the heaps of waiting jobs, and this many times
+ * more to the index by key. That index is more urgent, because the queue takes no new job until the
+ * index has all unfinished jobs.
  */
 const KEYED_PER_SCHEDULED = 32;
 
@@ -61,7 +62,7 @@ export class JobSchedule {
   readonly #changing = new Map<number, number>();
   /** The unfinished jobs below this offset are indexed in `#byKey`. */
   #keyedTo = 0;
-  /** The unfinished jobs below this offset have been added to `lanes`, if they are able to run. */
+  /** The unfinished jobs below this offset are in the heaps of waiting jobs, if they can run. */
   #scheduledTo = 0;
   #lacksKey = false;
   #trimmed: { readonly logStartOffset: number; readonly count: number } | undefined;
@@ -115,7 +116,10 @@ export class JobSchedule {
     }
   }
 
-  /** Returns the monotonic time at which the next job may run, or now if indexing is unfinished. */
+  /**
+   * Returns the monotonic time at which the next job may run. Returns the current time if some jobs
+   * still have to be added to the schedule.
+   */
   nextLookMs(moment: Moment): number {
     if (this.#scheduledTo < (this.#lacksKey ? this.#keyedTo : this.#queue.next))
       return moment.nowMs;
@@ -126,8 +130,8 @@ export class JobSchedule {
   }
 
   /**
-   * Returns the job that a heap entry refers to, if the job can run. The jobs in `closed` are about
-   * to leave the queue, so they do not block it.
+   * Returns the job that a heap entry refers to, if the job can run. A job must wait for older jobs
+   * with its key, except for those in `closed`, which are about to leave the queue.
    */
   jobOf({ attempt, offset }: Due, closed: ReadonlySet<number>): OpenJob | undefined {
     const job = this.#queue.jobs.get(offset);

@@ -35,8 +35,8 @@ function surveyOf({ jobs }: Queue, nowMs: number): JobSurvey {
   let delayed = 0;
   let oldestDueMs: number | undefined;
   const delayedKeys = new Set<number>();
-  // The keys of delayed jobs are collected in an array, and moved into the set only when a job that
-  // is ready to run is found. That saves work, because often there is no such job.
+  // The set of delayed keys is needed only to check a job that is ready to run, and often there is
+  // no such job. So the keys first go into this cheaper array, and into the set only on demand.
   const pendingKeys: number[] = [];
   for (const job of jobs.values()) {
     if (stateOf(job) !== "waiting") continue;

@@ -99,7 +99,10 @@ export class JoinedWorker {
     }
   }
 
-  /** Whether the unanswered outcomes are below half of the size at which the stream is paused. */
+  /**
+   * Whether the job outcomes that the leader has not answered take less than half of
+   * `#maxOutcomeBytes`. At that limit, the leader stops reading the worker's stream.
+   */
   get hasFewOutcomes(): boolean {
     return 2 * this.#outcomeBytes < this.#maxOutcomeBytes;
   }

@@ -9,9 +9,9 @@ const CATCH_UP_MS = 100;
 const CATCH_UP_SHARE = 1 / 20;
 
 /**
- * Enforces a queue's pause and rate limit while the leader plans one `deal` entry, which assigns
- * jobs to workers. Job starts are spaced evenly. The spacing allows for the catch-up time (see
- * `CATCH_UP_MS`), so that no period exceeds the limit even when the leader catches up.
+ * Enforces a queue's pause and rate limit while the leader plans one log entry that assigns jobs.
+ * Jobs start at even intervals. A late leader may start the missed jobs at once (see
+ * `CATCH_UP_MS`), so the interval is a little longer than the rate limit alone would require.
  */
 export class Pace {
   readonly #logMs: number;

@@ -93,7 +93,7 @@ export interface WorkerStream {
   end(reason: LogError | undefined): void;
 }
 
-/** A worker's session with the leader. The worker's stream reports its events here. */
+/** The leader's side of a worker's session. The code that reads the worker's stream calls it. */
 export interface WorkerSession {
   readonly queueId: number;
   readonly workerId: number;
@@ -162,7 +162,8 @@ export interface SourceLog {
 export type SourceOf = (source: LogId | undefined) => SourceLog;
 
 /**
- * The result of scanning a queue's source log. It also covers jobs that the queue has not read yet.
+ * The result of scanning the log from which a queue reads its jobs. The scan also covers the jobs
+ * that the queue has not read yet.
  */
 export interface SourceSurvey {
   /**
@@ -191,7 +192,10 @@ export interface QueueStatus {
    * has not read from the log yet count too.
    */
   oldestDueMs(): number | undefined;
-  /** Whether the queue is held back by the node's limit on unfinished jobs, and not by its own. */
+  /**
+   * Whether the queue takes no new jobs because of the node's limit on unfinished jobs, although
+   * its own limit has room.
+   */
   isOverBudget(): boolean;
   stateOf(job: OpenJob): JobState;
   isDelayed(job: OpenJob): boolean;

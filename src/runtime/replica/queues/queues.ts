@@ -171,8 +171,8 @@ export class Queues implements QueuesApi {
     const offsets = await wanted.reader().offsets("linearizable");
     const offset = firstOffset(wanted, offsets, skipTrimmed);
     const hash = hashOf(name);
-    // Applying the entry has no effect if another worker creates the queue first, or if the log has
-    // reached its limits for queues by then.
+    // The entry that creates the queue is ignored if, before it is applied, another worker creates
+    // the same queue or the log reaches its limits for queues.
     if (state.queues.find(hash) === undefined && window <= state.queues.room(isLarge)) {
       const storedName = new QueueTexts(this.#context, hash).seal(name);
       const queue = { hash, name: storedName, source, byKey, window };
@@ -220,7 +220,8 @@ export class Queues implements QueuesApi {
         break;
       } catch (thrown) {
         const { code } = LogError.from(thrown);
-        // The records are deleted on every node, so another leader would do no better.
+        // Stop retrying, because the records are deleted on every node. Another leader could not
+        // read them either.
         if (code === "OFFSET_TRIMMED" || code === "LOG_NOT_FOUND") break;
         this.#context.unexpected(thrown);
       }

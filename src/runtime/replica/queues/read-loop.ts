@@ -22,9 +22,15 @@ export class ReadLoop {
   isIdle = true;
   readonly #ports: ReadLoopPorts;
   readonly #closed: AbortSignal;
-  /** Cancels the timer that reports a stall. A failed read starts it, and a success cancels it. */
+  /**
+   * Cancels the timer that reports that the reads keep failing. The first failed read starts the
+   * timer, and a successful read cancels it.
+   */
   #cancelReport: Cancel | undefined;
-  /** Whether the stall timer expired between two reads. The next failure then reports the stall. */
+  /**
+   * Whether the reads have kept failing for `STALLED_MS`, but none was running when that time
+   * ended. The next failure is then reported.
+   */
   #isOverdue = false;
 
   constructor(ports: ReadLoopPorts, closed: AbortSignal) {

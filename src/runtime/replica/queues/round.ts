@@ -24,9 +24,9 @@ import { bytesOf, type JoinedWorker } from "./joined-worker.ts";
 import type { RoundInput } from "./round-input.ts";
 
 /**
- * A job's new error text is stored only while the queue has fewer distinct texts than the limit for
- * the job's next step. Jobs that will not run again have higher limits, because an operator will
- * need their errors.
+ * The limit on the distinct error texts that a queue stores, by the failed job's next step. At the
+ * limit, a job's new text is not stored. Jobs that will not run again have higher limits, because
+ * an operator will need their errors.
  */
 const KEPT_ERRORS: Readonly<Record<NextStep, number>> = {
   run: MAX_DETAILED_JOBS / 2,
@@ -36,8 +36,8 @@ const KEPT_ERRORS: Readonly<Record<NextStep, number>> = {
 };
 const UNKEPT_ERROR = "its error is not kept, because too many jobs wait with different errors";
 /**
- * A job whose results wait for disk space counts against its worker's capacity once there are this
- * many such jobs.
+ * While fewer than this many jobs have results that wait for disk space, those jobs do not count
+ * against their workers' capacity.
  */
 const MAX_UNSTORED_RESULTS = 1000;
 
@@ -159,7 +159,8 @@ class RoundPlanner {
 
   #bury(job: OpenJob, { letterOffset = 0 }: Outcome, { holder }: JoinedWorker): void {
     this.#closeAs("deadLetters", job);
-    // Use the dead-letter log of the worker's current options, which a reconnect may change.
+    // Remember how far the worker's dead-letter log was written. Take that log from the worker's
+    // current options, because the worker may have changed it when it reconnected.
     const log = holder.deadLetters;
     if (log !== undefined)
       this.#letterEnds.set(log, Math.max(this.#letterEnds.get(log) ?? 0, letterOffset + 1));

@@ -45,8 +45,8 @@ interface SurveyCache {
 
 /**
  * Scans the logs from which queues read their jobs, when metrics or a queue's description are
- * requested. A queue reads a new job only when a worker has room for it, so only such a scan shows
- * whether the backlog is ready to run, and how long it has waited.
+ * requested. The scan shows whether the backlog is ready to run, and how long it has waited. The
+ * queue's own state cannot show that, because a queue reads a job only when a worker has room.
  */
 export class SourceSurveys {
   readonly #context: ReplicaContext;
@@ -96,8 +96,9 @@ export class SourceSurveys {
   }
 
   /**
-   * Returns the earliest due time of the records from offset `next` on. Usually that is the time of
-   * the first record. Ranges of jobs with future start times are cached, and read only once.
+   * Returns the earliest time at which one of the jobs from offset `next` on may run. Usually that
+   * is the first record's timestamp. If jobs have future start times, more ranges of records must
+   * be read. A summary of each range is cached, so that it is read only once.
    */
   async #earliestDue(
     reader: ReadApi,
@@ -114,7 +115,8 @@ export class SourceSurveys {
     const ranges: RangeSummary[] = [];
     cache.ranges = ranges;
     let dueMs = Number.POSITIVE_INFINITY;
-    // No job is due before its timestamp, and timestamps ascend, so the scan can stop at `dueMs`.
+    // Stop once the timestamps reach `dueMs`, the earliest start time found so far. Later jobs
+    // cannot start earlier, because timestamps ascend and no job starts before its timestamp.
     while (from < highWatermark && (ranges.at(-1)?.lastTimestamp ?? -1) < dueMs) {
       if (ranges.length === MAX_RANGES) return undefined;
       let range = known[0]?.from === from ? known.shift() : undefined;

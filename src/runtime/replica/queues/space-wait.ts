@@ -8,7 +8,10 @@ const LOOK_EVERY_MS = 1000;
 export class SpaceWait {
   /** A message that says what waits for disk space and why. Undefined if nothing waits. */
   reason: string | undefined;
-  /** Whether the log refuses records for lack of space. Dead letters would be refused too. */
+  /**
+   * Whether the log refuses records for lack of disk space. The log that stores copies of failed
+   * jobs (dead letters) is on the same disks, so it would refuse them too.
+   */
   refusesRecords = false;
   readonly #proposals: Pick<ProposalQueue, "lackOfSpace">;
   /** The kinds of records that have had to wait since the disks became nearly full. */

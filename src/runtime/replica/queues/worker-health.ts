@@ -7,14 +7,16 @@ const REPEATED_FAILURES = 3;
 const FINISHED_BY_OTHERS = 3;
 /**
  * A worker also counts as broken after more than `MANY_FAILURES` failures in a row, if other
- * workers have finished `MANY_SUCCESSES` jobs meanwhile. This rule is needed for jobs that are
- * never retried.
+ * workers have finished `MANY_SUCCESSES` jobs meanwhile. This rule covers queues without retries,
+ * where no other worker gets the chance to finish a job that has failed.
  */
 const MANY_FAILURES = 20;
 const MANY_SUCCESSES = 10;
 /** A failing worker gets one job per this interval, to test whether it has recovered. */
 const PROBE_EVERY_MS = 1000;
-/** Once a worker has run a job for this long, it is clearly not failing every job immediately. */
+/**
+ * A worker that has run a job for this long is not the kind of broken worker that fails at once.
+ */
 const QUICK_FAILURE_MS = 500;
 /** The leader remembers on which worker a job has failed, for at most this many jobs. */
 const REMEMBERED_JOBS = 16_384;
@@ -29,7 +31,9 @@ interface Streak {
   nextProbeMs: number;
   /** The start time of the worker's latest failed attempt. */
   lastFailureMs: number;
-  /** The earliest start time of an attempt that another worker has finished during this streak. */
+  /**
+   * The earliest start time of a job that another worker has finished while this one kept failing.
+   */
   firstSuccessMs: number;
 }
 
@@ -56,7 +60,7 @@ export class WorkerHealth {
    */
   #failedIn = new Map<number, Streak>();
   #failedEarlierIn = new Map<number, Streak>();
-  /** The number of jobs that have succeeded since the newest failure streak of any worker began. */
+  /** The number of jobs that have succeeded since a worker last began a series of failures. */
   #successes = 0;
   /** The workers that have finished a job under this leader. */
   readonly #workersWithSuccess = new Set<number>();
@@ -104,10 +108,10 @@ export class WorkerHealth {
   }
 
   /**
-   * Whether this job may already have failed on this worker because the worker is broken, without
-   * this leader knowing (before an election, or under another worker id). Returns false if the
-   * worker has finished a job, or has been running one for a while without any failure. Also
-   * returns false if the job last failed on a worker that has finished other jobs.
+   * Whether the worker has yet to show that it works, so that the last attempt of the job at
+   * `offset` should avoid it. A worker shows that by finishing a job, or by running one for a while
+   * without any failure. The result is also false if the job last failed on a worker that has
+   * finished other jobs, because the job itself is then probably at fault.
    */
   isUnproven({ delivered, holder }: JoinedWorker, offset: number, nowMs: number): boolean {
     const streak = this.#streakOf(offset);
@@ -143,7 +147,7 @@ export class WorkerHealth {
     return this.#streaks.get(workerId)?.nextProbeMs ?? Number.NEGATIVE_INFINITY;
   }
 
-  /** Notes that a worker was given jobs, which postpones the next test of a failing worker. */
+  /** Notes that a worker was given jobs. A failing worker must then wait for its next job. */
   served(workerId: number, nowMs: number): void {
     const streak = this.#streaks.get(workerId);
     if (streak !== undefined) streak.nextProbeMs = nowMs + PROBE_EVERY_MS;

@@ -164,14 +164,14 @@ export class WorkerPool {
     if (obstacle !== undefined) this.stopAll(obstacle);
   }
 
-  /** Reports the jobs that have succeeded to a test's failpoints, once that is committed. */
+  /** Triggers the failpoint `job.finished` for each successful job among the committed outcomes. */
   reachFinished(committed: ReadonlySet<Outcome>): void {
     if (this.#context.reach === undefined) return;
     for (const { error, id } of committed) if (error === undefined) this.#reach("job.finished", id);
   }
 
   #reach(moment: "job.dealt" | "job.finished", { attempt, dead, offset }: JobId): void {
-    // A dead job goes to a worker only to be copied to the log of dead letters.
+    // Skip a job without attempts left. Its worker only copies it to the dead-letter log.
     if (!dead) this.#context.reach?.(moment, { queue: this.#name, offset, attempt });
   }
 
@@ -194,7 +194,8 @@ export class WorkerPool {
     if (leaving.length === 0) return;
     const held = jobsByWorker(this.#queue);
     for (const { delivered, holder, stopping, stream } of leaving) {
-      // After an error, do not wait for unsent jobs, because their records may never be readable.
+      // If the worker is stopped by an error, wait only for the jobs that it has received. The
+      // records of its other jobs may never become readable.
       const isDone = stopping?.reason === undefined ? !held.has(holder.id) : delivered.size === 0;
       if (isDone) stream?.end(stopping?.reason);
       if (held.has(holder.id)) continue;

@@ -7,11 +7,14 @@ import type { ReplicaContext } from "../replica-context.ts";
  * work while a disk or an object store hangs.
  */
 const PATIENCE_MS = 300;
-/** How long the result of a lookup is reused, even if the group or queue has advanced meanwhile. */
+/**
+ * How long the result of a log read for a group's or queue's status is reused, even if the group or
+ * queue has advanced meanwhile.
+ */
 export const FRESH_MS = 1000;
 /**
- * The number of lookups that read at once. It is small, so that a hanging disk does not block all
- * of Node's file threads.
+ * The most log reads that run at once for lists and metrics. The number is small, so that a hanging
+ * disk does not block all of Node's file threads.
  */
 const READS_AT_ONCE = 2;
 

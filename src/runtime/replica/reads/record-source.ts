@@ -150,7 +150,8 @@ export class RecordSource {
     if (prefix === undefined || offset >= log.logStartOffset) return log.locate(offset, trail);
     const { logStartOffset } = log;
     const found = await this.#intactPrefix(() => prefix.locate(offset, trail));
-    // The log's first records may have moved to the compacted log during the search.
+    // If the compacted files have no record at or after `offset`, continue where the segments began
+    // before the search. A compaction may have moved those records meanwhile, so start over.
     return found ?? this.locate(logStartOffset, trail);
   }
 

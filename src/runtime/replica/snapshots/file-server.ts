@@ -27,7 +27,9 @@ interface KeptCheckpoint {
   readonly cancel: Cancel;
 }
 
-/** This many checkpoints stay in memory: one for a backup, and one for a repair. */
+/**
+ * This many checkpoint files are cached in memory: one for a backup, and one for a peer's repair.
+ */
 const MAX_KEPT_CHECKPOINTS = 2;
 
 /**

@@ -75,8 +75,9 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Deletes a partly received snapshot if it ends before the newest purge entry. A purge erases
-   * deleted and overwritten values from the disks, and the snapshot may still contain them.
+   * Deletes a partly received snapshot if it is older than the newest *purge*. A purge is a forced
+   * compaction that must erase deleted and overwritten values from all disks, and the older
+   * snapshot may still contain such values.
    */
   applied(): void {
     const { purge } = this.#context.state;

@@ -171,8 +171,8 @@ export class SnapshotSender {
 
   /**
    * Returns the size of the entries after the snapshot if the log is compacted by key, and
-   * otherwise 0. The leader may keep this many extra bytes of log for the follower, because
-   * compacting these entries could make the next snapshot that much larger.
+   * otherwise 0. The leader keeps entries for a follower as long as they are smaller than the next
+   * snapshot would be. Compacting these entries could add this many bytes to that snapshot.
    */
   #bytesToCompact({ last }: SnapshotContent): number {
     const { log, state } = this.#context;

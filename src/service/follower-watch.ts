@@ -20,8 +20,8 @@ export class FollowerWatch {
   /** Whether this node has lost its leader since the previous check. */
   #hasLostLeader = false;
   /**
-   * The term at the previous check. Undefined unless the node had lost its leader in the interval
-   * before that check.
+   * The Raft term at the previous `#check`, if the node had lost its leader shortly before that
+   * check. Otherwise undefined.
    */
   #termOfLeaderLoss: number | undefined;
 
@@ -40,8 +40,8 @@ export class FollowerWatch {
   }
 
   /**
-   * Starts or cancels the timer that ends the calls once this node has known no leader for longer
-   * than an election takes.
+   * Starts a timer when this node loses its leader, and cancels it when the node has a leader
+   * again. If the timer fires, it ends the client calls that need a leader.
    */
   #leaderChanged(): void {
     const { log, scheduler } = this.#context;
@@ -71,16 +71,16 @@ export class FollowerWatch {
     });
   }
 
-  /** Ends the calls of a follower that hears its leader, but does not keep up with it. */
+  /** If this node does not keep up with its leader, ends the client calls that need a leader. */
   #check(): void {
     const { log } = this.#context;
     const { behind = "it gets entries too slowly", healthy, lagMs = 0 } = log;
     const term = this.#hasLostLeader ? log.status().raft?.currentTerm : undefined;
     if (healthy && lagMs > MAX_TAIL_LAG_MS)
       this.#endCalls("UNAVAILABLE", `is behind the leader: ${behind}`);
-    // The node has lost its leader before each of the last two checks, in the same term, so its own
-    // link is probably congested. `lagMs` misses this case, because the leader's commit index
-    // arrives late too.
+    // The node has lost contact with its leader twice in a row, and the term has not changed. So
+    // the leader is alive, and this node's link is probably congested. `lagMs` does not show this,
+    // because the node also learns the leader's commit index late.
     else if (term !== undefined && term === this.#termOfLeaderLoss)
       this.#endCalls("NO_QUORUM", "has no contact with a leader, or keeps losing it");
     this.#termOfLeaderLoss = term;

@@ -76,8 +76,8 @@ export class RecordOutput {
   }
 
   /**
-   * If the stream has skipped records since its last event, sends its position as an event id, so
-   * that a client that reconnects resumes from there.
+   * If the event stream has skipped records since its last event, sends the offset of the last
+   * skipped record as an event id. A client that reconnects then resumes after that offset.
    */
   writePosition(): void {
     if (this.#scheduler !== undefined && this.#passed !== undefined)

@@ -12,8 +12,8 @@ export interface Query {
   /** `newest` is the newest record of `key`. */
   readonly from: ReadFrom | "newest";
   /**
-   * The time in the parameter `from`, if that is a time. Older records are skipped even when the
-   * client resumes an event stream.
+   * The value of the query parameter `from`, if it gives a time and not an offset. Records before
+   * this time are skipped, even when the client resumes an event stream.
    */
   readonly startMs: number | undefined;
   readonly to: ReadUntil | undefined;

@@ -18,8 +18,8 @@ import { tailMessages } from "./tail.ts";
 const PAGE_BYTES = 256 << 10;
 
 /**
- * The options of the streaming read. Local consistency is enough, because the log's offsets were
- * already read with the consistency that the client requested.
+ * The options with which an HTTP request tails the log. Local consistency is enough, because the
+ * request has already looked up the log's end with the consistency that the client asked for.
  */
 const LOCAL_TAIL = {
   consistency: "CONSISTENCY_LOCAL",
@@ -53,7 +53,7 @@ class HttpRead {
   readonly #output: RecordOutput;
   /** The offset before which the read ends, as far as that is known. */
   #end = Number.POSITIVE_INFINITY;
-  /** The time in the parameter `to`. It is cleared once the end offset for that time is known. */
+  /** The time in the query parameter `to`. It is cleared once it has been converted to `#end`. */
   #endMs: number | undefined;
   /**
    * The time in the parameter `from`. It is cleared when the first record at or after it is found.
@@ -155,7 +155,8 @@ class HttpRead {
   }
 
   /**
-   * Converts `to` into an end offset if that is already known, and returns the log's start and end.
+   * Returns the log's start and end offsets. It also sets `#end` from the query parameter `to`, if
+   * the offset for `to` can already be determined.
    */
   async #findEnd(): Promise<{ readonly logStartOffset: number; readonly highWatermark: number }> {
     const { consistency, to } = this.#query;
@@ -202,8 +203,8 @@ class HttpRead {
 }
 
 /**
- * Starts a read with the newest record of a key. That record is sent from this lookup and not read
- * again, because compaction may remove it in between.
+ * Starts a read with the newest record of a key. The record is returned in `first` and is not read
+ * from the log again, because compaction could remove it before a second read.
  */
 async function startAtNewest(
   context: ServiceContext,
@@ -213,7 +214,8 @@ async function startAtNewest(
 ): Promise<ReadStart> {
   const consistency = wanted === "local" ? "CONSISTENCY_LOCAL" : "CONSISTENCY_LINEARIZABLE";
   const { record, highWatermark } = await getKey(context, { key, consistency }, signal);
-  // The record may be newer than the high watermark that was confirmed before the lookup.
+  // The record may have been committed after `highWatermark` was read. The read must continue after
+  // the record, or it would send the record twice.
   const from = Math.max(highWatermark, (record?.offset ?? -1) + 1);
   return { first: record === null ? [] : [record], from, highWatermark: from };
 }

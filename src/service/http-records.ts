@@ -56,7 +56,7 @@ interface RecordsOptions extends LogHandlers {
   readonly maxRequests: number;
   /** Marks the connection of an accepted request as in use, so that it stays open until the end. */
   readonly keep: (connection: Connection) => void;
-  /** Resolves when an accepted request may be served. */
+  /** Resolves when it is a request's turn to be served. Waiting connections are accepted first. */
   readonly takeTurn: () => Promise<void>;
   readonly refused: { busy: number };
 }

@@ -37,8 +37,9 @@ export interface HttpService {
 }
 
 /**
- * The backlog of the listening socket. It is short, because refusing a request costs almost as much
- * as serving it, so under overload all clients in a long backlog would time out.
+ * The backlog of the listening socket: how many connections may wait to be accepted. Under
+ * overload, clients in a long backlog would time out while they wait. Refusing their requests would
+ * not empty it fast enough, because a refusal costs almost as much as an answer.
  */
 const MAX_WAITING_CONNECTIONS = 64;
 
@@ -118,7 +119,7 @@ export async function startHttp(
   };
 }
 
-/** A request is delayed only until this many further connections have been accepted. */
+/** `Arrivals` delays a request at most until this many further connections have been accepted. */
 const MAX_AWAITED_ARRIVALS = 16;
 
 /**

@@ -9,7 +9,7 @@ const MAX_UINT32 = 2 ** 32 - 1;
 
 /**
  * Returns the unfinished jobs that a request asks for, as many as fit into one message.
- * @param mayRead whether the caller may see keys and errors
+ * @param mayRead whether the caller may see the jobs' keys and error messages
  */
 export function jobPage(
   status: QueueStatus,

@@ -27,7 +27,7 @@ interface Range {
   to: Offset;
 }
 
-/** The dispatcher reads at most about this many bytes of the log in one step. */
+/** A `KeyDispatcher` reads at most about this many bytes of the log in one step. */
 const READ_BYTES = 1 << 20;
 
 /**
@@ -36,7 +36,9 @@ const READ_BYTES = 1 << 20;
  */
 const NO_TAILS = new LogError("ABORTED", "no tail selects keys any more");
 
-/** Keeps one dispatcher for each log that has tails with a key filter. */
+/**
+ * Keeps one {@link KeyDispatcher} for each log that has tails (streaming reads) with a key filter.
+ */
 export class KeyDispatchers {
   readonly #running = new Map<ReadApi, KeyDispatcher>();
   readonly #pacer: PositionPacer;
@@ -46,7 +48,8 @@ export class KeyDispatchers {
   }
 
   /**
-   * Subscribes a tail to the commits that match its keys, until the subscription is disposed of.
+   * Subscribes a tail (a streaming read) to the newly committed records that match its key filter.
+   * The subscription lasts until it is disposed of.
    */
   subscribe(log: Dispatched, interest: Interest, signal: AbortSignal): KeySubscription {
     const { reader } = log;
@@ -58,14 +61,17 @@ export class KeyDispatchers {
   }
 }
 
-/** Reads each commit of a log once, and wakes the tails that select one of its keys. */
+/**
+ * Reads each newly committed record of a log once, and wakes the tails (streaming reads) whose key
+ * filter matches it.
+ */
 class KeyDispatcher {
   /**
    * The dispatcher has examined the keys of the records up to this offset, beginning at the high
    * watermark at which it was created.
    */
   position: Offset;
-  /** Set to the reason once this node gets no further commits. */
+  /** Set when the dispatcher stops following the log, to the error that stopped it. */
   error: LogError | undefined;
   readonly #reader: ReadApi;
   readonly #unexpected: Dispatched["unexpected"];
@@ -73,8 +79,8 @@ class KeyDispatcher {
   readonly #stopping = new AbortController();
   readonly #subscribers = new KeySubscribers<KeySubscription>();
   /**
-   * The sleeping tails whose clients know the current position. The other sleeping tails wait in
-   * `#pacer`, which wakes them in turn to send their clients a new position.
+   * The sleeping tails that have already sent the current `position` to their clients. The other
+   * sleeping tails wait in `#pacer`, which wakes them a few at a time to send it.
    */
   readonly #upToDate = new Set<KeySubscription>();
   /**
@@ -109,7 +115,10 @@ class KeyDispatcher {
     if (this.#subscribers.all.size === 0) this.#stopping.abort(NO_TAILS);
   }
 
-  /** Registers a sleeping tail, to be woken when it should send its client a new position. */
+  /**
+   * Registers a tail (a streaming read) that goes to sleep. It will be woken to tell its client how
+   * far it has skipped records of other keys, and when the log reaches the tail's end offset.
+   */
   sleeps(tail: KeySubscription): void {
     if (tail.sent < this.position) this.#pacer.add(tail);
     else this.#upToDate.add(tail);
@@ -133,7 +142,8 @@ class KeyDispatcher {
         await this.#dispatchNext(signal);
       } catch (thrown) {
         this.#unexpected(thrown);
-        // Wake all tails to read these records themselves, so that each tail gets the error.
+        // The dispatcher could not read the new records. So wake all tails to read the records
+        // themselves, which gives each tail the error for its own client.
         this.#dispatchToAll(this.#reader.highWatermark);
       }
       this.#advanced();
@@ -145,15 +155,19 @@ class KeyDispatcher {
     const frames = [...iterateFrames(bytesOfRun(answer.run))];
     const { baseOffset = this.position, recordCount = 0 } = frames.at(-1)?.header ?? {};
     const end = answer.nextOffset ?? ((baseOffset + recordCount) as Offset);
-    // Compaction may have dropped a tombstone in this range. So each tail must read the range
-    // itself, because only its own read tells its client that a deletion may be missing.
+    // Compaction may have dropped a tombstone from the records just read, and its key is unknown.
+    // So every tail must read these offsets itself, which warns its client that a deletion may be
+    // missing.
     if (this.position < (answer.compactedTo ?? 0)) return this.#dispatchToAll(end);
     for (const [tails, range] of this.#matches(frames))
       for (const tail of tails) tail.concerns(range);
     this.position = end;
   }
 
-  /** Returns the sets of tails that select records in `frames`, and where these records are. */
+  /**
+   * Finds the tails whose key filter matches a record in `frames`. Maps each set of tails with the
+   * same filter to the offsets from its first match to its last.
+   */
   #matches(frames: readonly Frame[]): Map<ReadonlySet<KeySubscription>, Range> {
     const matches = new Map<ReadonlySet<KeySubscription>, Range>();
     for (const frame of frames) {
@@ -188,8 +202,8 @@ class KeyDispatcher {
   }
 
   /**
-   * Wakes the tails whose last sent position has been trimmed from the log. They must send a new
-   * position, because a client that reconnected from the old one would get an error.
+   * Wakes each tail whose last offset sent to its client has been trimmed from the log. The tail
+   * then sends a newer offset, because a client that resumed from a trimmed one would get an error.
    */
   #trimmed(): void {
     const { logStartOffset } = this.#reader;
@@ -197,7 +211,10 @@ class KeyDispatcher {
   }
 }
 
-/** Tells one tail which offsets it can skip, and lets it sleep until it has something to send. */
+/**
+ * The subscription of one tail (a streaming read) with a key filter. It tells the tail which
+ * offsets it can skip, and lets it sleep until it has something to send.
+ */
 export class KeySubscription implements Disposable {
   readonly interest: Interest;
   /** The position that the tail last sent to its client. */
@@ -220,8 +237,8 @@ export class KeySubscription implements Disposable {
   }
 
   /**
-   * The offset at which the client wants the tail to end. Infinity if there is none, or it was
-   * reached.
+   * The offset at which the client wants the tail to end. Infinity if the client gave no end, or if
+   * the tail has already reached it.
    */
   get end(): number {
     const { toOffset = 0 } = this.interest;
@@ -257,8 +274,8 @@ export class KeySubscription implements Disposable {
   }
 
   /**
-   * Notes that the range may have records for this tail. The caller guarantees that there are none
-   * between the range of the previous call and this one.
+   * Notes that the offsets `from` to `to` may have records that match this tail's key filter. The
+   * caller guarantees that no record matches between the previous call's `to` and this `from`.
    */
   concerns({ from, to }: Range): void {
     if (!this.mustRead) this.#next = Math.max(this.#next, from) as Offset;

@@ -1,7 +1,7 @@
 import { keyName } from "../runtime/replica/reads/ordered-keys.ts";
 import type { TailRequest } from "../wire/messages/log-messages.ts";
 
-/** A subscriber wants one key if it names one, and otherwise all keys that have its prefix. */
+/** A subscriber wants only `key` if that is set, and otherwise all keys with `keyPrefix`. */
 type Selection = Pick<TailRequest, "key" | "keyPrefix">;
 
 /** Finds the subscribers of a key, with one lookup for each length of the subscribed prefixes. */

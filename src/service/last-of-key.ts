@@ -22,7 +22,7 @@ const READ_BYTES = 64 << 10;
  */
 const FIRST_RANGE = 8;
 
-/** The offsets of a key's records, highest first. The search has gone back to the offset `from`. */
+/** The offsets of a key's records, highest first. The backward search has reached `from`. */
 interface Found {
   readonly offsets: readonly number[];
   readonly from: number;
@@ -87,7 +87,7 @@ class BackwardSearch {
     for (let length = FIRST_RANGE; found.offsets.length < count; length *= 2) {
       const from = Math.max(found.from - length, lowest, reader.logStartOffset);
       if (from >= found.from || this.#readBytes >= STEP_BYTES) break;
-      // The first range has no byte limit, so that every call of `lastOfKey` makes progress.
+      // The first range of offsets is read without a byte limit, so that a search always advances.
       const maxBytes = length === FIRST_RANGE ? Number.POSITIVE_INFINITY : 2 * STEP_BYTES;
       const range = await this.#inRange(from, found.from, maxBytes);
       if (range === undefined) break;

@@ -128,8 +128,9 @@ export async function resolveLog(
 
 /** Returns how many partitions of a named topic this node knows. */
 export async function countPartitions(node: NodeApi, topic: string): Promise<number> {
-  // Two lists are checked, because the logs that run on this node may include deleted partitions,
-  // and this node's copy of the catalogue (the list of all logs) may lack new ones.
+  // `namedLogs` includes the logs that are open on this node, even deleted ones. So a partition
+  // counts only if this node's catalogue (its list of all logs) has it, or if the node finds it by
+  // name. The second test covers new partitions that the catalogue still lacks.
   const listed = new Set((await node.catalogue.list("local")).map((log) => log.id));
   return partitionsOf(await namedLogs(node, "local"), topic).filter(
     (log) => listed.has(log.id) || node.named(log.name) !== undefined,
@@ -281,9 +282,11 @@ const FIRST_PAUSE_MS = 5;
 const LAST_PAUSE_MS = 100;
 
 /**
- * Waits until all partitions of a new log accept appends, or have been deleted. If this node stops
- * leading the default log and `token` makes a retry safe, the wait fails, so that the client
- * retries at the new leader. This node may be cut off from the others, and would then wait forever.
+ * Waits until all partitions of a new log accept appends, or have been deleted.
+ *
+ * If this node stops leading the default log, it may be cut off and would wait forever. So the wait
+ * then fails, and the client retries at the new leader. This needs `token`, which identifies the
+ * request and so makes a retry safe.
  */
 async function waitForLeaders(
   { node, scheduler }: ServiceContext,

@@ -21,11 +21,11 @@ type PendingLimits = Pick<NodeLimits, "pendingBytes" | "streamPendingBytes">;
 
 /**
  * Counts the bytes of unanswered appends over all calls and ports of this node. While the count is
- * at its limit, streams are not read.
+ * at its limit, the node stops reading from the clients' append streams.
  */
 export class PendingAppends {
   readonly #limits: PendingLimits;
-  /** The callers that wait for room, beginning with the one that has waited longest. */
+  /** The callbacks that wait for the count of bytes to fall below its limit, oldest first. */
   readonly #waiting = new Set<() => void>();
   readonly #singles: PendingShare = { bytes: 0 };
   #bytes = 0;
@@ -60,9 +60,9 @@ export class PendingAppends {
   }
 
   /**
-   * Reserves the bytes of an append that came as a unary call. Unlike a stream, such a call cannot
-   * be paused, so busy streams would starve it. So even when the node is at its limit, all unary
-   * appends together may use as many bytes as one stream may.
+   * Reserves the bytes of an append that came as a unary call. Such a call cannot wait as a stream
+   * does, so it would always be refused while streams keep the node at its limit. To prevent that,
+   * unary appends together may always use as many bytes as one stream.
    * @throws LogError BACKPRESSURE
    */
   reserveSingle(batch: Uint8Array): Release {

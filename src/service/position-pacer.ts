@@ -2,8 +2,8 @@ import type { Cancel, Scheduler } from "../common/ports.ts";
 
 const TICK_MS = 50;
 /**
- * The number of tails (streaming reads) that each tick wakes, unless very many wait. This many
- * tails send their current offsets to their clients in well under a millisecond.
+ * How many idle tails (streaming reads) each tick of the timer wakes, unless very many are waiting.
+ * Each woken tail sends one short message, so a tick takes well under a millisecond.
  */
 const TAILS_PER_TICK = 10;
 /**

@@ -61,8 +61,8 @@ export function checkTopicSettings(
 }
 
 /**
- * Validates the changes for the partitions other than partition 0, because their files may rule out
- * settings that partition 0 allows.
+ * Validates the changes for the partitions other than partition 0. Each needs its own check,
+ * because some settings depend on whether the partition has compacted files or remote segments.
  */
 function checkPartitions(node: NodeApi, log: LogApi, changes: Partial<LogSettings>): void {
   const wanted = { ...log.replica().settings.current(), ...changes };

@@ -106,7 +106,7 @@ export async function* tailMessages(
           request,
           signal,
         );
-      // The tail waits while its position is at or past the end that this node knows.
+      // Wait until this node has committed records at or after `position`.
       await (subscription?.wait(position) ?? replica.reader.waitBeyond(position, { signal }));
       const from = subscription?.position ?? position;
       if (subscription?.mustRead === false) {
@@ -115,9 +115,9 @@ export async function* tailMessages(
         continue;
       }
       const answer = (history && (await history.read(from, maxBytes))) ?? (await search(from));
-      // If compaction may have dropped tombstones among the records that the tail has skipped, the
-      // new position is sent first. The skipped records have other keys, but a watching client
-      // would otherwise think that it had missed a deletion.
+      // The tail has skipped the records from `position` to `from`, which have other keys. If
+      // compaction may have dropped tombstones there, send the new position first. Otherwise the
+      // client would conclude that it may have missed a deletion of its own key.
       if (from > position && (answer.deletionsDroppedTo ?? 0) > position) {
         yield positionMessage(replica.reader, from);
         position = from;
@@ -130,7 +130,8 @@ export async function* tailMessages(
         context.metrics.fetched(Math.max(0, position - from), answer.run.byteLength);
     }
   } catch (thrown) {
-    // The client must resume after the skipped records, because its next node may delete them.
+    // Before failing, tell the client how far the tail has skipped records of other keys. If it
+    // resumed at its old position, another node might have deleted that offset already.
     if (subscription !== undefined && subscription.position > position)
       yield positionMessage(replica.reader, subscription.position);
     throw thrown;
@@ -149,7 +150,10 @@ function withoutRecords(ends: Omit<TailResponse, "records" | "frames">): TailMes
   return { message: { ...ends, records: [], frames: NO_FRAMES }, bytes: EMPTY_MESSAGE_BYTES };
 }
 
-/** Returns a message that moves the reader past records of other keys. */
+/**
+ * Returns a message without records, which tells a client that filters by key to continue at
+ * `nextOffset`.
+ */
 function positionMessage(reader: ReadApi, nextOffset: Offset): TailMessage {
   const { highWatermark, logStartOffset } = reader;
   return withoutRecords({ highWatermark, logStartOffset, compactedTo: nextOffset, nextOffset });
@@ -210,8 +214,8 @@ class BoundedWriter {
         if (this.#pendingBytes < this.#maxPendingBytes) this.#room?.resolve();
       });
     }
-    // The abort is checked after the write, so that a tail which this node ends can send its last
-    // position.
+    // The signal is checked only after the write, so that a tail which this node aborts can still
+    // tell its client at which offset to resume.
     this.#signal.throwIfAborted();
     if (this.#pendingBytes < this.#maxPendingBytes) return;
     this.#room = deferred();

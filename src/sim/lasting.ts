@@ -8,8 +8,8 @@ import type { Nemesis } from "./faults/nemesis.ts";
 import type { ProgressRecord } from "./observations/progress-record.ts";
 
 /**
- * How long the permanent fault stays in effect. This exceeds the default timeout of a call, so that
- * a stuck client fails.
+ * How long the permanent fault stays in effect. This exceeds a call's default timeout, so a call
+ * that is stuck has time to fail and be noticed.
  */
 const PERIOD_MS = 32_000;
 /**
@@ -21,8 +21,9 @@ const START_MS = 10_000;
 const END_MS = 35_000;
 
 /**
- * Injects one permanent fault after the random faults, and records the progress of new clients. The
- * earlier clients are stopped, because they crash, hang and give up on purpose.
+ * Injects one permanent fault after the random faults, and records whether new clients make
+ * progress under it. The earlier clients are stopped first. They crash, hang and give up on
+ * purpose, so their lack of progress would prove nothing.
  */
 export async function outlastFault(nemesis: Nemesis, workload: Workload): Promise<ProgressRecord> {
   const { simulation } = nemesis;

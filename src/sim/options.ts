@@ -137,7 +137,8 @@ export function drawLimits(random: Random): DrawnLimits {
     outcomeBytes: oneOf(256, 1024, 8192),
     roundBytes: oneOf(512, 2048, 16_384),
     jobRecordBytes: oneOf(2048, 8192, 65_536),
-    // A small limit would have no effect, because each queue may track 1024 jobs beyond the limit.
+    // This limit is not made small, because that would test nothing: each queue may always track
+    // 1024 unfinished jobs beyond it.
     openJobs: 1_000_000,
     unappliedBytes: oneOf(256, 4096, 65_536),
     elections: oneOf(1, 3),

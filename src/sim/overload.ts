@@ -17,7 +17,8 @@ const CALLS_PER_SECOND = [2, 3, 6] as const;
 const UTILIZATION = { min: 40, max: 55 } as const;
 
 /**
- * Segments do not roll by time here, because a roll every second would be most of the nodes' work.
+ * The logs' settings. Time-based segment rolls are off, because starting a new segment every second
+ * would be most of the nodes' work.
  */
 const SETTINGS = { ...KEEPING_SETTINGS, segmentMs: null } as const;
 

@@ -174,8 +174,8 @@ export async function runSimulation(
 }
 
 /**
- * Runs until all faults have ended. Returns how clients fared under a final fault, if there was
- * one.
+ * Runs until all faults have ended. If the random faults are followed by a permanent fault or an
+ * overload, returns how the clients fared under it.
  */
 async function endureFaults(
   nemesis: Nemesis,

@@ -42,7 +42,8 @@ export class VirtualTime {
       const due = () => {
         if (!cancelled && process.alive) run();
       };
-      // A cancelled timer must not cost the process any time.
+      // `cancelled` is checked before `process.run`, which would charge the process simulated CPU
+      // time even for a cancelled timer.
       this.plan(delayMs, () => cancelled || process.run(due, phase));
       return () => {
         cancelled = true;

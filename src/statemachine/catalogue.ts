@@ -43,8 +43,9 @@ export interface Catalogue {
 }
 
 /**
- * Remembers which Kafka topics were deleted. This is needed because a Kafka producer may continue
- * its sequence numbers from a deleted topic in a new topic of the same name.
+ * Remembers which Kafka topics were deleted. If a topic is recreated under the same name, a Kafka
+ * producer may continue with its old sequence numbers. The node needs this history to recognize
+ * that case.
  */
 export interface Deletions {
   readonly count: number;
@@ -59,7 +60,7 @@ interface Deletion {
   readonly id: LogId;
   /** Set if the log may have objects in the remote store. */
   readonly erase?: true;
-  /** The hash of the topic's name. If set, it is added to the catalogue's {@link Deletions}. */
+  /** The hash of the topic's name. If set, the catalogue remembers it in {@link Deletions}. */
   readonly nameHash?: number;
 }
 
@@ -93,7 +94,7 @@ export function hasDeleted({ created, logs }: CatalogueIds, id: LogId): boolean 
   return sequenceOf(id) <= created && findLog(logs, id) === undefined;
 }
 
-/** Finds a log by its id in constant time, because many callers look up every log. */
+/** Finds a log by its id. It takes constant time, so that a loop over all logs is not quadratic. */
 export function findLog<Log extends Pick<NamedLog, "id">>(
   logs: readonly Log[],
   id: LogId,

@@ -190,8 +190,8 @@ export class CursorTable {
   }
 
   /**
-   * Returns the cursors whose name has this hash. Only a Kafka group has several cursors, one per
-   * partition.
+   * Returns the cursors (stored positions of producers and groups) whose name has this hash. Only a
+   * Kafka group has several, one for each partition.
    */
   withHash(hash: string): readonly Cursor[] {
     const ids = [...(this.#idsOfHash.get(hash) ?? [])];

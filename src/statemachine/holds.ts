@@ -6,8 +6,9 @@ import { DEFAULT_LOG, isLogId, type LogId } from "../common/log-id.ts";
 import type { LogSettings } from "./settings.ts";
 
 /**
- * Keeps retention from deleting the records of the log `source` from `offset` on, while a consumer
- * is being created at that offset or moved back to it.
+ * A temporary guard that keeps retention from deleting the records of the log `source` from
+ * `offset` on. It exists while a queue or a consumer group is being created at that offset, or
+ * moved back to it.
  */
 export interface Hold {
   /** The index of the `control: hold` entry that created this object. */
@@ -17,9 +18,9 @@ export interface Hold {
 }
 
 /**
- * Another log that stores the state of queues or groups which read this log. This log's leader
- * deletes records only after its own node has applied the other log up to `index`, so that it knows
- * of those consumers.
+ * Another log, which stores the state of queues or consumer groups that read this log. Before this
+ * log's leader deletes records, its node must have applied the other log up to `index`. Otherwise
+ * the node might not know of those consumers, and delete records that they need.
  */
 export interface ConsumerLog {
   readonly id: LogId;
@@ -37,10 +38,13 @@ export interface ConsumerLogs {
 
 /**
  * A log's state for `retention.keep.unprocessed`. The fields must stay in alphabetical order,
- * because a checkpoint stores this object as it is.
+ * because checkpoints are JSON with sorted keys, and this object is written without sorting.
  */
 export interface Holds {
-  /** The logs that store consumers of this log. Undefined unless the setting is on for this log. */
+  /**
+   * The logs that store the state of queues or groups which read this log. Undefined unless this
+   * log has `retention.keep.unprocessed`.
+   */
   readonly consumerLogs: ConsumerLogs | undefined;
   /**
    * The {@link Hold}s that protect records for consumers whose state is stored in this log. There
@@ -77,8 +81,9 @@ export function applyHold(holds: Holds, entry: HoldControl, index: number): Hold
 }
 
 /**
- * Creates or removes the list of consumer logs when the log's settings change.
- * @param areFirst whether these are the log's first settings, so that no consumer can exist yet
+ * Creates or removes the list of {@link ConsumerLog}s, when the log's settings switch
+ * `retention.keep.unprocessed` on or off.
+ * @param areFirst whether these are the log's first settings, in which case it has no consumers yet
  */
 export function holdsUnder(holds: Holds, settings: LogSettings, areFirst: boolean): Holds {
   const { consumerLogs = { complete: areFirst, logs: [] } } = holds;
@@ -86,9 +91,9 @@ export function holdsUnder(holds: Holds, settings: LogSettings, areFirst: boolea
 }
 
 /**
- * Returns the entry that resets the list of {@link ConsumerLog}s after a restore from a backup, or
- * a rescue of a cluster that lost its majority. The list may then name entries that the other logs
- * have lost.
+ * Returns the control entry that empties the list of {@link ConsumerLog}s, if there is such a list.
+ * It is needed after a restore from a backup, or a rescue of a cluster that lost its majority. The
+ * other logs may then be shorter, and may never reach the indexes in the list.
  */
 export function renewalsOfHolds({ consumerLogs }: Holds): readonly HoldControl[] {
   return consumerLogs === undefined ? [] : [{ control: "consumerLogs", complete: false, logs: [] }];

@@ -14,7 +14,7 @@ export interface StoredText {
  * The members of a Kafka group. The text is empty if the list of members was too large to store.
  */
 export interface StoredGeneration extends StoredText {
-  /** The hash of the group's name. The cursors of the group have the same hash. */
+  /** The hash of the group's name. The group's committed offsets are stored under the same hash. */
   readonly hash: string;
   /** An id that the group's coordinator has given to this version of the member list. */
   readonly revision: string;

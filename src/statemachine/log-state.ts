@@ -127,7 +127,7 @@ export class LogState {
     return this.#snapshot;
   }
 
-  /** The latest purge (a full compaction) that a snapshot has ordered, if there was one. */
+  /** The latest snapshot that ordered a purge, which is a compaction of all files of the log. */
   get purge(): PurgeMark | undefined {
     return this.#purge;
   }
@@ -327,7 +327,7 @@ export interface StateImage extends LogOrigin {
   readonly settings: LogSettings | undefined;
   readonly logStartOffset: Offset;
   readonly snapshot: SnapshotMark;
-  /** The latest purge (a full compaction) that a snapshot has ordered, if there was one. */
+  /** The latest snapshot that ordered a purge, which is a compaction of all files of the log. */
   readonly purge?: PurgeMark | undefined;
   /** The time periods after the first one, oldest first. Undefined if there are none. */
   readonly periods?: readonly TimePeriod[] | undefined;
@@ -345,7 +345,7 @@ export interface StateImage extends LogOrigin {
   readonly catalogue?: Catalogue | undefined;
   /**
    * The state that keeps retention from deleting unprocessed records. Undefined unless the log has
-   * `retention.keep.unprocessed`, or a consumer stored in it has a `Hold` on some records.
+   * `retention.keep.unprocessed`, or stores a consumer for which records are being protected.
    */
   readonly holds?: Holds | undefined;
 }
@@ -395,7 +395,8 @@ export function encodeStateImage(image: StateImage): Uint8Array {
 }
 
 /**
- * Splits an encoded checkpoint of the state into its JSON and the binary rows of its queues' jobs.
+ * Splits an encoded checkpoint into its two parts: the JSON, and the binary rows in which the jobs
+ * of queues are stored.
  */
 export function imageParts(bytes: Uint8Array): Record<"json" | "rows", Uint8Array> {
   const jsonEnd = bytes.includes(0) ? bytes.indexOf(0) : bytes.length;

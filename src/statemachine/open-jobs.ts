@@ -15,8 +15,8 @@ import { type Row, RowPages } from "./row-pages.ts";
  */
 export interface OpenJob extends Release {
   /**
-   * How often the job was given to a worker. The number never decreases, so it can be used to
-   * reject the outcome of an earlier attempt.
+   * How often the job was given to a worker. The number never decreases, so it identifies the
+   * current attempt, and a late outcome of an earlier attempt can be rejected.
    */
   readonly attempt: number;
   /** The worker to which the job is assigned, if there is one. */
@@ -24,8 +24,8 @@ export interface OpenJob extends Release {
   /** The timestamp of the entry that last changed the job. */
   readonly sinceMs: number;
   /**
-   * The hash of the job's key, computed with the queue's secret. It may also be `NO_KEY` or
-   * `UNKNOWN_KEY`.
+   * The hash of the job's key, or `NO_KEY` or `UNKNOWN_KEY`. The hash is keyed with a secret that
+   * the queue stores.
    */
   readonly keyHash: number;
 }
@@ -33,8 +33,8 @@ export interface OpenJob extends Release {
 export type JobKey = Pick<OpenJob, "keyHash" | "offset">;
 
 /**
- * The `keyHash` of a job whose queue does not order jobs by key. A job also has it if the queue has
- * changed its secret for hashing keys since it read the job.
+ * The `keyHash` of a job whose key is not known. Either its queue does not order jobs by key, or
+ * the queue has changed its secret for hashing keys, which made the job's old hash useless.
  */
 export const UNKNOWN_KEY = 0;
 export const NO_KEY = 1;
@@ -49,13 +49,17 @@ const ATTEMPT = 32;
 const FAILURES = 36;
 const CRASHES = 40;
 /**
- * The byte position, within a row, of a field with two parts. The lowest two bits are the job's
- * `step`, and the other bits are the number of its error message in `JobErrors`.
+ * The byte position, within a job's row, of a field with two parts. The lowest two bits are the
+ * job's `step`: what happens to it next. The other bits are the number of its error message in
+ * `JobErrors`.
  */
 const STEP_AND_ERROR = 44;
 const FLOATS = [OFFSET, SINCE, DELAY, KEY_HASH];
 
-/** Job rows as a checkpoint stores them. A row refers to `errors` by position, counting from 1. */
+/**
+ * Jobs as a checkpoint stores them: one binary row for each job, and the jobs' error messages. A
+ * row names its error by its position in `errors`, counting from 1.
+ */
 export interface StoredRows {
   readonly rows: Uint8Array;
   readonly errors: readonly StoredText[];
@@ -195,7 +199,10 @@ export class OpenJobs {
     return areDistinct ? jobs : undefined;
   }
 
-  /** Yields the jobs from an offset on in pages, with the running jobs merged in by offset. */
+  /**
+   * Yields the jobs from the offset `from` on, in order, as one array for each page of `#rows`. The
+   * jobs that are assigned to workers have no rows, and are merged in by offset.
+   */
   *#pages<T extends JobKey>(from: number, read: (row: Row) => T): Iterable<(OpenJob | T)[]> {
     const held = [...this.#held.values()].filter(({ offset }) => offset >= from);
     held.sort((one, other) => other.offset - one.offset);

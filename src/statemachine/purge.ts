@@ -14,13 +14,14 @@ export interface PurgeMark {
   /** The timestamp of the `control: snapshot` entry. */
   readonly timestamp: number;
   /**
-   * The timestamp of the earliest snapshot that ordered a purge of all records below `nextOffset`.
+   * The timestamp of the first snapshot that ordered a purge up to `nextOffset`. It differs from
+   * `timestamp` if the purge was repeated without any new records.
    */
   readonly coveredMs: number;
   /**
-   * The index at which the {@link TimePeriod} of `timestamp` and `coveredMs` begins, or 0 for the
-   * first period. A new period begins whenever the log's timestamps jump to follow a corrected
-   * clock.
+   * The {@link TimePeriod} in which `timestamp` and `coveredMs` are measured, given as the index of
+   * its first entry, or 0 for the first period. A new period begins whenever the log's timestamps
+   * jump to follow a corrected clock.
    */
   readonly period: LogIndex;
 }
@@ -36,7 +37,8 @@ export function nextPurge(
 ): PurgeMark {
   const isRepeated = before !== undefined && before.nextOffset === nextOffset;
   const coveredMs = isRepeated ? writtenMs(newest, before.period, before.coveredMs) : timestamp;
-  // The fields are in alphabetical order, because checkpoints store this object as it is.
+  // Checkpoints are JSON with sorted keys, and this object is written to them without sorting. So
+  // its fields must stay in alphabetical order.
   return { coveredMs, index, nextOffset, period: newest?.index ?? LogIndex(0), timestamp };
 }
 

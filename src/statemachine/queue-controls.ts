@@ -70,7 +70,10 @@ export interface Release extends Faults {
 export const CLOSINGS = ["finished", "deadLetters", "dropped", "lost", "compacted"] as const;
 export type Closing = (typeof CLOSINGS)[number];
 
-/** A dead-letter log, and the offset after the last dead job that the queue has written there. */
+/**
+ * A dead-letter log, to which a queue copies the jobs that have failed for good. `end` is the
+ * offset after the last job that the queue has copied there.
+ */
 export interface LetterLog {
   readonly log: LogId;
   readonly end: number;
@@ -111,8 +114,8 @@ export interface Deal extends Opening {
   /** The offsets of the open jobs that are closed, by the way in which they are closed. */
   readonly close: Readonly<Partial<Record<Closing, readonly number[]>>>;
   /**
-   * The end offsets of the dead-letter logs, so that a restore from a backup can tell whether dead
-   * letters are missing.
+   * The end offsets of the dead-letter logs, which receive the jobs that have failed for good. A
+   * restore from a backup uses them to tell whether some of those jobs are missing.
    */
   readonly letters?: readonly LetterLog[] | undefined;
   readonly release: readonly Release[];
@@ -128,8 +131,8 @@ export interface Renewal {
   readonly control: "renewQueue";
   readonly id: number;
   /**
-   * Set if the source log was truncated to this offset, although the queue had already read beyond
-   * it. The queue then stops until an operator lets it continue.
+   * Set to the new end of the log from which the queue reads its jobs, if that log has lost records
+   * that the queue had already read. The queue then stops until an operator lets it continue.
    */
   readonly end?: number | undefined;
 }
@@ -140,9 +143,10 @@ interface Creation {
   readonly queue: QueueDefinition;
   readonly next: number;
   /**
-   * If set, the queue's `window` (the most jobs that it tracks at once) does not count against a
-   * limit that all queues of the log share. It is set from cluster version 9 on. The flag is in the
-   * entry, because a restore applies entries without knowing the log's version.
+   * If set, the queue's `window` (the most jobs that it tracks at once) does not count against the
+   * limit that all queues of the log share. Leaders set it from cluster version 9 on. It cannot be
+   * derived from that version when the entry is applied, because a restore from a backup does not
+   * know the version.
    */
   readonly unreserved?: true;
 }

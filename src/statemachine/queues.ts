@@ -27,8 +27,9 @@ import {
 } from "./queue-controls.ts";
 
 /**
- * A queue remembers up to this many of its dead-letter logs, so that a backup can copy those logs
- * after it has copied the queue's log.
+ * A queue remembers up to this many of its dead-letter logs, which receive jobs that have failed
+ * for good. A backup copies those logs after the queue's own log, so that it has every job that the
+ * queue counts as moved there.
  */
 const REMEMBERED_DEAD_LETTER_LOGS = 8;
 
@@ -219,8 +220,8 @@ function applyDeal(queue: QueueState, deal: Deal, sinceMs: number): void {
   const from = Math.max(queue.next, deal.lostTo ?? 0);
   totals.lost += from - queue.next;
   if (deal.secret !== undefined) changeSecret(queue, deal.secret);
-  // New jobs are collected here first. Most of them go to a worker in this same entry, and so never
-  // need to be written as binary rows.
+  // The new jobs are not added to `queue.jobs` yet. That table would encode each one as a binary
+  // row, which is wasted work for the many jobs that this same entry gives to a worker.
   const opened = new Map(deal.open.map((offset, at) => [offset, newJob(deal, at, sinceMs)]));
   queue.next = Math.max(from, deal.next);
   totals.compacted += Math.max(0, queue.next - from - deal.open.length);

@@ -1,11 +1,16 @@
-/** Pages are small, because one change may move or copy a whole page. */
+/**
+ * The rows per page. Pages are small, because changing one row may shift or copy its whole page.
+ */
 const PAGE_ROWS = 64;
 
 interface Page {
   readonly bytes: Uint8Array;
   readonly view: DataView;
   rows: number;
-  /** Identifies the table that may change this page. Other tables must copy the page first. */
+  /**
+   * The token of the table that may change this page in place. Copies of a table share pages, so
+   * any other table must copy the page before changing it.
+   */
   readonly owner: object;
 }
 
@@ -56,7 +61,8 @@ export class RowPages {
     let row = this.#rowOf(page, id);
     if (this.#idAt(page, row) === id) return this.#placeOf(page, row);
     if (page.rows === PAGE_ROWS) {
-      // Split a full page in half, but start an empty page for a row at the end of the table.
+      // The page is full, so it is split in half. But a row at the very end of the table starts an
+      // empty page instead, so that pages stay full when rows are added in order.
       const isAtEnd = row === PAGE_ROWS && pageAt === this.#pages.length - 1;
       const kept = isAtEnd ? PAGE_ROWS : PAGE_ROWS / 2;
       const next = this.#newPage();

@@ -13,7 +13,10 @@ type CleanupPolicy = (typeof CLEANUP_POLICIES)[number];
 
 export const TIMESTAMP_TYPES = ["CreateTime", "LogAppendTime"] as const;
 
-/** Kafka's default for `max.message.bytes`. A larger batch could exceed Balsa's record limit. */
+/**
+ * Kafka's default for `max.message.bytes`, and the largest value allowed here. A larger Kafka batch
+ * could contain a record that exceeds Balsa's limit of 1 MiB.
+ */
 export const MAX_KAFKA_MESSAGE_BYTES = MAX_RECORD_BYTES + 12;
 
 /** The replicated settings of the log, which a `control: settings` entry contains. */
@@ -96,8 +99,8 @@ export const WITHOUT_TOPIC_SETTINGS = {
 } as const;
 
 /**
- * The values that apply to settings which a log entry omits. They are not the defaults for new
- * logs, because a node's default configuration has a different `segmentMs` and
+ * The values of the settings that a `control: settings` entry omits. New logs do not get these
+ * values, but the defaults of the node's configuration, which differ in `segmentMs` and
  * `messageTimestampType`.
  */
 export const DEFAULT_LOG_SETTINGS: LogSettings = {
@@ -131,9 +134,9 @@ export function deletes({ cleanupPolicy }: Pick<LogSettings, "cleanupPolicy">): 
 }
 
 /**
- * The segment size is lowered automatically to match a smaller `retention.bytes`, but not below
- * this size. A `retention.bytes` below this size was probably given without its unit, and Kafka
- * allows no smaller segments either.
+ * If `retention.bytes` is below the segment size, the segment size is lowered to match, but not
+ * below this minimum. Kafka allows no smaller segments either, and an even smaller
+ * `retention.bytes` is probably a value whose unit was forgotten.
  */
 export const MIN_FITTED_SEGMENT_BYTES = 1 << 20;
 
@@ -150,8 +153,8 @@ export const MAX_SETTING_MS = 3650 * 86_400_000;
 export const MIN_SNAPSHOT_RECORD_BYTES = 1024;
 export const MIN_SNAPSHOT_INTERVAL_MS = 100;
 /**
- * The time that the nodes need to remove a value from disk. `max.compaction.lag.ms` must exceed
- * `min.compaction.lag.ms` by at least this much.
+ * The time that the nodes are allowed for compacting a value away, once `min.compaction.lag.ms`
+ * permits it. So `max.compaction.lag.ms` must exceed that setting by at least this much.
  */
 export const MIN_PURGE_MS = 10_000;
 

@@ -159,8 +159,9 @@ export class Connection {
   }
 
   /**
-   * Sends a ping to a node with limited CPU, where the ping waits behind other events. The returned
-   * function tells whether the node has since neither handled the ping nor sent anything.
+   * Simulates a ping to a node with limited CPU, which handles the ping only after its other
+   * events. The returned function gives true if, since the ping, the node has neither handled it
+   * nor sent anything.
    */
   #watchSilence(): () => boolean {
     const { process } = this.listener;

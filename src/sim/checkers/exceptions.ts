@@ -9,7 +9,8 @@ export const exceptions = defineCheck({
     for (const { event, facts, node, time } of trace) {
       if (event !== "error.unexpected") continue;
       const exception = facts["stack"] ?? facts["error"];
-      // An injected read error in a compacted file is rightly reported as an exception.
+      // An injected read error in a compacted file makes the node report a `FatalError` as
+      // unexpected. That is correct behaviour.
       const hadReadError = faults.some(
         ({ atMs, kind, mayHalt }) =>
           kind === "read-error" && atMs <= time && mayHalt?.includes(node),

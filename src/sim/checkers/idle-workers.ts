@@ -11,8 +11,8 @@ import { isDead, type JobHistory, type QueueHistory, queueHistories } from "./jo
 const WAIT_LIMIT_MS = 4000;
 const OUTCOME_LIMIT_MS = 500;
 /**
- * The sampling interval is a prime, so that samples do not always fall into the gap between two
- * jobs.
+ * The interval at which the checker samples how busy the workers are. It is a prime, so that the
+ * samples do not keep step with the jobs and always fall into the gap between two of them.
  */
 const LOOK_EVERY_MS = 97;
 /**
@@ -79,7 +79,7 @@ function waitsIn(
   { byKey, jobs, source }: QueueHistory,
   entries: readonly CommittedEntry[],
 ): readonly Wait[] {
-  /** For each key, the time at which the last of its jobs so far was finished. */
+  /** For each key, when its previous job was finished. Only then may the key's next job run. */
   const freeMs = new Map<string | undefined, number>();
   return source.flatMap(({ committedMs, name, offset, runAt = 0 }) => {
     const { closed, releases = [], turns = [] } = jobs.get(offset) ?? {};

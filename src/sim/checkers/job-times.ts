@@ -2,7 +2,7 @@ import type { CommittedEntry } from "../observations/queues-record.ts";
 import type { JobHistory } from "./job-histories.ts";
 import { defineQueueCheck, type Judged, runOf } from "./queues.ts";
 
-/** Timestamps are rounded to milliseconds. */
+/** The tolerance for comparing times, because timestamps are rounded to milliseconds. */
 const ROUNDING_MS = 2;
 /**
  * A start time that is at most this far in the future is valid, so the queue must not park its job
@@ -33,8 +33,8 @@ function checkRunAt(judged: Judged, { offset, releases, turns }: JobHistory): vo
   const [[release], [turn]] = [releases, turns];
   if (release?.isOpening === true && runAt !== null && runAt < release.entry.timestamp + NEAR_MS)
     add(`entry ${release.entry.index} parks job ${offset}, whose time is right`, offset);
-  // A job that was parked (set aside) before its first run may run before its start time, because
-  // only an operator's retry lets it run at all.
+  // If the job was parked (set aside) before its first run, its start time is not checked. Such a
+  // job runs only when an operator retries it, and may then run at once.
   if (turn === undefined || (release !== undefined && release.turn === undefined)) return;
   const { index, timeMs, timestamp } = turn.given;
   if (runAt === null) add(`entry ${index} deals job ${offset}, whose time is wrong`, offset);

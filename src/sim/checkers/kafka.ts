@@ -41,8 +41,9 @@ export function checkKafkaGroup({ programs, trace }: RunRecord, found: Findings)
       timeMs: acknowledgedMs,
     });
   }
-  // A coordinator with a full disk does not store a group's members, so they may be removed from
-  // the group before their session timeout.
+  // A Kafka group coordinator with a full disk cannot store a group's members, so the next
+  // coordinator may not know them. An early loss of membership is therefore a finding only if no
+  // disk ran low.
   if (!trace.some(({ event }) => event === "disk.low"))
     for (const { client, timeMs } of programs?.kafka?.earlyDismissals ?? [])
       found.add(`${client} lost its membership before its session was over`, { timeMs });

@@ -4,8 +4,8 @@ import { defineCheck } from "./check.ts";
 /** A call counts as served if it succeeds within this time. */
 export const SERVED_WITHIN_MS = 2000;
 /**
- * Calls must succeed again this long after the fault that may cause an overload has ended. The
- * checker examines the calls of the following `JUDGED_MS`.
+ * Once the fault that causes an overload has ended, the cluster has this long to recover. The
+ * checker then examines whether the calls of the next `JUDGED_MS` succeed.
  */
 export const RECOVERY_MS = 20_000;
 export const JUDGED_MS = 10_000;

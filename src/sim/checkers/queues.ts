@@ -151,8 +151,8 @@ function checkRuns({ add, queue, runs }: Judged): void {
 }
 
 /**
- * The attempts of a job since the queue first read it, or since an operator last retried it as a
- * dead job.
+ * Counts the attempts of one job. The counts restart when an operator retries the job after it was
+ * declared dead, which means that it had used up its attempts.
  */
 interface Tries {
   turns: number;

@@ -141,8 +141,8 @@ function checkNeedless(record: RunRecord, found: Findings): void {
         ({ atMs: fromMs, untilMs = Infinity, mayHalt }) =>
           fromMs <= atMs && (untilMs >= atMs - settleMs || mayHalt !== undefined),
       );
-    // A leader that has found itself unfit to lead may transfer its leadership long after the fault
-    // that made it unfit.
+    // A leader that has judged itself unfit to lead, for example because its disk is slow, may hand
+    // over its leadership long after the fault has ended. So the election is excused.
     const wasUnfit = trace.some((one) => one.event === "leader.unfit" && one.term === leader.term);
     if (wasUnfit || shaken || atMs - sinceMs <= settleMs) continue;
     found.add(

@@ -78,8 +78,8 @@ export class CalmWorkers {
   }
 
   /**
-   * Keeps undoing pauses, rate limits and job delays, and retrying jobs that wait for an operator,
-   * until all jobs are finished or the time is up.
+   * Waits until all jobs are finished or the time is up. Meanwhile it keeps removing whatever
+   * blocks jobs: pauses, rate limits, delays, and the need for an operator's retry.
    */
   async #waitForJobs({ admin }: Log): Promise<void> {
     while (this.#home.nowMs < this.#fromMs + this.limitMs) {

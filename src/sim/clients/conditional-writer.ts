@@ -15,7 +15,10 @@ import { Writer } from "./writers.ts";
 const BURST = 16;
 /** The fraction of bursts during which the program's connections are reset. */
 const RESET_SHARE = 0.15;
-/** A reset comes within this time, while the burst or its answers are still in flight. */
+/**
+ * The connections are reset within this time after a burst of appends was sent, so that the appends
+ * or their answers are still in flight.
+ */
 const RESET_WITHIN_MS = 20;
 
 /** The state of one producer. The log must contain its appends in the order of `sequence`. */
@@ -78,8 +81,8 @@ export class ConditionalWriter extends Writer {
       else if (kind === "known")
         void this.#append(session, drawn, { lastKeyOffset: this.#newest.get(key) ?? null });
       else {
-        // This append expects the key to be absent. The deletion that is sent next would make that
-        // true, so the deletion must not overtake the append.
+        // This append expects the key to be absent, and a deletion of the key is sent right after
+        // it. If the deletion overtook the append, the condition would wrongly become true.
         void this.#append(session, drawn, { lastKeyOffset: null });
         const deletion = tombstoneBatch(`${this.name}.del-${++this.#deletions}-0`, key);
         void this.#append(session, deletion, undefined);

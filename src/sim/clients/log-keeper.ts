@@ -42,8 +42,8 @@ export class LogKeeper extends Program {
     const { simulation } = this.operations;
     const id = (await logs.list()).find((log) => log.name === name)?.id ?? undefined;
     if (id !== undefined) {
-      // No log is deleted after the clients were told to stop, because the clients that start after
-      // the faults rely on the logs that exist by then.
+      // Delete no log once the clients have been told to stop. New clients start after the faults,
+      // and they expect the logs that exist at that moment to stay.
       if (this.operations.stopped) return;
       await noteChange(simulation, { name, id }, () => logs.delete(name, { id }));
       if (this.random.next() >= RECREATE_SHARE) return;

@@ -10,8 +10,8 @@ import { append, type SteadyProgram, type SteadyRun } from "./steady-programs.ts
 /** The fraction of the calls that read the end of a log. The others append. */
 const READ_SHARE = 0.2;
 /**
- * A burst of extra calls has this many times the rate of the normal load. It then needs about three
- * times the cluster's capacity.
+ * During an overload of the kind `burst`, extra calls arrive at this multiple of the normal rate.
+ * That is about three times what the cluster can serve.
  */
 const EXCESS_FACTOR = 6;
 /** The timeouts of an impatient caller, which retries as soon as an attempt has timed out. */
@@ -48,7 +48,8 @@ export class OpenLoad {
   readonly steady: SteadyProgram = async (run) => {
     const { callsPerSecond, timeoutMs } = this.#plan;
     const targets = this.#targetsOf(run);
-    // The first append to a log also finds its leader, which is not part of the steady load.
+    // Each log gets one append before the measured load begins, so that the time for finding its
+    // leader is not measured.
     for (const target of targets) await this.#append(run, target, undefined);
     await issue(run, targets, callsPerSecond, async (target) => {
       const call: LoadCall = { dueMs: run.operations.nowMs };

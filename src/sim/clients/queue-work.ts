@@ -130,7 +130,8 @@ export class QueueWork {
     const deletes = values.map((name) => name.endsWith("!"));
     const letters = { values, keys: values.map(keyOf), deletes, inputs: [] };
     const append = operations.beginAppend("dead letters", letters);
-    // The worker may have sent the dead letter at any time since it got the job.
+    // A dead letter is the copy of a job that has failed for good. It is not known when the worker
+    // sent it, so the append counts as invoked when the worker got the job.
     append.invokedMs = this.#dealtMs.get(first.deadJob.offset) ?? append.invokedMs;
     operations.acknowledge(append, first.offset);
   }

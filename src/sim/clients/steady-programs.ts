@@ -28,7 +28,9 @@ export interface SteadyRun extends Run {
 export type SteadyProgram = (run: SteadyRun) => Promise<void>;
 
 export const STEADY_PAUSE_MS_MAX = 2000;
-/** The name of the simulated client whose records `consume` answers by appending a result. */
+/**
+ * The name of a writing client. The program `consume` appends a result for this client's records.
+ */
 export const STEADY_WRITER = "steady-writer";
 
 /** Repeats `work` with random pauses until the run's signal aborts. */
@@ -145,8 +147,8 @@ export function workOn(queue: QueueWork): SteadyProgram {
         await unblock(queue, operations, log.admin, found).catch(unlessDeleted);
     };
     const work = () => runHealthyWorker(queue, operations, run, signal, async () => step());
-    // The operator that ran during the random faults may still be deleting the queue. The deletion
-    // ends this worker, so the worker is started again.
+    // A simulated operator may have asked to delete the queue during the random faults, and the
+    // request may take effect only now. That ends this worker, so the worker is started again.
     const afterDeletion = (thrown: unknown): Promise<void> => {
       const isDeleted = LogError.from(thrown).message.includes(deletedQueue(QUEUE_NAME).message);
       if (!isDeleted || !mayBeDeleted()) throw thrown;
@@ -160,8 +162,8 @@ export function workOn(queue: QueueWork): SteadyProgram {
 }
 
 /**
- * The name of a log that `operate` creates during the permanent fault, and the iteration of its
- * loop in which it does so.
+ * The program `operate` creates a log with this `name` in iteration `round` of its loop. By then
+ * the simulation has injected its permanent fault.
  */
 const LATE_LOG = { name: "late", round: 9 } as const;
 

@@ -13,12 +13,15 @@ import type { Workload } from "./workload.ts";
  */
 const STEP_LIMIT_MS = 10_000;
 /**
- * Workers get more time than other clients, because a queue may have to wait until the lease of a
- * dead worker expires. The queue's leader also needs up to 15 s to notice that its copy of the
- * source log is stuck, and to transfer its leadership.
+ * The time within which a queue's worker must make progress. It is longer than for other clients,
+ * because the queue may have to wait for a dead worker's lease to expire. Its leader may also need
+ * 15 s to notice that its replica of the log with the jobs is stuck, and to hand over.
  */
 const WORKER_LIMIT_MS = 20_000;
-/** Kafka clients get more time: they ask random nodes for the leader, often the broken one. */
+/**
+ * The time within which a Kafka client must make progress. It is long, because these clients ask a
+ * random node who leads, and often pick the faulty node.
+ */
 const KAFKA_LIMIT_MS = 20_000;
 const FLOODING_PRODUCERS = 4;
 

@@ -30,13 +30,14 @@ const FAILURE_TICK_MS = 100;
 
 const FAILING_KEY = "failing";
 /**
- * The number of jobs with the failing key. It exceeds 1024, the most jobs that a queue tracks at
- * once below cluster version 9.
+ * The number of jobs with `FAILING_KEY`, whose handler always throws. It exceeds 1024, which is the
+ * most jobs that a queue tracks at once before cluster version 9.
  */
 const FAILING_JOBS = 1100;
 /**
- * The long delay blocks the failing key for the rest of the run. With the short delay, a job can
- * use up all its attempts within the run.
+ * The delay before a failed job is retried. With `long`, the first job with `FAILING_KEY` blocks
+ * the other jobs of that key for the rest of the run. With `short`, a job can use up all its
+ * attempts within the run.
  */
 const RETRY_DELAY_MS = { long: 600_000, short: 100 } as const;
 
@@ -48,11 +49,17 @@ const DEPLOYMENTS = 2;
 const DEPLOYMENT_STEP_MS = 800;
 
 const DELAY_MS_MAX = 5000;
-/** The operator acts within this time. If it restricts the queue, it does so for `HELD_BACK_MS`. */
+/**
+ * The simulated operator intervenes in the queue within this time. A restriction that it imposes,
+ * such as a pause, lasts for `HELD_BACK_MS`.
+ */
 const INTERVENE_WITHIN_MS = 15_000;
 const HELD_BACK_MS = 6000;
 
-/** A queue with a backlog in a log of its own, whose workers face one {@link QueueTrouble}. */
+/**
+ * A queue with many waiting jobs, stored in a log of its own. Its workers face one problem (a
+ * {@link QueueTrouble}), such as a broken worker or a key whose jobs always fail.
+ */
 export class TroubledQueue {
   readonly #work: SteadyWork;
   readonly #workload: Workload;

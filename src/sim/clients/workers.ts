@@ -122,8 +122,8 @@ export class JobWorker extends QueueProgram {
 const WRONG_TIME_SHARE = 0.15;
 
 /**
- * Appends delayed jobs. It writes the header with the start time itself, because the client's
- * option would refuse a delay that outlasts the retention.
+ * Appends jobs with a start time in the future. It writes the record header with that time
+ * directly, because the producer's option for it refuses a delay longer than the log's retention.
  */
 export class LaterWriter extends QueueProgram {
   #batches = 0;

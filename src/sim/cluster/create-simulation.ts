@@ -30,16 +30,16 @@ const KEEP_UNPROCESSED_SHARE = 1 / 3;
 const KAFKA_TOPIC_SHARE = 3 / 4;
 const KAFKA_TOPIC = { messageTimestampType: "CreateTime", compactionKeepLastRecord: true } as const;
 /**
- * The disk reserve for runs with a queue and remote storage. Queues must keep working when a disk
- * is nearly full. The usual reserve is too small for that, because each upload of a tiny segment
- * writes a checkpoint.
+ * The disk space that a node reserves in runs with a queue and remote storage. A queue must keep
+ * working on a nearly full disk, using reserved space. The default amount would run out, because
+ * each upload of one of the simulation's tiny segments also writes a checkpoint file.
  */
 const SPARE_BYTES_FOR_UPLOADS = 1 << 20;
 /**
- * The smallest `maxUncommittedBytes` in runs with a permanent fault. It exceeds the bytes of
- * appends that a node reads before it applies backpressure, plus one message per producer.
- * Producers that flood a log are served fairly only if backpressure stops them before the leader
- * refuses their appends (see `limitsBelow`).
+ * The smallest `maxUncommittedBytes` in runs with a permanent fault, where producers may flood a
+ * log. With a smaller value, the leader could refuse appends before backpressure pauses the
+ * producers' streams. Paused streams are served in turn, but a refused producer may starve (see
+ * `limitsBelow`).
  */
 const FLOODED_UNCOMMITTED_BYTES = 32 << 10;
 

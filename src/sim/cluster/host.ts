@@ -136,7 +136,8 @@ export class SimProcess {
    * for each.
    */
   pause(): void {
-    // An idle process starts a new turn of its event loop after the pause, so timers run first.
+    // If the process is idle, treat its turn of the event loop as finished (`deferred` is the last
+    // phase). After the pause it then begins a new turn, in which timers run first.
     if (this.#waiting.isEmpty) this.#waiting.phase = "deferred";
     this.#pauses++;
   }

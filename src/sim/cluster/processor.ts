@@ -26,8 +26,9 @@ export const COSTS_MS = {
 export type Work = keyof typeof COSTS_MS;
 
 /**
- * The callbacks that wait for a busy process, in the order of Node's event loop. A process that
- * wakes up therefore sees its expired timers before the messages that would have reset them.
+ * The callbacks that wait for a busy process. They run in the order of Node's event loop: timers,
+ * then I/O, then deferred calls. So after a stall, a timeout fires before the process sees the
+ * message that would have reset it.
  */
 export class WaitingCalls {
   readonly #waiting: Record<Phase, (() => void)[]> = { timer: [], io: [], deferred: [] };

@@ -60,7 +60,7 @@ interface NamedPolicy {
 
 type Bounds = Required<Omit<OutcomeLimits, "isTried">>;
 
-/** Yields the ways in which a power loss may treat what is pending on a disk. */
+/** Yields the possible outcomes of a power loss: which of the disk's unsynced changes survive. */
 export function* powerLosses(
   disk: Pick<SimDisk, "pendingChanges" | "pendingEntries">,
   bounds: Bounds,

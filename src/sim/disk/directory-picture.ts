@@ -2,10 +2,13 @@ import type { ByteRange, DirectoryPicture, FilePicture } from "../../common/disk
 import { isFile, type SimDirectory } from "./sim-directory.ts";
 import type { SimInode } from "./sim-inode.ts";
 
-/** A recording has a picture for each step, so it cannot hold the bytes of large files. */
+/**
+ * The limit on the bytes shown of one file. A recording stores the directory's contents after every
+ * step, so it would grow too large with whole files.
+ */
 const MAX_SHOWN_BYTES = 2048;
 
-/** Returns the files of a directory as a program sees them, and what of them is not synced. */
+/** Returns the files of a directory as a program sees them, and which parts are not yet synced. */
 export function pictureOf(directory: SimDirectory): DirectoryPicture {
   return {
     files: directory.names().flatMap((name) => {

@@ -119,7 +119,7 @@ export class Operations {
   readonly #records: OperationRecord[] = [];
   #stop: Stop | undefined;
   #frozen = false;
-  /** Changes do not begin until all of these have resolved. */
+  /** Operations that change the disk do not begin until all of these promises have resolved. */
   readonly #holds = new Set<Promise<void>>();
 
   /** @param count The number of earlier operations on this disk. */
@@ -155,7 +155,7 @@ export class Operations {
     this.#stop = undefined;
   }
 
-  /** Makes all changes wait until the returned function is called. */
+  /** Delays all operations that change the disk, until the returned function is called. */
   hold(): () => void {
     const { promise, resolve } = deferred<void>();
     this.#holds.add(promise);

@@ -112,7 +112,7 @@ export class SimDisk {
     return () => this.#operations.faults.remove(fault);
   }
 
-  /** Makes all changes wait, and returns the function that lets them continue. */
+  /** Delays all operations that change the disk, until the returned function is called. */
   hold(): () => void {
     return this.#operations.hold();
   }

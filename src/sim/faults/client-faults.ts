@@ -133,7 +133,8 @@ function answerInstead(injection: FaultInjection, other: Simulation, addresses: 
   const { random, simulation } = injection;
   const host = other.members[0] as SimHost;
   const served = (name: string, clusterId: string | undefined): void => {
-    // A client that already belongs to the other cluster may ask that cluster for its members.
+    // A client that knows `other` as its own cluster may ask it for its members, so that call does
+    // not count as sent to the wrong cluster.
     if (name === "Members" && clusterId === other.clusterId) return;
     // Clients ask for the status to find out which cluster answers.
     if (name !== "Status")

@@ -48,7 +48,8 @@ function stepFor(
 ): ((injection: FaultInjection) => void) | undefined {
   const directory = namedLogPath(DATA_DIRECTORY, logId);
   const reason = String(facts["reason"]);
-  // After an I/O error, the node is halted and restarted. It stays down if its files are corrupt.
+  // If an I/O error has closed the log, the repair is to halt the node, which is then restarted.
+  // The node stays down only if its files are corrupt.
   if (facts["kind"] === "io") return () => simulation.halt(host, new FatalError("io", reason));
   const isLost = faults.some(
     ({ kind, wipedLog }) =>

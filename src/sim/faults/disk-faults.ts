@@ -125,9 +125,9 @@ export function createsJournal({ simulation }: FaultInjection, { disk }: SimHost
 }
 
 /**
- * Returns true if two checkpoints could take most of the free space that `runLow` leaves. The node
- * may write both before it next measures the free space, and so fill its disk. Seed 62930191 of the
- * fault mix `everything` shows this.
+ * Returns true if the node's checkpoints are too large for the fault `runLow`, which leaves little
+ * free space. The node could write two of them before it next measures the free space, and so fill
+ * its disk. Seed 62930191 of the fault mix `everything` shows this.
  */
 function hasLargeState({ simulation }: FaultInjection, { disk }: SimHost): boolean {
   const checkpoints = disk.files().filter((path) => path.endsWith(".checkpoint"));

@@ -8,7 +8,10 @@ export class SimFailpoints {
   readonly armed = new ArmedFailpoints();
   readonly #simulation: Simulation;
 
-  /** @param counts sees every moment first, and returns false if failpoints must ignore it */
+  /**
+   * @param counts is called whenever a node reaches a `Moment`, a named point in its code at which
+   * a failpoint can fire. If it returns false, no failpoint fires there this time.
+   */
   constructor(simulation: Simulation, counts: (moment: Moment) => boolean = () => true) {
     this.#simulation = simulation;
     simulation.atMoment = (host, moment) => {
@@ -18,8 +21,9 @@ export class SimFailpoints {
   }
 
   /**
-   * The node's code runs on to the end of its turn, because a call cannot be interrupted. That has
-   * no effect outside the node: its network and its disk are already dead or frozen.
+   * Carries out a failpoint's action, such as killing the node. The simulation cannot interrupt a
+   * running function, so the node's code continues until it returns to the event loop. That has no
+   * outside effect, because the node's network and disk are already dead or frozen.
    */
   #act(host: SimHost, { facts, log, name }: Moment, action: FailpointAction): void {
     const simulation = this.#simulation;

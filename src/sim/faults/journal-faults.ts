@@ -46,9 +46,9 @@ function crashExpendableHost(injection: FaultInjection): SimHost | undefined {
   const { simulation } = injection;
   const host = simulation.running.find((one) => mayEndForGood(simulation, one));
   if (host === undefined || hasLostDisk(simulation)) return undefined;
-  // The node loses power instead of being killed, so that no unsynced journal record remains. Such
-  // a record may be the only proof that the corrupted record was synced, and a later power loss
-  // could drop it.
+  // A kill would leave unsynced writes in the journal file, but a power loss does not. Such a write
+  // may be the only evidence that the data which the caller will corrupt had been synced. If a
+  // later power loss dropped that evidence, the corruption would look like a torn write.
   injection.endProcess(host, "power loss");
   injection.restartSoon(host);
   return host;
@@ -61,9 +61,9 @@ function crashExpendableHost(injection: FaultInjection): SimHost | undefined {
 const MAX_OLDER_SLOTS = 4;
 
 /**
- * Cuts the power, and overwrites the newest slots (fixed-size blocks) of the journal with zeros or
- * garbage. The last intact slot states the maximum length of the next write, and the overwritten
- * range is longer. So the damage cannot be a torn write, and the node must halt.
+ * Cuts a node's power, and overwrites the newest slots (fixed-size blocks) of its journal file with
+ * zeros or garbage. Each write to the journal announces the maximum length of the next one. The
+ * overwritten range is longer than that, so the node cannot take it for a torn write and must halt.
  */
 function corruptExtent(injection: FaultInjection): void {
   const { simulation, random } = injection;

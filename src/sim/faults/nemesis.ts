@@ -155,8 +155,8 @@ export class Nemesis {
    * the final fault.
    */
   injectLast(): void {
-    // The fault that triggers an overload is ended by timers, which do not run while `stopped` is
-    // true.
+    // A fault that triggers an overload is brief, and ends itself with a timer. Such timers do
+    // nothing while `stopped` is true, so the flag is cleared.
     if (this.#last[0]?.trigger === true) this.stopped = false;
     this.#inject(++this.injections, this.#last);
   }
@@ -203,8 +203,9 @@ export class Nemesis {
   }
 
   /**
-   * Returns the candidates for the final fault: either all faults that need a queue with a backlog,
-   * or all other faults. The choice is made early, because the two groups need different clients.
+   * Returns the candidates for the fault that follows the random faults. They are either the faults
+   * that need a queue with many waiting jobs, or all the others. The group is chosen before the
+   * fault begins, because the two groups need different clients to be started.
    */
   #chooseLast(kinds: readonly FaultKind[]): readonly FaultKind[] {
     const hasBacklog = seededRandom(this.#options.seed ^ 0x0bac_1085).next() < BACKLOG_SHARE;
@@ -439,7 +440,7 @@ export class FaultInjection {
   }
 }
 
-/** Whether faults of this kind begin only when the random ones have ended. */
+/** Whether a fault of this kind is injected only after the run's random faults have ended. */
 export function comesLast({ permanent, trigger }: FaultKind): boolean {
   return permanent === true || trigger === true;
 }

@@ -18,8 +18,8 @@ export const OVERLOAD_TRIGGERS: readonly FaultKind[] = [
 export const THROTTLE: FaultKind = { name: "throttle", weight: 4, inject: throttleOne };
 
 /**
- * The shares of a CPU core that a starved node may get. A node with one log and a few clients needs
- * about the largest of these shares.
+ * The shares of a CPU core from which `starve` picks one. The largest is about what a node with one
+ * log and a few clients needs.
  */
 const STARVING_SHARES = [0.002, 0.005, 0.02, 0.05] as const;
 
@@ -89,8 +89,8 @@ function slowDown(injection: FaultInjection): void {
 }
 
 /**
- * Returns a fault that injects nothing itself. While it lasts, `OpenLoad` makes extra calls of the
- * kind `excess`.
+ * Returns a fault that does nothing to the nodes. While it lasts, the load generator `OpenLoad`
+ * makes extra calls of the kind `excess`.
  */
 function excessCalls(excess: Excess): FaultKind {
   const inject = (injection: FaultInjection): void =>

@@ -10,8 +10,9 @@ import { linksOf, narrowLinksTo } from "./network-faults.ts";
 import { starve } from "./overload-faults.ts";
 
 /**
- * Faults that begin when the random ones have ended, and stay while the progress of the clients is
- * judged. They end only so that the other checks can compare all copies of the logs.
+ * Faults that begin after a run's random faults, and stay in effect while the simulation checks
+ * that clients make progress. They are undone at the very end, so that the other checks can compare
+ * all replicas of the logs.
  */
 export const PERMANENT_FAULTS: readonly FaultKind[] = [
   { name: "stays-dead", weight: 2, permanent: true, inject: onNode(die) },
@@ -99,9 +100,9 @@ function hangDisk(injection: FaultInjection, host: SimHost): void {
 
 const REFILL_EVERY_MS = 20;
 /**
- * The free space that `fillDisk` leaves, as a fraction of the threshold for low disk space. The
- * *allowance* is the free space above half of that threshold. While some of it is left, queues and
- * consumer groups can still record their progress.
+ * The free space that `fillDisk` leaves, as a fraction of the threshold for low disk space. Above
+ * half of that threshold, a node still allows queues and consumer groups to record their progress.
+ * `withAllowance` leaves room for that, and `withoutAllowance` does not.
  */
 const FREE = { withAllowance: 0.75, withoutAllowance: 0.5 };
 
@@ -193,7 +194,10 @@ function stallReaders(injection: FaultInjection): void {
   injection.begin({ clientsOnly: true }, () => reader.process.end());
 }
 
-/** The links are slowed during a flood of appends, because fewer commits make the run cheaper. */
+/**
+ * The network delays while producers flood a log with appends. A slow network means fewer commits,
+ * so the run takes less real time to simulate.
+ */
 const FLOODED_LINKS = { delayMsMin: 100, delayMsMax: 150 } as const;
 
 /**

@@ -102,7 +102,8 @@ function resign(injection: FaultInjection): void {
   const host = injection.simulation.running.find(isLeader);
   if (host?.node === undefined) return injection.skip();
   const { process } = host;
-  // A node that has begun to shut down never leads again, so it is killed when the faults end.
+  // Once it has resigned for a shutdown, a process never leads again. So it is killed and restarted
+  // when this fault ends.
   const end = injection.begin({}, () => {
     if (!process.alive || host.process !== process) return;
     injection.endProcess(host, "kill");

@@ -11,8 +11,8 @@ import type { KafkaTopic } from "./topic.ts";
 /** The stock clients wait this long before they try again (`retry.backoff.ms`). */
 export const BACKOFF_MS = 100;
 /**
- * The request timeout of clients that start after the random faults. It is long, because a flood of
- * appends slows each commit.
+ * The request timeout of clients that start after the random faults. It is long, because these
+ * clients may run while other producers flood the log, which slows every commit.
  */
 const CALM_TIMEOUT_MS = 5000;
 

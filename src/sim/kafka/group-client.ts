@@ -33,7 +33,10 @@ import { partitionOf } from "./topic.ts";
 
 /** `session.timeout.ms` and `max.poll.interval.ms`. They are short, so that runs reach them. */
 export const SESSION_MS = 1000;
-/** After the random faults, members use the shortest session that Kafka's brokers allow. */
+/**
+ * The session timeout of group members that start after the random faults. It is the shortest that
+ * Kafka's brokers allow.
+ */
 const CALM_SESSION_MS = 6000;
 /** A join also waits for the other members, and for those of an earlier coordinator. */
 const JOIN_TIMEOUT_MS = 6000;
@@ -68,8 +71,9 @@ export class GroupClient {
    */
   #settledMs = -Infinity;
   /**
-   * The last heartbeat that was accepted. `#settledMs` advances to its time only after an offset
-   * commit has proved that the node which accepted it was still the coordinator.
+   * When and to which node the last accepted heartbeat was sent. A deposed coordinator may still
+   * accept heartbeats. So the heartbeat counts for `#settledMs` only after the same node has also
+   * acknowledged an offset commit.
    */
   #heard: { readonly sentMs: number; readonly by: SimHost | undefined } | undefined;
   /** The coordinator that answered the last SyncGroup request. */
@@ -229,9 +233,9 @@ export class GroupClient {
   #dismissed(): void {
     const { name, topic } = this.#client;
     const { log, nowMs } = topic.operations;
-    // An early removal from the group is an error only for a dynamic member on the default log. A
-    // static member may be replaced at any time by a delayed join of its earlier instance, and a
-    // named log may be deleted and recreated.
+    // Removal from the group before the session timeout is recorded as a violation, with two
+    // exceptions. A static member (one with an instance id) may be replaced by a delayed join of
+    // its earlier instance. And a named log may have been deleted and recreated.
     const isProtected = this.#claim.instanceId === null && isDefaultLog(log);
     if (isProtected && nowMs < this.#settledMs + 0.9 * SESSION_MS)
       topic.record.earlyDismissals.push({ client: name, timeMs: nowMs });
@@ -243,7 +247,8 @@ export class GroupClient {
   async #failed(error: KafkaCode | undefined, api: Api): Promise<undefined> {
     if (REJOIN.has(error)) {
       this.isJoined = false;
-      // A real consumer would exit when it is fenced, and be restarted as a new member.
+      // A real consumer exits after FENCED_INSTANCE_ID, and is restarted as a new member. So both
+      // errors make this client forget its member id.
       if (error === "UNKNOWN_MEMBER_ID" || error === "FENCED_INSTANCE_ID") this.#dismissed();
     } else {
       this.#client.expectRetriable(error, api);

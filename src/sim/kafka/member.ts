@@ -44,8 +44,9 @@ export class KafkaMember extends KafkaProgram {
   }
 
   /**
-   * Consumes until the member must rejoin. If the member restarts instead, this returns a function
-   * that tries a commit as the old instance, which must be refused.
+   * Consumes until the member must rejoin its group, or simulates a restart. After a restart, it
+   * returns a function that commits an offset as the instance from before the restart. The
+   * coordinator must refuse that commit.
    */
   async #work(
     client: KafkaClient,

@@ -81,8 +81,9 @@ export class PartitionReader {
       settings?.messageTimestampType === "CreateTime" ? createTimeOf(one) : undefined;
     const expected = timeOf(record);
     if (record.createTime === expected) return;
-    // A Kafka batch has one timestamp type. If one of its records has a producer's timestamp, the
-    // other records carry the leader's timestamp as their `createTime`.
+    // A record without a producer's timestamp may still have a `createTime`. A Kafka batch has only
+    // one timestamp type, so if any record in it has a producer's timestamp, the others show the
+    // leader's timestamp as their `createTime`.
     if (expected === undefined && batch.some((one) => timeOf(one) !== undefined)) return;
     this.#client.surprised(
       `the time ${record.createTime} instead of ${expected} at offset ${offset}`,

@@ -20,8 +20,8 @@ export class KafkaPorts {
   readonly #ports = new WeakMap<NodeService, SimKafkaPort>();
 
   constructor({ options, seed }: Simulation) {
-    // Only runs with partitions create topics on first use. In other runs, clients would otherwise
-    // recreate deleted logs.
+    // Topics are created on first use only in runs that test partitions. In other runs, that would
+    // let Kafka clients recreate the logs that the simulation has deleted.
     this.#topics = { autoCreate: options.partitions === true, partitions: FIRST_PARTITIONS };
     this.#random = seededRandom(seed ^ 0x0ca_f4a);
   }

@@ -5,8 +5,9 @@ import type { KafkaClient } from "./client.ts";
 import { type KafkaTopic, partitionOf } from "./topic.ts";
 
 /**
- * A Kafka group that commits once, in partition 0 of a topic, and never runs again. From then on,
- * retention must keep the records of the other partitions, also of those that are added later.
+ * A Kafka group that commits one offset, for partition 0 of a topic, and never runs again. With
+ * `retention.keep.unprocessed`, that commit must protect the unread records of all the topic's
+ * partitions, including partitions that are added later.
  */
 export class StoppedGroup {
   /** True once the commit is acknowledged. */

@@ -24,8 +24,9 @@ const PAUSE_MS_MAX = 6000;
 
 /**
  * Creates a topic with partitions, by a request or by first use, and adds a partition later. It
- * checks that no node reports fewer partitions than an earlier answer did. If the topic keeps
- * unprocessed records, a {@link StoppedGroup} commits before the partition is added.
+ * checks that no node reports fewer partitions than an earlier answer did. If the topic has
+ * `retention.keep.unprocessed`, a {@link StoppedGroup} commits an offset before the partition is
+ * added.
  */
 export class TopicKeeper extends KafkaProgram {
   /** The number of partitions that the topic certainly has. */

@@ -68,8 +68,8 @@ export class KafkaWitness extends KafkaWriter {
   }
 
   /**
-   * Tries to move the group's position back by one record, first as a member, then as an admin
-   * tool.
+   * Tries to commit an offset one below the group's last commit. It first poses as the member that
+   * most recently got an assignment, and then as an admin tool, which has no member id.
    */
   async #stepBack(client: KafkaClient, coordinator: SimHost): Promise<void> {
     const { position = 0 } = client.topic.record.commits.at(-1) ?? {};

@@ -27,8 +27,8 @@ export interface ExtentFault extends Extent {
  */
 const FILE_GRID = { parts: 4, lengths: [1, 2, 4] };
 /**
- * Like `FILE_GRID`, for the journal. One write takes at most an eighth of the journal. Each
- * overwritten range is longer, so that it cannot look like a torn write.
+ * Like `FILE_GRID`, for the journal file. One write covers at most 2 of its 16 parts. Each
+ * overwritten range covers more, so that it cannot look like a torn write.
  */
 const JOURNAL_GRID = { parts: 16, lengths: [3, 4, 9, 15, 16] };
 

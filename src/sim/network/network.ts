@@ -226,8 +226,8 @@ export class SimNetwork {
     answer: (receiver: Endpoint) => Promise<T>,
     probe?: LinkProbe,
   ): Promise<T> {
-    // A probe of a link's speed gets a fixed delay, because drawing a random delay would change all
-    // later random numbers of the run.
+    // A request that only measures a link's speed gets a fixed delay. Drawing a random delay for it
+    // would shift all later random numbers, and so change what each seed does.
     const delayMs = probe && this.conditions.delayMsMin;
     return new Promise((resolve, reject) => {
       let open = true;
@@ -423,7 +423,10 @@ class Links {
     return link;
   }
 
-  /** Sets the extra delay of a link. New messages do not wait for those that had a longer one. */
+  /**
+   * Sets the extra delay of a link. If the delay shrinks, new messages may overtake those that were
+   * sent with the longer delay.
+   */
   delay(from: NodeId, to: NodeId, ms: number): void {
     const link = this.of(from, to);
     link.lastArrivalMs -= Math.max(0, (link.extraMs ?? 0) - ms);

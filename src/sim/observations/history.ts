@@ -406,8 +406,8 @@ export interface RunRecord {
   /** The named producers and groups on each node, if the run recorded them. */
   readonly names?: readonly KnownNames[] | undefined;
   /**
-   * What nodes should have compacted within `max.compaction.lag.ms`, but did not: replaced values
-   * that are still on disk, and overdue compactions.
+   * The violations of `max.compaction.lag.ms`: values that are still on a node's disk although
+   * their key has a newer record, and compactions that are overdue.
    */
   readonly unpurged?: readonly { readonly nodeId: NodeId; readonly what: string }[] | undefined;
   /** Undefined if the run did not record nonces. */

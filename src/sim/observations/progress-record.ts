@@ -9,7 +9,7 @@ export interface ProgressRecord {
   readonly clients: readonly ClientProgress[];
   /** The number of elections that were won in this period, by the name of the log. */
   readonly elections: Readonly<Record<string, number>>;
-  /** The queue's workers, if the permanent fault was a {@link QueueTrouble}. */
+  /** The workers of the queue under test, if the permanent fault was a {@link QueueTrouble}. */
   readonly troubled?: TroubledWork | undefined;
 }
 

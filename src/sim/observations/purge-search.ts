@@ -5,8 +5,8 @@ import type { Simulation } from "../cluster/simulation.ts";
 import type { RunRecord } from "./history.ts";
 
 /**
- * Matches the whole record name with which a simulated value begins, so that `p1-31-0|` is not
- * found in `kafka-p1-31-0|`.
+ * Matches the start of a simulated record's value, which is the record's name followed by `|`. It
+ * matches only whole names, so that `p1-31-0|` is not found in `kafka-p1-31-0|`.
  */
 const VALUE_START = /(?<![\w.-])[\w.-]+\|/g;
 
@@ -20,11 +20,12 @@ export async function searchAfterLag(
 ): Promise<RunRecord["unpurged"]> {
   const { queues, settings } = simulation.options;
   if (settings?.maxCompactionLagMs === undefined) return undefined;
-  // In runs with queues, no values are searched for, because a dead letter may keep a copy of a
-  // replaced value.
+  // Runs with queues skip the search. A failed job is copied to a dead-letter log, so its value may
+  // rightly stay on disk after compaction has removed the original.
   const replaced = new Set(queues === true ? [] : replacedValues(appends));
-  // While the log's timestamps stand still, `min.compaction.lag.ms` does not elapse, so compaction
-  // is delayed by that time.
+  // Record ages are measured in the log's timestamps, which stand still while the leader's clock is
+  // behind them. `min.compaction.lag.ms` does not elapse during that time, so wait that much
+  // longer.
   const frozenMs = settings.minCompactionLagMs ? standstillMs(simulation) : 0;
   await simulation.runFor(frozenMs + settings.maxCompactionLagMs);
   const { members, running } = simulation;
@@ -39,7 +40,8 @@ export async function searchAfterLag(
 }
 
 /**
- * Returns how long the log's timestamps will stand still because the leader's clock is behind them.
+ * Returns how far the leader's clock is behind the log's newest timestamp. Timestamps never
+ * decrease, so they stand still for that long.
  */
 function standstillMs({ running, time, trace }: Simulation): number {
   const leader = running.find(({ node }) => node?.defaultLog.recoveredReplica?.proposals.open);
@@ -49,8 +51,8 @@ function standstillMs({ running, time, trace }: Simulation): number {
 }
 
 /**
- * Returns the prefix that identifies each acknowledged value whose key has a newer acknowledged
- * record.
+ * Returns the acknowledged values that a newer acknowledged record of the same key has replaced.
+ * Each value is given by its unique beginning.
  */
 function replacedValues(appends: RunRecord["appends"]): readonly string[] {
   const records = appends.flatMap(({ keys = [], offset, outcome, values }) =>

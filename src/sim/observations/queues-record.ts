@@ -9,7 +9,8 @@ export interface QueuesRecord {
   readonly runs: readonly JobRun[];
   readonly orders: readonly QueueOrder[];
   /**
-   * The times at which a node's wall clock was changed, or a log's timestamps were allowed to jump.
+   * The times at which a node's wall clock was changed, or a log was allowed to make its timestamps
+   * jump to a corrected clock.
    */
   readonly jumpsMs: readonly number[];
   /** The work after the faults. Undefined if the cluster did not have to recover. */

@@ -126,7 +126,8 @@ export class RetentionWatch implements Watcher {
     // are deleted.
     const isGone = (oldest?.baseOffset ?? 0) >= logStartOffset;
     const last = isGone ? -1 : segments.findIndex(({ nextOffset }) => nextOffset >= logStartOffset);
-    // A compaction may also have merged the expired file with newer records, which stay.
+    // Compaction may have merged expired records and newer ones into one file. The new log start
+    // then lies inside that file.
     const isMerged = isCompacted && (segments[last]?.nextOffset ?? 0) > logStartOffset;
     this.#trims.push({
       nodeId: host.nodeId,
@@ -143,10 +144,11 @@ export class RetentionWatch implements Watcher {
   }
 
   /**
-   * Finds the default log's oldest unprocessed record from `start` on, using the most up-to-date
-   * replica of each log. Returns undefined unless `host` is the leader, because a follower may
-   * delete records after the leader that ordered the deletion has crashed, when all remaining
-   * replicas may be outdated.
+   * Returns the offset of the default log's oldest record, from `start` on, that a consumer has not
+   * processed. It reads the consumers' positions from the most up-to-date replica of each log.
+   *
+   * Returns undefined unless `host` is the leader. A follower may apply a deletion after the leader
+   * has crashed, and the replicas that still run may then all have outdated positions.
    */
   #oldestUnprocessed(host: SimHost, start: number): number | undefined {
     const { proposals, state: own } = host.node?.find(DEFAULT_LOG.id)?.recoveredReplica ?? {};
@@ -169,9 +171,9 @@ export class RetentionWatch implements Watcher {
   }
 
   /**
-   * Whether the leader keeps the oldest records because consumers have not processed them. A
-   * follower may see these records as expired, because it uses its own clock. Seed 63100161 of the
-   * fault mix `everything` shows this.
+   * Whether the leader keeps the oldest records because consumers have not processed them. Only the
+   * leader is asked, because a follower judges by its own clock and may see the same records as
+   * expired. Seed 63100161 of the fault mix `everything` shows this.
    */
   #awaitsConsumers(): boolean {
     const replica = this.#simulation.running.find(isLeader)?.node?.defaultLog.recoveredReplica;

@@ -44,7 +44,8 @@ export class JumpingClock {
       const leftMs = timer.dueMs <= stopMs ? 0 : timer.dueMs - this.#nowMs;
       timer.cancel = scheduler.after(leftMs, timer.run);
     }
-    // Callbacks that a timer defers must also run before the clock moves on.
+    // The clock has stopped early, at a timer. Continue the jump only after that timer and the
+    // callbacks that it defers have run.
     if (stopMs < timeMs) scheduler.after(0, () => scheduler.defer(() => this.jumpTo(timeMs)));
   }
 

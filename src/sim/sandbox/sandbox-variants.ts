@@ -28,7 +28,8 @@ const DIFFERENCES: Readonly<Record<Variant, Partial<SimulationOptions>>> = {
   encrypted: { encryption: true },
   // Each message carries one entry, so that old entries arrive although the newest one is lost.
   figure8: { maxAppendEntriesBytes: 1, settings: {} },
-  // Segments are large here, because starting a new segment would split a batch between two syncs.
+  // This variant shows each sync on the page. Its segments are large, because the start of a new
+  // segment would split one write of entries into two syncs.
   stream: { segmentBytes: 1 << 16, settings: {} },
 };
 

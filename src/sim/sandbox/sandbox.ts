@@ -153,7 +153,8 @@ export class Sandbox {
     if (rule === undefined) return;
     const { moment, node } = rule;
     simulation.record("failpoint armed", undefined, { action: rule.action, moment, node });
-    // The observer looks after the fault, which may leave no node that takes another step.
+    // When the failpoint fires, update the page's view of the nodes. That normally happens after a
+    // step of some node's Raft core, but after this fault no node may take another step.
     this.#failpoints.armed.arm(new FailpointCounter(rule), () =>
       simulation.time.plan(0, () => this.#observer.look()),
     );

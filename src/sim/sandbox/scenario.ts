@@ -90,12 +90,18 @@ export interface SandboxAction {
   readonly value?: string | undefined;
 }
 
-/** The sandbox has no queues. */
+/**
+ * The points in a node's code at which the sandbox can set a failpoint. Those about jobs are left
+ * out, because the sandbox has no queues.
+ */
 export const SANDBOX_MOMENTS: readonly MomentName[] = MOMENT_NAMES.filter(
   (name) => !name.startsWith("job."),
 );
 
-/** Returns the failpoint of a `fail-at` action, or undefined if its link was mistyped. */
+/**
+ * Returns the failpoint of a `fail-at` action, or undefined if the action's value is not valid. The
+ * value may come from a mistyped URL.
+ */
 export function failpointOf({ node, value = "" }: SandboxAction): FailpointRule | undefined {
   const [actionName, momentName] = value.split(":");
   const action = FAILPOINT_ACTIONS.find((known) => known === actionName);

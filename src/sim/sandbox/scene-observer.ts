@@ -135,7 +135,10 @@ export class SceneObserver {
     if (this.#nowMs >= this.#lookAtMs) this.look();
   }
 
-  /** The event comes just before the log has the entries, so they are looked up afterwards. */
+  /**
+   * Handles a node's trace event about appending the entries from `first` on. The event fires just
+   * before the entries are in the log, so they are looked up later.
+   */
   #appending({ nodeId, node }: SimHost, first: number): void {
     const replica = node?.defaultLog.recoveredReplica;
     const timeMs = this.#nowMs;

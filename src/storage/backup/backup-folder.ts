@@ -46,9 +46,9 @@ const VERSION_WITH_LOGS = 2;
  */
 const VERSION_INCOMPLETE = 3;
 /**
- * The format version of a backup that has partitions, Kafka's topic names or more than 100 logs.
- * Such a backup needs a separate version, because an older release would otherwise call it corrupt,
- * or restore only some of its logs.
+ * The format version of a backup that has partitions, log names that only Kafka's rules allow, or
+ * more than 100 logs. An older release refuses this version as unknown. Without it, that release
+ * would call the backup corrupt, or restore only some of its logs.
  */
 const VERSION_WITH_TOPICS = 4;
 

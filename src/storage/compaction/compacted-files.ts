@@ -36,8 +36,8 @@ export class CompactedFiles {
   }
 
   /**
-   * Whether a file that is no longer in the manifest is still on disk, because a reader is using
-   * it.
+   * Whether a file that was removed from the manifest (the list of current compacted files) is
+   * still on disk, because a reader is using it.
    */
   get hasRemovedFilesInUse(): boolean {
     return this.#leaving.size > 0;

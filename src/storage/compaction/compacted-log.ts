@@ -405,8 +405,9 @@ export class CompactedLog {
   ): Promise<{ readonly at: number; readonly frames: CompactedFrames } | undefined> {
     this.#checkManifestIsKnown();
     const first = firstEndingAfter(files, from);
-    // The files after the first are also protected from deletion by a compaction. The read may need
-    // them, because the first file may have no record at or after `from`.
+    // The first file may have no record at or after `from`, and the read then continues in the next
+    // non-empty file. So the files up to that one are pinned, which keeps a compaction from
+    // deleting them meanwhile.
     let last = first + 1;
     while (files[last]?.frameBytes === 0) last++;
     const later = files.slice(first + 1, last + 1).map(({ name }) => name);

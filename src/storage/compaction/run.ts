@@ -218,8 +218,8 @@ function everything(inputs: readonly MergeInput[], rules: CompactionRules): Step
 }
 
 /**
- * Plans a merge of all files. Records of different time windows stay in separate files, so that
- * retention can delete one window at a time.
+ * Plans a merge of all files. With the strategy `time-window`, files from different windows of time
+ * are not joined, so that retention can delete one window at a time.
  */
 function purgeOf({ inputs, order }: CompactionTask): Step {
   const { segmentBytes, strategy } = order.rules;

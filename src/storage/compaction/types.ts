@@ -50,8 +50,9 @@ export interface CompactionOrder {
    */
   readonly isPurge?: boolean;
   /**
-   * A snapshot at which the log should have been compacted, though this node may have missed that
-   * compaction. Tombstones before the snapshot expire as if this node had run it.
+   * A snapshot that ordered an earlier compaction, which this node may have missed. A tombstone
+   * expires some time after its first compaction. For tombstones before this snapshot, that time is
+   * counted as if the node had not missed it.
    */
   readonly cover?: Cover | undefined;
   /** The id of the key that encrypts the new files. If omitted, they are not encrypted. */

@@ -21,10 +21,10 @@ export const FAULT_WORDS: Readonly<Record<FrameFault, string>> = {
 const RESCUE =
   "see what `balsa rescue DIR --dry-run` would keep, or restore a backup and lose later records";
 /**
- * The advice for corruption that cannot be repaired in place. It recommends restarting with an
- * empty data directory only if the other nodes have a leader. Otherwise that is harmful: a
- * cluster's only node would start a new cluster, and one of two voters could never become a voter
- * again.
+ * The advice for corruption that cannot be repaired in place. It recommends an empty data directory
+ * only if the other nodes have a leader, which can refill the node. Without one, a cluster's only
+ * node would start a new cluster. And one of two voters could never vote again, because readmitting
+ * it needs a majority.
  */
 export const START_EMPTY: string =
   "keep this data directory; if other nodes have a leader, start the node with an empty one, " +

@@ -50,8 +50,9 @@ export const LOG_LIST_FORMAT: RecordFormat<LogList> = {
   version: 3,
   versionOf({ logs, savesGroups }) {
     if (logs.size > MAX_SHORT_LIST) return 3;
-    // Format version 2 makes older releases refuse the list, because they would open a log without
-    // the journal entries that were saved in its directory.
+    // A list with `savesGroups` gets version 2, which older releases refuse to read. Such a release
+    // would ignore the entries that were copied from the journal into a log's directory, and so
+    // lose them.
     return savesGroups === true ? 2 : 1;
   },
   // This size leaves room for twice as many logs as a cluster may have.

@@ -69,7 +69,10 @@ export interface DiskSpace extends FreeSpace {
  * changes nothing on disk before the first check.
  */
 export class DirectorySpace {
-  /** Returns the bytes to keep free for the next large checkpoints, in addition to `lowBytes`. */
+  /**
+   * Returns how many bytes must stay free so that the logs can write their next large checkpoints.
+   * They are needed on top of `lowBytes`, the threshold for low disk space.
+   */
   claimedBytes: () => number = () => 0;
   readonly #fileSystem: FileSystem;
   readonly #directory: string;
@@ -128,7 +131,10 @@ export class DirectorySpace {
     return Math.max(0, this.#freeBytes - takenBytes - this.#marks.lowBytes / 2);
   }
 
-  /** Takes `bytes` from {@link spareBytes}. Returns false if there are not enough. */
+  /**
+   * Claims `bytes` of {@link spareBytes}, the disk space that compactions and key index files may
+   * use. Returns false if there is not enough.
+   */
   takeSpare(bytes: number): boolean {
     if (bytes > this.spareBytes) return false;
     this.#takenSinceCheck += bytes;

@@ -45,7 +45,7 @@ export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions
   /**
    * Where the tail begins. Default `start`. If it is a time in the future, the tail waits for the
    * first record at or after that time. `{ lastOfKey: n }` begins with the newest n records that
-   * have the key `key` and come before `to`.
+   * match the option `key` and come before the option `to`.
    */
   readonly from?: From | { readonly lastOfKey: number } | undefined;
   /**
@@ -250,14 +250,14 @@ function checkTime(name: string, time: number | Date): void {
 type AskOffsets = (atTimestamp: number | undefined) => Promise<OffsetsResponse>;
 
 /**
- * A time up to this far ahead of the local clock is not refused as being in the future, because
- * clocks differ.
+ * How far a start time may be ahead of the local clock before it is refused as being in the future.
+ * The tolerance is needed because the clocks of clients and nodes differ.
  */
 const MAX_AHEAD_MS = 60_000;
 
 /**
- * Converts `from` to the start offset that a consumer group or a queue stores. If it has to ask for
- * the log's offsets, it uses a linearizable read.
+ * Converts `from`, such as `"end"` or a time, to the offset at which a new consumer group or queue
+ * begins. If the conversion needs the log's offsets, they are fetched with a linearizable read.
  * @throws LogError INVALID_ARGUMENT for a time in the future, which has no offset yet
  */
 export function startOffset(

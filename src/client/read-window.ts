@@ -4,13 +4,14 @@ import { Semaphore } from "../common/semaphore.ts";
 import { Backlog, type TimeLimit } from "./backlog.ts";
 
 /**
- * The range of the limit on a client's concurrent reads. The minimum prevents one stalled read from
- * blocking all others. The maximum is half of what a node allows on one connection.
+ * The client adjusts its limit on concurrent reads within this range. The minimum prevents one
+ * stalled read from blocking all others. The maximum is half of what a node allows on one
+ * connection.
  */
 const SLOTS = { least: 4, most: 512 };
 /**
- * The limit on concurrent reads grows by one after this many answers. So a node that stays busy
- * refuses about one in this many reads.
+ * The client raises its limit on concurrent reads by one after this many answers, and lowers it
+ * when a node refuses a read. So a node that stays busy refuses about one in this many reads.
  */
 const ANSWERS_PER_SLOT = 16;
 
@@ -40,9 +41,9 @@ export class ReadWindow {
   }
 
   /**
-   * Waits for a free slot.
+   * Waits until the limit on concurrent reads allows one more, and returns the permit for it.
    * @param sinceMs the time at which the call began, from which `limit` counts
-   * @param isRetry true if the call has had a slot before. It then goes ahead of new calls.
+   * @param isRetry true if the call has had a permit before. It then goes ahead of new calls.
    * @throws LogError BACKPRESSURE if the call would time out waiting, or the reason of the signal
    */
   async enter(
@@ -78,7 +79,8 @@ export class ReadWindow {
     if (signal.aborted && LogError.from(signal.reason).code === "TIMEOUT")
       this.#backlog.timedOut(this.#unanswered, sinceMs, hasSignal);
     if (--this.#unanswered > 0) return;
-    // No read is left, so the overload is over, and the limit returns to its maximum.
+    // No read is running or waiting, so any overload is over. The limit on concurrent reads returns
+    // to its maximum.
     for (; this.#slots < SLOTS.most; this.#slots++) this.#permits.release();
   }
 

@@ -2,7 +2,8 @@ import { invalid, kindOf } from "./append-arguments.ts";
 import type { LogRecord } from "./record.ts";
 
 /**
- * Returns the value of a record, a job or a view's change, without `null` in its type.
+ * Returns the `value` of a record, of a job, or of a change that `view.watch()` yields. The
+ * result's type excludes `null`.
  * @throws LogError INVALID_ARGUMENT if the value is `null`, as in a tombstone
  */
 export function requireValue<V>(record: Pick<LogRecord<V>, "offset" | "value">): V {
@@ -15,7 +16,7 @@ export function requireValue<V>(record: Pick<LogRecord<V>, "offset" | "value">):
 }
 
 /**
- * Returns the key of a record, a job or a view's change as a string.
+ * Returns the `key` of a record, of a job, or of a change that `view.watch()` yields, as a string.
  * @throws LogError INVALID_ARGUMENT if there is no key, or if its bytes are not UTF-8
  */
 export function requireKey(record: Pick<LogRecord, "offset" | "key">): string {

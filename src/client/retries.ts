@@ -15,8 +15,8 @@ import type { RetryBudget } from "./retry-budget.ts";
  */
 export interface RetryOptions {
   /**
-   * A call that has no `timeoutMs` of its own gives up after this long. Default 30 000. That
-   * default does not apply to a queue's running worker, which by default never gives up.
+   * A call that has no `timeoutMs` of its own gives up after this long. Default 30 000. The
+   * exception is a queue's running worker: if this option is omitted, it retries for ever.
    */
   readonly maxElapsedMs?: number | undefined;
   /** The upper bound of the first random delay. Default 20. */
@@ -29,7 +29,10 @@ export interface RetryPolicy {
   /** If false, every call is tried only once. */
   readonly enabled: boolean;
   readonly maxElapsedMs: number;
-  /** How long a running worker waits for a leader, unless it has a limit of its own. */
+  /**
+   * How long a queue's running worker waits for the log to have a leader. The worker's own option
+   * `maxOutageMs` overrides this value.
+   */
   readonly maxOutageMs: number;
   readonly initialMs: number;
   readonly maxMs: number;
@@ -148,27 +151,27 @@ interface RetryLimits {
 }
 
 /**
- * For this long after a failure, the client assumes that an election is running. One election takes
- * a few tenths of a second, and the elections of many logs take seconds. During this time, each
- * pause in the search for the leader is at most `ELECTION_PAUSE_SHARE` of the time spent so far,
- * because exponential backoff would sleep long past the end of the election.
+ * For this long after a failure, the client assumes that the nodes are electing a leader.
+ * Meanwhile, each pause between retries is at most `ELECTION_PAUSE_SHARE` of the time since the
+ * failure, because exponential backoff would sleep long past the end of the election. One election
+ * takes a few tenths of a second, but the elections of many logs take seconds.
  */
 const ELECTION_MS = 5000;
 const ELECTION_PAUSE_SHARE = 0.1;
 /**
- * The limit on a pause early in an election. It applies until `ELECTION_PAUSE_SHARE` of the time
- * spent so far is longer.
+ * The longest pause between retries early in an election. Later, the longest pause is
+ * `ELECTION_PAUSE_SHARE` of the time since the first failure, once that exceeds this value.
  */
 const ELECTION_PAUSE_MS = 50;
 /**
- * The bounds on how long a retry waits for permission from the client's rate limit on retries
- * (`RetryBudget`). Between these bounds, it waits at most as long as its call has been failing.
+ * A retry waits for permission from the client's rate limiter (`RetryBudget`), but only for as long
+ * as its call has already been failing. That maximum wait is clamped to these bounds.
  */
 const MIN_BUDGET_WAIT_MS = 1000;
 export const MAX_BUDGET_WAIT_MS = 5000;
 /**
- * If a node still leads this long after it first reported corruption, the client stops waiting for
- * another leader.
+ * A leader that finds corrupt data should hand its leadership to another node. If it still leads
+ * this long after it first answered `CORRUPT`, the client stops retrying.
  */
 const HANDOVER_MS = 5000;
 /**
@@ -203,9 +206,9 @@ export class Retries {
   readonly #corruptSinceMs = new Map<string, number>();
   #hasAskedForMembers = false;
   /**
-   * The nodes at which this retry loop has failed. The set is cleared once all nodes are in it. The
-   * loop needs its own set because the client's concurrent calls share one preferred node, and
-   * other calls could keep resetting that preference to a node where this loop has failed.
+   * The nodes at which this retry loop has failed, and which it skips. The set is cleared once all
+   * nodes are in it. The client's preferred node is not enough for this purpose: all calls share
+   * it, so another call could point it back to a node that has failed here.
    */
   readonly #tried = new Set<string>();
   /**
@@ -327,14 +330,14 @@ export class Retries {
   }
 
   /**
-   * Restarts the time limit of the retries, but does not reset the backoff. It is meant for an
-   * attempt that succeeded only for a short time.
+   * Restarts the time limit of the retries, but keeps the backoff. It is meant for a stream that
+   * was opened successfully but broke soon afterwards.
    */
   renewPatience(): void {
     this.#waitsSinceMs = undefined;
   }
 
-  /** Replaces the time limit. The new one counts from the next failure. */
+  /** Sets how long the retries may go on failing. The time counts from the next failure. */
   setPatience(patienceMs: number): void {
     this.#limits = { ...this.#limits, patienceMs };
     this.renewPatience();
@@ -388,8 +391,8 @@ export class Retries {
    */
   #interrupted(address: string | undefined, signal: AbortSignal): LogError {
     const end = LogError.from(signal.reason);
-    // After a timeout, the client avoids the node that did not answer. Otherwise every call with a
-    // short timeout would go to that node and time out too.
+    // After a timeout, the client avoids the node that did not answer. Otherwise the next call
+    // would go to the same node, and a short timeout would end it before it could try another.
     if (address !== undefined && end.code === "TIMEOUT") this.#avoid(address, end);
     return gaveUp(end, this.#last, this.#elapsedMs);
   }

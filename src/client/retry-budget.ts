@@ -13,8 +13,8 @@ const REFILL_MS = 50;
  */
 const RETRIES_PER_SUCCESS = 10;
 /**
- * This many retries of the budget are reserved for new failures, such as a failover in another log.
- * A call that has been failing for a long time may not use them.
+ * This many retries of the budget are reserved for calls that have only just begun to fail. So
+ * calls that keep failing on one log cannot delay the retries after a failover in another log.
  */
 const RESERVE = 50;
 
@@ -90,7 +90,8 @@ export class RetryBudget {
   }
 
   #grantTo(waiters: Waiters, reserve: number): void {
-    // A served log moves to the end of the map, where this iteration reaches it again.
+    // The logs take turns. A log that gets a retry is moved to the end of the map, so this loop
+    // visits it again after the other logs.
     for (const [log, waiting] of waiters) {
       if (this.#left < reserve + 1) return;
       this.#left--;

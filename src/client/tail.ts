@@ -274,8 +274,8 @@ export class TailIterator<V> implements Tail<V> {
     const { clock, policy, readWindow } = this.#context;
     const retries = new Retries(this.#context, "member", { patienceMs: policy.maxElapsedMs });
     const sinceMs = clock.nowMs();
-    // `hasSignal` would mean that the signal may act as a time limit. It is false because a tail's
-    // signal is usually just the way to stop the tail.
+    // With `hasSignal: true`, the client would treat the abort signal as a possible timeout when it
+    // decides whether a read can wait. But a tail's signal usually only stops the tail.
     const limit = { timeoutMs: this.#options.timeoutMs ?? Infinity, hasSignal: false };
     await this.#lookUp({ signal });
     while (!this.#done) {

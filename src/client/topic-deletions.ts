@@ -12,9 +12,9 @@ interface Partition {
 }
 
 /**
- * Deletes a record key in all partitions of a topic other than partition 0. It looks for the key in
- * each partition, because Kafka clients hash keys in different ways, and adding partitions changes
- * the partition of most keys.
+ * Deletes a record key from partitions 1 and up of a topic; the caller deletes it from partition 0.
+ * The key may be in any partition, because Kafka clients hash keys in different ways, and adding
+ * partitions changes the partition of most keys.
  */
 export class TopicDeletions {
   readonly #context: ClientContext;

@@ -52,7 +52,10 @@ export interface ScanOptions extends CallOptions, Pick<ReadOptions, "key" | "onU
 }
 
 export interface WatchOptions extends ScanOptions {
-  /** The offset or the time of the first change. The default is the view's `position`. */
+  /**
+   * The offset or the time of the first change to yield. By default, `watch` begins at the offset
+   * `view.position`, which is where the last call of `entries` ended.
+   */
   readonly from?: number | { readonly timestamp: number | Date } | undefined;
 }
 
@@ -113,7 +116,7 @@ export interface View<V = Uint8Array> extends AsyncDisposable {
   put(key: string, value: V, options?: ChangeOptions): Promise<AppendAck>;
   /**
    * Deletes the key by appending a tombstone. If the topic has several partitions, it also deletes
-   * the key in every other partition that has it, unless the call has a condition.
+   * the key in every other partition that has it, unless `options` makes the append conditional.
    */
   del(key: string, options?: ChangeOptions): Promise<OfTopic<AppendAck>>;
   /**

@@ -85,9 +85,9 @@ export class WorkStream {
   }
 
   /**
-   * Stops using the stream, but keeps its gRPC call open until the returned function is called. If
-   * the call were cancelled at once, the leader would give the worker only a moment to rejoin
-   * before taking its jobs away.
+   * Stops using the stream, but keeps its gRPC call open until the returned function is called.
+   * When the leader sees a call cancelled, it soon gives that worker's jobs to other workers.
+   * Keeping the call open gives this worker time to open a new stream and keep its jobs.
    */
   abandon(reason: LogError): Cancel {
     this.#end(reason);

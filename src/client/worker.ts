@@ -23,8 +23,8 @@ import { WorkStream } from "./work-stream.ts";
 export type WorkerSettings = Omit<JoinQueue, "queueId" | "workerId" | "held">;
 
 /**
- * The error that a worker gives as the reason when it ends a healthy stream in order to rejoin its
- * queue with new settings.
+ * A worker sends its settings only when it opens a stream to the leader. To change them, it ends
+ * the current stream with this error as the reason, and opens a new one.
  */
 const NEW_SETTINGS = new LogError("ABORTED", "the worker joins again with new settings");
 
@@ -38,8 +38,8 @@ export class Worker<V> {
   readonly #runner: JobRunner<V>;
   readonly #retries: Retries;
   /**
-   * The longest wait for a leader. It applies from the time the worker first joins its queue until
-   * the worker is stopped.
+   * How long the worker waits for the log to have a leader before it gives up. This limit applies
+   * only after a leader has first accepted the worker, and until the worker is told to stop.
    */
   readonly #maxOutageMs: number;
   #outage: Outage | undefined;
@@ -56,7 +56,10 @@ export class Worker<V> {
   #lastWait: Scope | undefined;
   #isStopping = false;
   #stream: WorkStream | undefined;
-  /** Cancels the gRPC call of the previous stream, which the worker keeps open while it rejoins. */
+  /**
+   * Cancels the gRPC call of the previous stream. The worker keeps that call open while it opens a
+   * new stream, so that the leader does not give its jobs to other workers.
+   */
   #cancelAbandoned: Cancel | undefined;
   #joined = { queueId: 0, workerId: 0 };
   #hasOldLeader = false;
@@ -72,8 +75,8 @@ export class Worker<V> {
     maxOutageMs: number = context.policy.maxOutageMs,
   ) {
     this.#context = context;
-    // The worker picks its own id, so that it keeps its jobs if the answer to its first join is
-    // lost.
+    // The worker picks its own id, instead of getting one from the leader. So even if the leader's
+    // first answer is lost, the worker can reconnect with the same id and keep its jobs.
     this.#settings = { ...settings, newWorkerId: randomInteger(context.random, 1, 2 ** 48) };
     this.#runner = runner;
     const limits = { patienceMs: context.policy.maxElapsedMs, maxPauseMs: settings.leaseMs / 4 };
@@ -104,8 +107,8 @@ export class Worker<V> {
   }
 
   /**
-   * Switches to a new dead-letter log after the old one was deleted. The worker rejoins its queue
-   * to tell the leader the id of the new log.
+   * Switches to a new dead-letter log (the log that receives copies of jobs that have failed for
+   * good) after the old one was deleted. The worker reconnects to tell the leader the new log's id.
    */
   useDeadLetters(deadLettersId: string): void {
     this.#settings = { ...this.#settings, deadLettersId };
@@ -120,9 +123,9 @@ export class Worker<V> {
   }
 
   /**
-   * Ends the stream if its join request named the old dead-letter log, so that the worker rejoins.
-   * The stream is ended only after that request is answered, so that the old join cannot reach the
-   * leader after the new one.
+   * Ends the stream if the request that opened it named the old dead-letter log, so that the worker
+   * opens a new stream. This happens only after the leader has answered that request. Otherwise the
+   * old request could reach the leader after the new one.
    */
   #leaveOutdatedStream(): void {
     const stream = this.#stream;

@@ -1,15 +1,18 @@
 /**
- * What a log of any design did to the files of one directory, step by step. The page plays it. It
- * knows only the calls and the bytes, and nothing of the files' format.
+ * A step-by-step recording of what a log implementation, such as a student's, did to the files of
+ * one directory. The web page replays it. It has only calls and bytes, so it suits any file format.
  */
 export interface DiskRecording {
   readonly steps: readonly DiskStep[];
-  /** Undefined if the run kept every promise. Otherwise the last step shows the break. */
+  /**
+   * The guarantee that the recorded log has violated, such as durability. The last step shows the
+   * violation. Undefined if there was none.
+   */
   readonly broken?: BrokenPromise | undefined;
 }
 
 export interface BrokenPromise {
-  /** The promise, and how it was broken. It may have several lines. */
+  /** Describes the guarantee that the log has violated, and how. It may have several lines. */
   readonly sentence: string;
   /** The step that is to blame, such as a write that was never synced. It counts from 0. */
   readonly guiltyStep?: number | undefined;
@@ -19,13 +22,14 @@ export interface BrokenPromise {
 
 export interface DiskStep {
   /**
-   * A `call` of the log is followed by the `disk` calls and the `print`s that it makes, and then by
-   * its `answer`, unless a `kill` or a `powerCut` comes first. A `note` is a remark of the judge.
+   * `call` is a call of one of the log's methods. It is followed by the file operations (`disk`)
+   * and the output (`print`) of that method, and then by its result (`answer`), unless a `kill` or
+   * a `powerCut` comes first. A `note` is a remark of the judge, which tests the log.
    */
   readonly kind: "call" | "answer" | "disk" | "print" | "kill" | "powerCut" | "note";
   /** For example `append([a=1])`, `returns 3` or `sync("0.log")`. */
   readonly text: string;
-  /** The file that a call of the disk uses, and the bytes that it reads or writes. */
+  /** For a file operation: the file, and the range of bytes that is read or written. */
   readonly touched?: TouchedBytes | undefined;
   /** All files after the step. Undefined if the step has changed nothing. */
   readonly after?: DirectoryPicture | undefined;
@@ -36,12 +40,14 @@ export interface TouchedBytes {
   readonly range?: ByteRange | undefined;
 }
 
-/** It includes `from` and excludes `to`. */
+/** A range of byte positions that includes `from` and excludes `to`. */
 export type ByteRange = readonly [from: number, to: number];
 
 export interface DirectoryPicture {
   readonly files: readonly FilePicture[];
-  /** The changes of names since the last sync of the directory, oldest first. */
+  /**
+   * The file creations, removals and renames since the last sync of the directory, oldest first.
+   */
   readonly unsyncedNames: readonly NameChange[];
 }
 
@@ -59,6 +65,6 @@ export interface FilePicture {
   readonly unsynced: readonly ByteRange[];
   /** The size on the device. It is above `size` if a truncation is not synced. */
   readonly syncedSize: number;
-  /** The bytes that a program sees, as pairs of hex digits. They are left out of a large file. */
+  /** The file's content, including unsynced writes, in hex. Undefined if the file is large. */
   readonly hex?: string | undefined;
 }

@@ -13,7 +13,7 @@ export type ErrorReason =
   | "nodeTooOld"
   /** The TLS handshake failed for another reason than a closed connection. */
   | "noTls"
-  /** `LogError.from` has wrapped an unexpected exception, such as that of a bug. */
+  /** The error wraps an unexpected exception, for example from a bug. `LogError.from` sets this. */
   | "unexpected";
 
 const reasons = new WeakMap<Error, ErrorReason>();

@@ -61,7 +61,10 @@ export interface LogErrorDetails {
   readonly actualOffset?: number | null | undefined;
   /** If omitted, a retryable error gets the usual delay for its code. */
   readonly retryAfterMs?: number | undefined;
-  /** The next step for the user, in one line. With `INVALID_ARGUMENT`, it also ends the message. */
+  /**
+   * One line of advice on what to do next. For the code `INVALID_ARGUMENT`, the hint is also
+   * appended to the error's message.
+   */
   readonly hint?: string | undefined;
   readonly cause?: unknown;
 }
@@ -81,7 +84,8 @@ export class LogError extends Error {
   readonly hint: string | undefined;
 
   constructor(code: ErrorCode, message: string, details: LogErrorDetails = {}) {
-    // A wrong argument usually ends a test or a program, and a test runner prints only the message.
+    // For a wrong argument, the hint is appended to the message. Such an error is usually not
+    // caught, and a test runner then prints only its message, not its `hint` field.
     const whole = code === "INVALID_ARGUMENT" ? withHint({ message, hint: details.hint }) : message;
     super(whole, details.cause === undefined ? undefined : { cause: details.cause });
     this.code = code;
@@ -115,18 +119,24 @@ interface Advised {
   readonly hint?: string | undefined;
 }
 
-/** Returns the message followed by the hint, for a place that shows only one text. */
+/** Returns the message followed by the hint, for output that has no separate field for a hint. */
 export function withHint({ message, hint }: Advised): string {
   return hint === undefined || message.includes(hint) ? message : message + endingOf(hint);
 }
 
-/** Returns the message as it was given, for a place that shows or sends the hint beside it. */
+/**
+ * Returns the message without the hint that the constructor has appended to it. It is meant for
+ * output that has a separate field for the hint.
+ */
 export function withoutHint({ code, message, hint }: Advised & { readonly code: string }): string {
   if (code !== "INVALID_ARGUMENT" || hint === undefined) return message;
   return message.endsWith(endingOf(hint)) ? message.slice(0, -endingOf(hint).length) : message;
 }
 
-/** A few hints are sentences of their own. */
+/**
+ * Returns the hint with the punctuation that joins it to a message: a full stop if the hint is a
+ * capitalized sentence, and otherwise a semicolon.
+ */
 function endingOf(hint: string): string {
   return `${/^[A-Z][a-z]/.test(hint) ? "." : ";"} ${hint}`;
 }

@@ -6,17 +6,23 @@ export interface LayoutQuery {
   readonly layoutsAtMs: readonly number[];
 }
 
-/** What lies where in a segment or in a compacted segment. */
+/**
+ * The positions of the frames in a segment file, which may be compacted. A frame is one Raft entry
+ * as it is stored on disk.
+ */
 export interface FileLayout {
   readonly name: string;
   readonly isCompacted: boolean;
   readonly size: number;
   readonly frames: readonly FrameLayout[];
-  /** The bytes that are not an intact frame, such as a torn write. */
+  /** The byte ranges that hold no intact entry, for example after a torn write. */
   readonly broken: readonly ByteRange[];
-  /** The first byte after the frames. A footer may follow it. */
+  /** The position just after the file's last entry. The file's footer may begin there. */
   readonly framesEnd: number;
-  /** The entries in the segment's `.index` file. Undefined if there is no such file. */
+  /**
+   * The number of entries in the segment's `.index` file, and the size of each. Undefined if there
+   * is no such file.
+   */
   readonly indexFile: { readonly entries: number; readonly entryBytes: number } | undefined;
 }
 

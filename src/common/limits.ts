@@ -109,7 +109,10 @@ export const MAX_LOGS = 256;
  * counted.
  */
 export const MAX_LOG_NAME_LENGTH = 249;
-/** The limits on the number of logs and on the length of their names before cluster version 9. */
+/**
+ * The limits on the number of logs and on the length of their names, in a cluster that has not yet
+ * been upgraded to version 9.
+ */
 export const MAX_EARLY_LOGS = 100;
 export const MAX_EARLY_LOG_NAME_LENGTH = 64;
 /** The connections of one member that are never closed to make room for unknown callers. */
@@ -164,14 +167,15 @@ export const DEFAULT_LEASE_MS = 3000;
 /** How many jobs of a queue can be open at once, unless it was created with another window. */
 export const DEFAULT_QUEUE_WINDOW = 250_000;
 /**
- * The number of unfinished jobs that each queue may keep in memory, even when the node's limit on
- * the unfinished jobs of all queues is reached. Before cluster version 9, it is also a queue's
- * default limit on unfinished jobs.
+ * The number of unfinished jobs that each queue may always keep in memory, even when all queues
+ * together have reached the node's limit. Until the cluster is upgraded to version 9, it is also
+ * the default for a queue's own limit (`window`).
  */
 export const SMALL_QUEUE_WINDOW = 1024;
 /**
  * The most jobs that can be assigned to one worker, listed on one page, or named in one request.
- * Before cluster version 9, it also limits the unfinished jobs of all queues of a log together.
+ * Until the cluster is upgraded to version 9, it also limits the total of unfinished jobs in a
+ * log's queues.
  */
 export const MAX_OPEN_JOBS = 16_384;
 /**

@@ -81,9 +81,9 @@ export function errorAbout(log: string | undefined, error: LogError): LogError {
 }
 
 /**
- * Returns a warning to add to any advice to delete old records. The warning says that reading all
- * past records of a key (its history) would then fail by default. Returns an empty string unless
- * the log has the setting `key.index`.
+ * Returns a warning to append to advice about deleting old records. A log with the setting
+ * `key.index` can return all records of one key (its history), and such reads fail by default once
+ * old records were deleted. For any other log, the result is empty.
  */
 export function costToHistories(settings: { readonly keyIndex: boolean } | undefined): string {
   if (settings?.keyIndex !== true) return "";

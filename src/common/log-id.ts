@@ -67,7 +67,10 @@ export function isTopicName(value: unknown): value is string {
   return isLogName(value) && partitionOf(value).partition === 0;
 }
 
-/** Whether releases of Balsa from before cluster version 9 accept this log name. */
+/**
+ * Whether this log name is also valid under the stricter rules that apply until a cluster is
+ * upgraded to version 9.
+ */
 export function isEarlyLogName(name: string): boolean {
   return name.length <= MAX_EARLY_LOG_NAME_LENGTH && EARLY_LOG_NAME.test(name);
 }

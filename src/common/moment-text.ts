@@ -13,7 +13,10 @@ export function offsetsText({ offset, records }: { offset: number; records: numb
   return records === 1 ? `offset ${offset}` : `offsets ${offset} to ${offset + records - 1}`;
 }
 
-/** What a node has done at each moment, and what it has not done yet. */
+/**
+ * For each point in a node's code at which a failpoint can fire, a text that says what the node has
+ * done by then, and what it has not done yet.
+ */
 const STATES: { readonly [Name in MomentName]: (facts: MomentFacts[Name]) => string } = {
   "append.stamped": (batch) => `it has accepted ${offsetsText(batch)}, which no disk has yet`,
   "append.leaderSynced": (batch) => `it has synced ${offsetsText(batch)} to its own disk`,
@@ -42,7 +45,10 @@ export interface FiredFailpoint {
   readonly facts: TraceFacts;
 }
 
-/** Says what a failpoint has done, and what was true then. The text follows the name of a node. */
+/**
+ * Describes a failpoint that has fired: its action, such as a kill, and how far the node had got.
+ * The caller puts the node's name before the text.
+ */
 export function failpointText({ moment, action, log, facts }: FiredFailpoint): string {
   const place = log === DEFAULT_LOG_NAME ? "" : ` in the log ${log}`;
   const state = STATES[moment] as (given: object) => string;

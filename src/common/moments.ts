@@ -2,8 +2,8 @@ import type { NodeId } from "./brand.ts";
 import { namesOnePartition, partitionOf, storedName } from "./partition-name.ts";
 
 /**
- * The moments in a node at which a test can inject a fault, each with what makes it happen.
- * docs/reference/failpoints.md says what is true at each.
+ * A *moment* is a named point in a node's code at which a test can inject a fault. This table says
+ * when a node reaches each moment. docs/reference/failpoints.md has the details.
  */
 const CAUSES = {
   "append.stamped": "a leader accepts records",
@@ -39,7 +39,10 @@ type JobFacts = {
   readonly attempt: number;
 };
 
-/** What a node reports at each moment. `lastIndex` is the last entry that a snapshot covers. */
+/**
+ * The data that a node reports at each moment (a point in its code at which a test can inject a
+ * fault). `lastIndex` is the last entry that a snapshot covers.
+ */
 export interface MomentFacts {
   "append.stamped": BatchFacts;
   "append.leaderSynced": BatchFacts;
@@ -60,7 +63,7 @@ export interface MomentFacts {
   "job.finished": JobFacts;
 }
 
-/** One occurrence of a moment. */
+/** A report that a node has reached a named point in its code at which a fault can be injected. */
 export interface Moment {
   readonly name: MomentName;
   readonly node: NodeId;
@@ -69,7 +72,10 @@ export interface Moment {
   readonly facts: Readonly<Record<string, string | number>>;
 }
 
-/** Reports that one log of one node is at a moment. The process may end inside this call. */
+/**
+ * A node calls this function at each named point (moment) at which a test can inject a fault. If a
+ * failpoint kills the node there, the call does not return.
+ */
 export type Reach = <Name extends MomentName>(name: Name, facts: MomentFacts[Name]) => void;
 
 /** What a failpoint does to the node. `disconnect` ends the node's connections to its clients. */
@@ -77,7 +83,7 @@ export const FAILPOINT_ACTIONS = ["kill", "pause", "disconnect"] as const;
 
 export type FailpointAction = (typeof FAILPOINT_ACTIONS)[number];
 
-/** Says at which occurrence of a moment a failpoint fires, and what it does. */
+/** Says where in a node's code (`moment`) a failpoint injects its fault, and which fault. */
 export interface FailpointRule {
   readonly moment: MomentName;
   /** If undefined, every node matches. */
@@ -89,23 +95,28 @@ export interface FailpointRule {
   readonly action: FailpointAction;
 }
 
-/** Whether `log` is the log, or a partition of the topic, that a user has named as `wanted`. */
+/**
+ * Whether the name `wanted`, as a user gave it, selects `log`. A topic's name selects all its
+ * partitions, and a name such as `orders@2` selects only one.
+ */
 export function coversLog(wanted: string, log: string): boolean {
   return namesOnePartition(wanted) ? storedName(wanted) === log : partitionOf(log).topic === wanted;
 }
 
-/** Counts the occurrences of one failpoint's moment. */
+/** Counts how often the nodes reach the point in their code (the moment) that a failpoint names. */
 export class FailpointCounter {
   readonly rule: FailpointRule;
   #matched = 0;
-  /** How often the moment has passed in places that the rule excludes. */
+  /**
+   * How often the rule's moment was reached on other nodes or in other logs than the rule names.
+   */
   readonly #elsewhere = new Map<string, number>();
 
   constructor(rule: FailpointRule) {
     this.rule = rule;
   }
 
-  /** Counts an occurrence, and returns whether the failpoint is due at it. */
+  /** Counts that a node has reached a moment, and returns whether the failpoint should fire. */
   count({ log, name, node }: Moment): boolean {
     const { rule } = this;
     if (name !== rule.moment) return false;
@@ -116,7 +127,7 @@ export class FailpointCounter {
     return false;
   }
 
-  /** Says what has happened instead, for the error of a failpoint that has not fired. */
+  /** Explains why the failpoint has not fired, for an error message. */
   get seen(): string {
     const { moment, skip } = this.rule;
     const others = [...this.#elsewhere].map(([place, count]) => `${times(count)} ${place}`);
@@ -135,7 +146,7 @@ export class ArmedFailpoints {
     return [...this.#armed.keys()].map(({ rule }) => rule);
   }
 
-  /** Calls `fire` once, at the occurrence that the counter's rule chooses. */
+  /** Adds a failpoint. `fire` is called once, when the conditions of `counter.rule` are met. */
   arm(counter: FailpointCounter, fire: (moment: Moment) => void): void {
     this.#armed.set(counter, fire);
   }
@@ -145,8 +156,8 @@ export class ArmedFailpoints {
   }
 
   /**
-   * Counts an occurrence, and returns the rule that has fired at it, if any. If several are due,
-   * only the oldest fires, and the others wait for the next occurrence.
+   * Tells all failpoints that a node has reached `moment`, and returns the rule of the one that
+   * fires, if any. If several match, only the oldest fires, and the others wait for the next time.
    */
   pass(moment: Moment): FailpointRule | undefined {
     const [due] = [...this.#armed].filter(([counter]) => counter.count(moment));

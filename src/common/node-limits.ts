@@ -15,7 +15,8 @@ export const NODE_LIMITS = {
    */
   streamPendingBytes: 8 << 20,
   /**
-   * The bytes buffered for sending to one tail or worker. This bounds the cost of a stalled reader.
+   * The bytes that the node buffers for sending to one client that tails a log or runs jobs. This
+   * bounds the memory that a stalled client can take.
    */
   unsentBytes: 2 << 20,
 
@@ -89,16 +90,15 @@ export const NODE_LIMITS = {
   keyReads: 8,
 
   /**
-   * The memory for the requests and answers of all Kafka connections. Unanswered appends may take
-   * `pendingBytes` of it. The remainder is as much as the node's other network ports allow for
-   * partly received requests.
+   * The memory for the requests and answers of all Kafka connections. It allows `pendingBytes` for
+   * unanswered appends, plus as much for partly received requests as the node's other ports allow.
    */
   kafkaMemoryBytes: 128 << 20,
   /** The most unanswered requests of one Kafka connection. A slow node allows fewer. */
   kafkaOpenRequests: 256,
   /**
-   * The bytes that the node still reads from a Kafka connection while it cannot yet start that
-   * connection's next request.
+   * The bytes that the node reads ahead from a Kafka connection while the connection's next request
+   * has to wait.
    */
   kafkaReadAheadBytes: 64 << 10,
   /**
@@ -107,8 +107,8 @@ export const NODE_LIMITS = {
    */
   kafkaReads: 32,
   /**
-   * The concurrent lookups of Kafka topics that this node does not know. Each lookup needs a Raft
-   * read index, and concurrent lookups can share one.
+   * The most concurrent lookups of topics that Kafka clients name but this node does not know. Each
+   * lookup needs a Raft read index, and concurrent lookups can share one.
    */
   kafkaLookups: 256,
 };
@@ -116,9 +116,9 @@ export const NODE_LIMITS = {
 export type NodeLimits = Readonly<typeof NODE_LIMITS>;
 
 /**
- * Returns the limits, scaled down if `raft.max.uncommitted.bytes` is small. The node must stop
- * reading append streams before the leader starts to refuse appends, because paused streams are
- * served in turn, while a refused client may starve under heavy load.
+ * Returns the node's limits, scaled down if `raft.max.uncommitted.bytes` is small. Under overload,
+ * the node should pause its append streams before the leader reaches that setting and refuses
+ * appends. Paused streams are resumed in turn, whereas a refused client may starve.
  */
 export function limitsBelow(maxUncommittedBytes: number): NodeLimits {
   const share = Math.min(1, maxUncommittedBytes / MAX_UNCOMMITTED_BYTES);

@@ -60,7 +60,7 @@ export function partitionsOf<Log extends { readonly name: string }>(
     .sort((one, other) => partitionOf(one.name).partition - partitionOf(other.name).partition);
 }
 
-/** The verb for the warning of {@link usesOnlyFirst}. */
+/** The verb in the warning that a call uses only partition 0. See {@link usesOnlyFirst}. */
 export type PartitionUse = "reads" | "writes to" | "concerns";
 
 /**

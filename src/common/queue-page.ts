@@ -45,7 +45,7 @@ export interface ShownQueue {
   readonly deadLetters: number;
   readonly workers?: number | undefined;
   readonly jobs: readonly JobRow[];
-  /** The `from` with which to request further jobs, if there are more. */
+  /** If there are more jobs than `jobs` lists, the offset from which to request the next ones. */
   readonly moreJobsFrom?: number | undefined;
 }
 

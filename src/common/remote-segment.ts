@@ -18,8 +18,8 @@ export interface RemoteSegment {
   /** Size of the sealed file. The object is longer: index entries follow. */
   readonly bytes: number;
   /**
-   * The total size of the segment's Raft entries that carry no user records. Undefined before
-   * cluster version 9.
+   * The total size of the segment's Raft entries that carry no user records. Undefined if the
+   * segment was uploaded before the cluster was upgraded to version 9.
    */
   readonly nonDataBytes?: number | undefined;
   /** The SHA-256 of the sealed file, in hex. */

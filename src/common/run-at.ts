@@ -17,9 +17,9 @@ const CLOCK_TOLERANCE_MS = 3_600_000;
 const SECONDS = { from: 1e9, to: 1e10 };
 
 /**
- * Parses the value of the header `balsa-run-at`. Returns the time, or a text that says why the
- * value is invalid. That text does not quote the value, so it may be stored without encryption.
- * @param what the name of the value in that text
+ * Parses the value of the header `balsa-run-at`. Returns the time, or an error text if the value is
+ * invalid. The error text may be stored unencrypted, so it does not quote the value.
+ * @param what how the error text refers to the value
  */
 export function runAtOf(
   text: string,

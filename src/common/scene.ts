@@ -36,7 +36,9 @@ export interface SceneHead {
   readonly startMs?: number | undefined;
   /** True if the nodes run another Raft implementation, such as a student's, and not Balsa's. */
   readonly isForeign?: boolean | undefined;
-  /** If set, the scene has no nodes, and the page plays what one log did to its files. */
+  /**
+   * If set, the web page shows no cluster. It replays this recording of a log's file operations.
+   */
   readonly disk?: DiskRecording | undefined;
 }
 
@@ -91,9 +93,12 @@ export interface MessageRecord {
   readonly entries?: readonly [first: number, last: number] | undefined;
   /** True if the message was not observed, but inferred from the status of both nodes. */
   readonly implied?: true;
-  /** Why the message counts as late. Only the run of a student's own Raft says so. */
+  /**
+   * If the message has arrived late, a text that says why, such as that a newer one overtook it. It
+   * is set only when the nodes run a student's Raft implementation.
+   */
   readonly late?: string;
-  /** When another copy of the message has arrived, in words. */
+  /** If the message is a duplicate, a text that says when its first copy arrived. */
   readonly repeated?: string;
 }
 
@@ -184,8 +189,8 @@ export interface NodePicture {
   /** First index and term of each run of entries with one term. */
   readonly terms: readonly (readonly [firstIndex: number, term: number])[];
   /**
-   * The records of the newest entries. A `NodeRecord` has only the newest runs, and its reader
-   * keeps the earlier ones.
+   * How many records each of the newest entries holds. An update of a node (`NodeRecord`) lists
+   * only the newest entries, so its receiver must keep what earlier updates have listed.
    */
   readonly batches: readonly BatchRun[];
   readonly segments: readonly SegmentPicture[];
@@ -200,8 +205,8 @@ export interface NodePicture {
   /** The followers, if the node is a leader. */
   readonly peers: readonly PeerPicture[];
   /**
-   * The limit on unanswered AppendEntries per follower. It is set only if the observed run is
-   * recorded in full detail, with every disk sync.
+   * The limit on unanswered AppendEntries per follower. It is set only for a simulated cluster that
+   * reports every detail, such as each disk sync.
    */
   readonly maxInflightMessages: number;
   /** Clients that tail the log through this node, and the offset that each reads next. */
@@ -297,13 +302,13 @@ export interface LookupStep {
   readonly text: string;
   /** The bytes that the step read from a file, or 0 if it worked in memory. */
   readonly readBytes: number;
-  /** The name of the file that the step reads or compares with the target. */
+  /** The name of the file that this step of the lookup reads or examines. */
   readonly file?: string | undefined;
   /** The first byte that the step reads. */
   readonly position?: number | undefined;
-  /** The index of the entry that the step compares with the target, or has found. */
+  /** The Raft index of the entry that this step of the lookup examines or has found. */
   readonly index?: number | undefined;
-  /** If the step is a comparison, what it compares: `offset` or `timestamp`. */
+  /** If the step compares a value with the one that is looked up: `offset` or `timestamp`. */
   readonly compared?: string | undefined;
 }
 
@@ -392,8 +397,9 @@ export interface GroupMemberInfo {
    */
   readonly name: string;
   /**
-   * One member of a group is `active`, and the others are `waiting`. The active member is shown as
-   * `silent` if its lease has expired. The members of a Kafka group are all shown as `subscribed`.
+   * One member of a group reads the log (`active`), and the others stand by (`waiting`). The active
+   * member is shown as `silent` if it has not renewed its lease in time. The members of a Kafka
+   * group are all shown as `subscribed`.
    */
   readonly state: "active" | "waiting" | "silent" | "subscribed";
 }

@@ -16,12 +16,12 @@ export interface TestRecordingHead {
 }
 
 /**
- * A trace event or a moment of a node, or an event of the test. The events of the test are:
- * - `test.fault`, `test.step`, `test.failpoint` and `test.failure`. Their fact `text` follows the
- *   name of the node, or is a whole sentence if there is no node. The fact `process` is the new
- *   state of the node's process, and `isWiped` says that its disk is empty now. With the fact
- *   `isMinor`, only the page shows the event.
- * - `test.links`, whose fact `cut` lists the links that are cut from now on, as in `n1>n2 n2>n1`.
+ * An event in the recording of a test. It comes from a node, or from the test itself:
+ * - `test.fault`, `test.step`, `test.failpoint` and `test.failure` have a description in
+ *   `facts.text`, which continues the name of `node` if that is set. `facts.process` is the new
+ *   state of the node's process, and `facts.isWiped` says that its disk was emptied. If
+ *   `facts.isMinor` is set, the web page shows the event, but the printed timeline does not.
+ * - `test.links` lists in `facts.cut` all links that are cut from then on, as in `n1>n2 n2>n1`.
  */
 export interface RunEvent {
   /** Milliseconds since the start of the run. */
@@ -38,7 +38,10 @@ export function runEventOf({ time, event, node, log, term, facts }: TraceEvent):
   return { timeMs: time, event, node, log, term, facts };
 }
 
-/** Returns the event for a moment, or undefined if a recording does not need it. */
+/**
+ * Converts a node's report that it has reached a failpoint location (a moment) into an event for
+ * the recording. Returns undefined unless the report concerns an append or the retry of a job.
+ */
 export function eventOfMoment(
   { name, node, log, facts }: Moment,
   timeMs: number,

@@ -30,7 +30,10 @@ export function logsOfTopic<Log extends { readonly name: string }>(
   return partitionsOf(logs, topicOf(logName));
 }
 
-/** Returns the lowest cluster version that allows this many named logs, with these names. */
+/**
+ * Returns the lowest version to which a cluster must be upgraded to hold logs with these names.
+ * Older versions allow fewer logs, and have stricter rules for names.
+ */
 export function versionForLogs(names: readonly string[]): number {
   const isEarly = names.length < MAX_EARLY_LOGS && names.every(isEarlyLogName);
   return isEarly ? SINCE_VERSION.logs : SINCE_VERSION.partitions;
@@ -50,8 +53,8 @@ export function byCreation(one: Pick<NamedLog, "id">, other: Pick<NamedLog, "id"
 
 /**
  * Groups logs into topics, oldest first. If a topic was deleted and created again, the old and the
- * new one are separate groups. Each log that is a partition 0 starts a new group, because it is
- * created before the topic's other partitions.
+ * new topic are separate groups. A topic's partition 0 is created first, so in the order of
+ * creation, each partition 0 begins a new group.
  */
 export function topicsOverTime<Log extends NamedLog>(logs: readonly Log[]): readonly Some<Log>[] {
   const topics: [Log, ...Log[]][] = [];

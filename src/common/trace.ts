@@ -97,7 +97,7 @@ export type TraceFacts = Readonly<Record<string, Fact | undefined>>;
 
 /**
  * The fields ("facts") that each trace event always has. The compiler requires them where the event
- * is emitted. The event's text may use any other field only after a test for `undefined`.
+ * is emitted. Code that formats an event must check any other field for `undefined`.
  */
 export const REQUIRED_FACTS = {
   "node.started": ["incarnation"],

@@ -23,29 +23,38 @@ import { deferred } from "../common/promises.ts";
 import { checkDuration, DEFAULT_TIMEOUT_MS } from "./test-arguments.ts";
 
 export interface FailpointOptions {
-  /** Only this node's moments count. `"leader"` means the present leader. Default: any node. */
+  /**
+   * The failpoint fires only on this node. `"leader"` means the node that leads when `failAt` is
+   * called. Default: any node.
+   */
   readonly node?: string | undefined;
-  /** Only this log's moments count. A topic's name covers all its partitions. Default: any log. */
+  /**
+   * The failpoint fires only in this log. A topic's name covers all its partitions. Default: any
+   * log.
+   */
   readonly log?: string | undefined;
-  /** The number of occurrences that pass before the failpoint fires. Default 0. */
+  /** How many times the failpoint is reached without firing, before it fires. Default 0. */
   readonly skip?: number | undefined;
   /** What happens to the node. Default `kill`. */
   readonly action?: FailpointAction | undefined;
-  /** How long `reached` waits, counted from when it is first awaited. Default 30 000. */
+  /**
+   * How long the failpoint's promise `reached` waits for it to fire, counted from when the promise
+   * is first awaited. Default 30 000.
+   */
   readonly timeoutMs?: number | undefined;
 }
 
-/** Where a failpoint has fired, and the facts of its moment. */
+/** Where a failpoint has fired, and what the node has reported there, such as an offset. */
 export type Reached<Name extends MomentName = MomentName> = {
   readonly moment: Name;
   readonly node: string;
   readonly log: string;
 } & MomentFacts[Name];
 
-/** A fault that waits for its moment. It fires once. */
+/** A fault that is injected once, when a node reaches a named point in its code (a moment). */
 export interface Failpoint<Name extends MomentName = MomentName> {
   /**
-   * Resolves when the action has happened. If it rejects, the failpoint is disarmed.
+   * Resolves when the fault has been injected. If the promise rejects, the failpoint will not fire.
    * @throws LogError TIMEOUT | CLOSED | ABORTED
    */
   readonly reached: Promise<Reached<Name>>;
@@ -56,7 +65,8 @@ export interface Failpoint<Name extends MomentName = MomentName> {
 const OPTIONS = { node: true, log: true, skip: true, action: true, timeoutMs: true } as const;
 
 /**
- * Checks the arguments of `failAt`. The cluster must still check the node, or resolve `"leader"`.
+ * Checks the arguments of `failAt`, except the option `node`. The caller must check that the node
+ * exists, or replace `"leader"` by the leader's name.
  * @throws LogError INVALID_ARGUMENT
  */
 export function failpointRule(
@@ -89,7 +99,11 @@ export function checkMoment(moment: MomentName): void {
   );
 }
 
-/** Guesses by the last word first, because `append.synced` is spelt most like `append.stamped`. */
+/**
+ * Returns the valid names that the user may have meant by a wrong one. It first looks for names
+ * with the same ending, because by spelling alone, `append.synced` would suggest `append.stamped`
+ * instead of `append.leaderSynced`.
+ */
 function meantBy(given: string): string | undefined {
   const word = given.toLowerCase().split(".").at(-1) || given;
   const alike = MOMENT_NAMES.filter((name) => name.toLowerCase().endsWith(word));
@@ -116,9 +130,15 @@ export interface FailpointCluster {
   readonly armed: ArmedFailpoints;
   /** Starts a timer on the cluster's clock. */
   after(ms: number, run: () => void): Cancel;
-  /** Called whenever `reached` is awaited. The simulated cluster lets time pass meanwhile. */
+  /**
+   * Called whenever a test awaits a failpoint's promise `reached`. The simulated cluster uses it to
+   * advance simulated time until that promise settles.
+   */
   wait?<T>(what: string, reached: Promise<T>): Promise<T>;
-  /** Called when the failpoint fires. `reached` waits for the result. */
+  /**
+   * Called when a failpoint fires. If it returns a promise, the failpoint's own promise `reached`
+   * resolves only after that one.
+   */
   fired(moment: Moment, rule: FailpointRule): void | Promise<void>;
   /** Called when a failpoint is disarmed without having fired. */
   disarmed?(): void;
@@ -139,11 +159,12 @@ export class Failpoints {
     const counter = new FailpointCounter(rule);
     const what = `the moment ${placeText(rule)}`;
     const result = deferred<Reached<Name>>();
-    // A test need not await `reached`.
+    // This prevents an unhandled rejection if the test never awaits the failpoint's `reached`.
     result.promise.catch(() => undefined);
     let cancelTimer: Cancel | undefined;
     const giveUp = (code: LogError["code"], when: string): void => {
-      // A real node may have reached the moment just now, and then `disarm` fires the failpoint.
+      // If a node's process has reached the failpoint just before, `disarm` still fires it. The
+      // failpoint has then left `#pending`, and its promise must not be rejected.
       cluster.armed.disarm(counter);
       if (!this.#pending.delete(giveUp)) return;
       cancelTimer?.();
@@ -175,8 +196,9 @@ export class Failpoints {
 }
 
 /**
- * Makes `failAt(…).reached` throw. Without this, a JavaScript test that forgets an `await` would
- * wait for undefined, and pass.
+ * Makes it an error to read `.reached` on the promise that `failAt` returns. A JavaScript test that
+ * forgets to await `failAt` would otherwise get undefined from `.reached`, and pass without waiting
+ * for the fault.
  */
 export function needingAwait<T>(arming: Promise<T>): Promise<T> {
   return Object.defineProperty(arming, "reached", {
@@ -189,7 +211,7 @@ export function needingAwait<T>(arming: Promise<T>): Promise<T> {
   });
 }
 
-/** A promise that notices when it is awaited, and then follows the result of `awaited`. */
+/** A lazy promise. Each time it is awaited, it calls `awaited`, and settles like the result. */
 class WatchedPromise<T> extends Promise<T> {
   static override readonly [Symbol.species] = Promise;
   readonly #awaited: () => Promise<T>;

@@ -84,7 +84,7 @@ export class RealCluster implements AsyncDisposable {
   readonly #own: OwnCluster;
   readonly #seed: number;
   readonly #recorder: TestRecorder;
-  /** The lock of a directory that is kept. */
+  /** The lock on the cluster's directory. Undefined unless the test gave the option `directory`. */
   readonly #lock: DirectoryLock | undefined;
   readonly #links: RealLinks;
   readonly #failpoints: Failpoints;
@@ -127,8 +127,9 @@ export class RealCluster implements AsyncDisposable {
   }
 
   /**
-   * Returns a short timeline of the run, with the command that replays it on the page. It also
-   * works after `close`. Without the option `directory`, the replay is written only now.
+   * Returns a short timeline of the run, with the command that replays the run on the web page. It
+   * also works after `close`. If the cluster has no option `directory`, this call is what writes
+   * the files for the replay.
    */
   explain(): string {
     return this.#recorder.explain();
@@ -225,8 +226,9 @@ export class RealCluster implements AsyncDisposable {
   }
 
   /**
-   * Arms a fault that happens inside a node at a named moment, such as `append.committed`. Resolves
-   * when it is armed on all nodes, including those that start later.
+   * Sets a failpoint: a fault that hits a node when it reaches a named point in its code, such as
+   * `append.committed`. Resolves when the failpoint is set. It also applies to nodes that start
+   * later.
    */
   failAt<Name extends MomentName>(
     moment: Name,
@@ -262,8 +264,8 @@ export class RealCluster implements AsyncDisposable {
   }
 
   /**
-   * Starts a node that is down, with a disk that works. Resolves when it is listening, or when a
-   * failpoint has stopped it.
+   * Starts a node that is down, and ends any fault of its disk. Resolves when the node is
+   * listening, or when a failpoint has stopped it.
    */
   async restart(node: string): Promise<void> {
     await this.#down(node);
@@ -335,7 +337,7 @@ export class RealCluster implements AsyncDisposable {
         this.#links.ofTest.setCut(from, to, groupOf.get(from) !== groupOf.get(to));
   }
 
-  /** Cuts one direction of a link. What the receiver sends back still arrives. */
+  /** Drops the traffic from `sender` to `receiver`. The opposite direction still works. */
   cut(sender: string, receiver: string): void {
     this.#checkOpen();
     const [from, to] = linkNamed(this.#names(), sender, receiver);
@@ -343,7 +345,7 @@ export class RealCluster implements AsyncDisposable {
     this.#links.ofTest.setCut(from, to, true);
   }
 
-  /** Delays one direction of a link. A delay of 0 ends that. */
+  /** Delays the traffic from `sender` to `receiver` by `ms`. A value of 0 removes the delay. */
   delay(sender: string, receiver: string, ms: number): void {
     this.#checkOpen();
     const [from, to] = linkNamed(this.#names(), sender, receiver);
@@ -377,7 +379,7 @@ export class RealCluster implements AsyncDisposable {
     this.#own.disks?.set(node, undefined);
   }
 
-  /** Returns whether the node's process exists. A node halts when a write or a sync fails. */
+  /** Returns whether the node's process exists. It also ends by itself if a write or sync fails. */
   isRunning(name: string): boolean {
     return this.#own.process(this.#node(name)).isUp;
   }
@@ -439,7 +441,8 @@ export class RealCluster implements AsyncDisposable {
 
   async #saveAndEnd(): Promise<void> {
     try {
-      // The output is saved, because a test runner's failure hooks run after the cluster is closed.
+      // The nodes' output is copied to memory before its files are deleted, because a test runner's
+      // failure hooks may ask for it after the cluster is closed.
       for (const node of this.nodes) this.#lastOutputs.set(node, this.#own.output(node));
       this.#recorder.close();
     } finally {
@@ -479,7 +482,7 @@ export class RealCluster implements AsyncDisposable {
 
   #names(): NamedNodes {
     const own = this.#own;
-    // A failpoint may just have killed or paused a node.
+    // Reads the latest failpoint reports, in case a failpoint has just killed or paused a node.
     own.failpoints?.update();
     return {
       nodes: this.nodes,

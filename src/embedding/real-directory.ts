@@ -9,7 +9,7 @@ import { parseObject } from "../sim/campaign/trace-file.ts";
 import type { DirectoryLock } from "../storage/disk/file-system.ts";
 import { lockDirectory } from "../storage/node-lock.ts";
 
-/** This file marks a directory as that of `startCluster`, and has the number of its nodes. */
+/** The file that marks a directory as created by `startCluster`. It stores the number of nodes. */
 const MARKER = "balsa-cluster.json";
 const FILES_OF_CLUSTER = ["proxies.json", JOURNAL_FILE, MOMENTS_FILE, TEST_RECORDING_FILE];
 const SUFFIXES_OF_NODE = ["", ".yaml", ".ndjson", ".disk.json", ".disk.json.partial"];
@@ -30,7 +30,8 @@ export async function claimDirectory(directory: string, nodes: number): Promise<
         `${directory} is not empty, and startCluster() has not marked it as its own`,
         "give a new directory, or leave the option out",
       );
-    // The marker comes first, so that a cluster that starts at the same time meets the lock.
+    // The marker file is created before the lock. Otherwise a cluster that starts at the same time
+    // could find the lock without a marker, and report a foreign directory instead of one in use.
     await writeFile(marker, "", { flag: "a" });
     lock = await lockDirectory(directory);
     const earlier = Number(parseObject(await readFile(marker, "utf8"))?.["nodes"] ?? 0);
@@ -53,7 +54,8 @@ async function clear(directory: string, earlierNodes: number, nodes: number): Pr
       "move it away, or give another directory",
     );
   const paths = own.filter((name) => present.includes(name)).map((name) => join(directory, name));
-  // Somebody may have started a node by hand, to look at the kept data.
+  // Locking each node's directory fails if a node still runs there. Somebody may have started one
+  // by hand, to look at the data of an earlier test.
   for (const path of paths)
     if ((await lstat(path)).isDirectory()) await (await lockDirectory(path)).release();
   for (const path of paths) await rm(path, { recursive: true, force: true });

@@ -10,7 +10,8 @@ import { checkLogExists, Failpoints } from "./failpoints.ts";
 const LOOKUP_MS = 5000;
 
 /**
- * Refuses a log that does not exist. A log that no majority can be asked about is accepted.
+ * Throws if the log does not exist. If no majority of the nodes answers, the log is assumed to
+ * exist.
  * @throws LogError LOG_NOT_FOUND
  */
 export async function requireLog(own: OwnCluster, log: string): Promise<void> {
@@ -23,8 +24,9 @@ export async function requireLog(own: OwnCluster, log: string): Promise<void> {
 }
 
 /**
- * Returns the failpoints of the cluster. `fired` is called first when one fires, with the time of
- * its moment on the driver's clock.
+ * Returns the failpoints for a cluster of real processes.
+ * @param fired called when a failpoint fires, before the test learns of it. `atMs` is the time at
+ * which the node reached the failpoint, on the clock of `performance.now()`.
  */
 export function failpointsOfProcesses(
   own: OwnCluster,
@@ -37,7 +39,8 @@ export function failpointsOfProcesses(
     after: (ms, run) => systemScheduler.after(ms, run),
     fired(moment, { action }) {
       fired(moment, action, journal.passedAtMs - performance.timeOrigin);
-      // The node has already killed or blocked itself. Now its parent takes over.
+      // The node has already killed or blocked itself. This process, its parent, completes the
+      // fault: it waits for a killed node to exit, and sends SIGSTOP to a blocked one.
       if (action === "kill") return own.kill(moment.node);
       return action === "pause" ? own.pause(moment.node) : undefined;
     },

@@ -47,7 +47,10 @@ export interface TestControlledNodes {
 interface FaultObserver {
   /** Receives a line for each fault that begins. */
   readonly log: (line: string) => void;
-  /** Receives the list of each round's faults, which grows during that round. */
+  /**
+   * Called at the start of each period of faults, with a list to which that period's faults are
+   * added as they begin.
+   */
   readonly watch: (faults: readonly Fault[]) => void;
 }
 
@@ -121,7 +124,8 @@ function protectingControlled(
   const unlessHeld =
     (verb: "kill" | "start" | "restart" | "pause" | "resume") =>
     async (nodeId: string): Promise<void> => {
-      // A failpoint may just have killed or paused the node.
+      // Reads the nodes' latest failpoint reports first, because a random fault must also leave a
+      // node alone that a failpoint has just killed or paused.
       own.failpoints?.update();
       if (!held.has(nodeId)) await own[verb](nodeId);
     };

@@ -8,8 +8,8 @@ interface LinkFault {
 type Cause = "test" | "random";
 
 /**
- * Combines the test's own faults of the links with the random ones, so that the end of one kind
- * does not end the other.
+ * Combines two sources of network faults: the cuts and delays that the test has requested, and the
+ * random ones. When one source ends its fault on a link, the other's fault stays in effect.
  */
 export class RealLinks {
   readonly ofTest: Links = this.#linksOf("test");

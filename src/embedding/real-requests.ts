@@ -18,8 +18,8 @@ interface HttpMessage {
 const FIRST_ERROR_STATUS = 400;
 
 /**
- * Tells the recorder of the failed HTTP requests from this process to the nodes, whether they use
- * `fetch` or `node:http`. It only listens, and changes no request.
+ * Watches the HTTP requests from this process to the nodes, and adds those that fail to the test's
+ * timeline (`recorder`). It covers `fetch` and `node:http`, and changes no request.
  * @param nodeAt the name of the node at each HTTP address
  */
 export function watchRequests(nodeAt: ReadonlyMap<string, string>, recorder: TestRecorder): Cancel {
@@ -30,7 +30,7 @@ export function watchRequests(nodeAt: ReadonlyMap<string, string>, recorder: Tes
   ): void => {
     const node = nodeAt.get(host.replace(/^https?:\/\//, ""));
     if (node === undefined) return;
-    // The query may contain a key or a token.
+    // The URL's query string is left out, because it may contain a record's key or an access token.
     const request = `${method} ${path.split("?")[0]} to ${node}`;
     if (typeof outcome !== "number") recorder.failed(`${request} gets no answer`, outcome.message);
     else if (outcome >= FIRST_ERROR_STATUS) recorder.failed(`${request} fails with ${outcome}`, "");

@@ -9,10 +9,11 @@ import { watchRequests } from "./real-requests.ts";
 import { withTime } from "./test-client.ts";
 import { TestRecorder } from "./test-recorder.ts";
 
-/** Wraps a client, so that the recorder learns of its failed calls. */
+/** Wraps a client, so that its failed calls are added to the test's timeline (`recorder`). */
 export function withFailuresNoted(client: Client, recorder: TestRecorder): Client {
   const wait = <T>(what: string, call: Promise<T>): Promise<T> => {
-    // Nobody may await the promise of a property, and a new promise would then reject unhandled.
+    // A promise that is read from a property, and not returned by a call, is left as it is. The
+    // test may never await it, and the promise from `catch` would then be an unhandled rejection.
     if (!what.endsWith("()")) return call;
     return call.catch((thrown: unknown) => {
       recorder.threw(what, thrown);
@@ -29,7 +30,10 @@ export function recorderOfProcesses(
   output: (node: string) => string,
 ): TestRecorder {
   const readMoments = (): string => readMomentLog(join(own.directory, MOMENTS_FILE));
-  /** The moments are kept, because `close` may delete the directory. */
+  /**
+   * The content of `MOMENTS_FILE`, saved when the cluster is closed, because `close` may delete the
+   * file.
+   */
   let lastMoments: string | undefined;
   const events = () => {
     const trace = new NodeTrace();

@@ -99,12 +99,13 @@ function nodesEnvironment(): NodeJS.ProcessEnv {
 }
 
 /**
- * Throws if the test uses fake timers that do not advance, because every retry would wait for ever.
+ * Throws if the test uses fake timers that do not advance. With such timers, the client's pause
+ * before a retry would never end.
  */
 async function checkTimers(): Promise<void> {
-  // A runner may have replaced every timer function before this module was loaded, even
-  // `AbortSignal.timeout`. It cannot replace the timer inside a socket. That one does not keep the
-  // process alive, so a port does.
+  // The time limit for this check is a socket's timeout, because a test runner cannot fake that. It
+  // can fake all other timers, even `AbortSignal.timeout`. A socket's timeout does not keep the
+  // process alive, so a message port is held open during the check.
   const limit = new Socket();
   const { port1 } = new MessageChannel();
   port1.ref();

@@ -47,7 +47,10 @@ export class SnapshotReader {
   }
 }
 
-/** Whether a batch holds a piece of a snapshot. */
+/**
+ * Whether a batch of records holds a piece of a snapshot of the user's state machine. Such
+ * snapshots are stored in the log, as records with a special header.
+ */
 export function isSnapshotPiece(batch: Uint8Array): boolean {
   const [first] = decodeRecordBatch(batch);
   return first?.headers.some(({ name }) => name === SNAPSHOT_HEADER) === true;

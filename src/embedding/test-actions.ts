@@ -14,7 +14,10 @@ export type TestAction =
     }
   | { readonly verb: "failDisk"; readonly node: string; readonly kind: string }
   | { readonly verb: "throttle"; readonly node: string; readonly share: number }
-  /** `groupOf` has the number of each node's group. The other nodes form one more group. */
+  /**
+   * A network partition. `groupOf` maps nodes to the numbers of their groups. The nodes that it
+   * does not list form one more group.
+   */
   | { readonly verb: "partition"; readonly groupOf: ReadonlyMap<string, number> }
   | { readonly verb: "cut"; readonly from: string; readonly to: string }
   | { readonly verb: "delay"; readonly from: string; readonly to: string; readonly ms: number }
@@ -28,7 +31,7 @@ export type TestAction =
       readonly log?: string | undefined;
       readonly skip?: number | undefined;
     }
-  /** A failpoint has fired. This includes its kill or pause, which needs no action of its own. */
+  /** A failpoint has fired. No separate `kill` or `pause` is recorded for the fault it injects. */
   | {
       readonly verb: "reached";
       readonly moment: MomentName;
@@ -129,7 +132,7 @@ function armedText(armed: TestAction & { readonly verb: "failAt" }): string {
 
 function eventsOfRandom(random: Fault, nodes: readonly string[]): readonly RunEvent[] {
   const { kind, atMs, untilMs, stopped = [] } = random;
-  // The simulation has events of its own for the crash and the start of a program.
+  // A crash of the user's program needs no event here, because the simulation reports it already.
   if (kind === "program-crash") return [];
   const lastedMs = (untilMs ?? atMs) - atMs;
   const end = `${lastedMs > 0 ? ` for ${(lastedMs / 1000).toFixed(2)} s` : ""} (random fault)`;
@@ -172,7 +175,10 @@ function linksBetween(groupOf: ReadonlyMap<string, number>, nodes: readonly stri
   );
 }
 
-/** Describes cut links, as a partition if they form one. */
+/**
+ * Describes the network links that are cut. If they split the nodes into separate groups, the text
+ * describes that partition instead of each link.
+ */
 function linksText(cut: readonly Link[], nodes: readonly string[]): string {
   if (cut.length === 0) return "No link is cut";
   const isCut = (from: string, to: string): boolean =>

@@ -4,8 +4,8 @@ import { shownOption } from "../client/append-arguments.ts";
 import type { StateCallOptions } from "./replicated-state.ts";
 
 /**
- * The checks that the simulated and the real test cluster share, so that the same mistake gets the
- * same error from both. All throw a LogError with the code INVALID_ARGUMENT.
+ * This file has the argument checks that the simulated and the real test cluster share, so that the
+ * same mistake gets the same error from both. All throw a LogError with the code INVALID_ARGUMENT.
  */
 
 export const DEFAULT_TIMEOUT_MS = 30_000;

@@ -1,8 +1,11 @@
-/** Learns of the promises of a client. `wait` returns the promise that the caller gets. */
+/**
+ * Observes the calls that a test makes on a client. Each promise that the client returns is passed
+ * to `wait`, and the test gets the result of `wait` in its place.
+ */
 export interface CallWatcher {
   readonly hasEnded: boolean;
   wait<T>(what: string, call: Promise<T>): Promise<T>;
-  /** Returns the function that a worker calls in place of the user's `handler`. */
+  /** Wraps the job handler that a test passes to a queue's `work`. The worker calls the result. */
   wrapHandler?(what: string, handler: unknown): unknown;
 }
 

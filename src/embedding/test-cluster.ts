@@ -168,15 +168,18 @@ export async function createTestCluster<Machine extends StateMachine>(
   return startTestCluster(nodes, options);
 }
 
-/** The options of the exploration, and of the cluster that each run gets. */
+/**
+ * The options of `exploreCrashes`, including those for the cluster that it creates for each run.
+ */
 export interface ExploreOptions<Machine extends StateMachine = StateMachine>
   extends CrashOptions,
     Omit<TestClusterOptions<Machine>, "seed"> {}
 
 /**
- * Runs a test on a simulated cluster once, and then again with one crash at each place that it has
- * passed: at the moments in the nodes, and around each call of its programs. Whatever has crashed
- * is restarted. Rejects at the first failure, with the option that repeats it.
+ * Runs a test on a simulated cluster, and then reruns it once for each point at which a crash was
+ * possible, with a crash at that point. The points are the failpoint locations in the nodes, and
+ * the start and end of each client call in the test's programs. A crashed process is restarted.
+ * Rejects at the first failure, with an error that says how to repeat that run.
  */
 export function exploreCrashes<Machine extends StateMachine>(
   options: ExploreOptions<Machine>,
@@ -279,8 +282,9 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   }
 
   /**
-   * Returns a short timeline of the run, with the command that replays it on the page. It also
-   * works after `close`. The replay is written to a temporary directory only now.
+   * Returns a short timeline of the run, with the command that replays the run on the web page.
+   * This call writes the files for the replay to a temporary directory. It also works after
+   * `close`.
    */
   explain(): string {
     return this.#recorder.explain();
@@ -455,8 +459,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   }
 
   /**
-   * Arms a failpoint: a fault that hits a node at a named moment, such as between the commit of an
-   * append and its acknowledgement. It fires once.
+   * Sets a failpoint: a fault that hits a node when it reaches a named point in its code, such as
+   * between the commit of an append and its acknowledgement. It fires once.
    */
   failAt<Name extends MomentName>(
     moment: Name,
@@ -481,7 +485,10 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     return signal === "SIGTERM" ? this.#nodes.stop(node, log) : this.#nodes.kill(node, log);
   }
 
-  /** Stops the node gracefully, so a leader hands over first. Resolves with the node's name. */
+  /**
+   * Stops the node gracefully, as SIGTERM does: a leader first transfers its leadership. Resolves
+   * with the node's name.
+   */
   stop(node: string, options: NodeOptions = {}): Promise<string> {
     checkVerbOptions("stop", options);
     return this.#nodes.stop(node, options.log);
@@ -497,7 +504,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     this.#nodes.resume(node);
   }
 
-  /** Returns whether the node's process exists. A node halts when a write or a sync fails. */
+  /** Returns whether the node's process exists. It also ends by itself if a write or sync fails. */
   isRunning(node: string): boolean {
     return this.#nodes.resolve(node).process.alive;
   }
@@ -529,7 +536,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     const host = this.#nodes.host(node);
     const isNewCluster = this.#empty.size === this.nodes.length;
     this.#nodes.start(host);
-    // The first start of the cluster is not worth a line in the timeline.
+    // This method also does the first start of each node, before there is a client. That start is
+    // left out of the test's timeline.
     if (this.#client !== undefined) this.#recorder.did({ verb: "restart", node });
     this.#empty.delete(host);
     await this.#started(host);
@@ -594,7 +602,11 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     this.#producers.clear();
   }
 
-  /** @param given the test's name for the log, because only `orders@0` gets no warning */
+  /**
+   * Returns the producer for a log, and creates it on first use.
+   * @param given the log's name as the test wrote it. The client needs that form, because it warns
+   * about using only partition 0 for `orders`, but not for `orders@0`.
+   */
   #producerOf(log: string, given = log): Producer {
     // A name lets the leader recognize duplicates even after the log is trimmed or compacted.
     const options = { name: "test-cluster", maxInFlight: 1 };

@@ -11,21 +11,21 @@ export interface CrashOptions {
   readonly seed?: number | undefined;
   /** The largest number of crashes to try. Each costs one run of the test. Default 200. */
   readonly maxCrashes?: number | undefined;
-  /** The one crash to try, as a failure names it. */
+  /** Tries only the crash of this name. The error of a failed `exploreCrashes` gives the name. */
   readonly only?: string | undefined;
 }
 
-/** How much an exploration has covered. */
+/** The result of `exploreCrashes`: how many crashes were possible, and which were tried. */
 export interface CrashCoverage {
-  /** The number of places for a crash that the run without a crash has passed. */
+  /** The number of possible crashes, as counted in a first run of the test without any crash. */
   readonly found: number;
   /** The crashes that the test has survived. Each is a value for the option `only`. */
   readonly tried: readonly string[];
-  /** A sentence with these numbers. */
+  /** A sentence that says how many of the possible crashes were tried. */
   readonly summary: string;
 }
 
-/** A place at which a process can crash. */
+/** A point in a test run at which a node or one of the test's programs can be made to crash. */
 export interface CrashPlace {
   /** The name of a node or of a program. */
   readonly process: string;
@@ -34,7 +34,10 @@ export interface CrashPlace {
   readonly when: string;
 }
 
-/** Called at each place. The process crashes there if it returns true, and restarts later. */
+/**
+ * Called whenever a process reaches a point at which it can be crashed. If the function returns
+ * true, the process crashes there, and restarts later.
+ */
 export type CrashesAt = (place: CrashPlace) => boolean;
 
 interface ExploredCluster {
@@ -44,14 +47,17 @@ interface ExploredCluster {
 
 export interface Exploration<Cluster extends ExploredCluster> {
   readonly options: CrashOptions;
-  /** The options that `create` takes besides those of the exploration. */
+  /** The names of the options that configure the cluster, as opposed to the choice of crashes. */
   readonly clusterOptions: AnyNames;
   readonly create: (nodes: number, seed: number, crashesAt: CrashesAt) => Promise<Cluster>;
   readonly test: (cluster: Cluster) => unknown;
 }
 
 interface Run {
-  /** The names of the crashes that were possible, grouped by the kind of place. */
+  /**
+   * The names of the crashes that were possible in this run. Crashes at the same point in the code,
+   * such as `at append.committed`, are in the same list.
+   */
   readonly passed: ReadonlyMap<string, readonly string[]>;
   readonly hasCrashed: boolean;
   readonly failure: { readonly thrown: unknown; readonly explain: () => string } | undefined;
@@ -95,7 +101,8 @@ export async function explore<Cluster extends ExploredCluster>(
     ? `survived all ${found} possible crashes`
     : `survived ${tried.length} of ${found} possible crashes, which cover ` +
       `${Math.min(tried.length, passed.size)} of ${passed.size} kinds; maxCrashes is the limit`;
-  // A user who has not chosen the limit may believe that everything was tried.
+  // The default `maxCrashes` has left some crashes untried. The user is warned, because they did
+  // not set that limit and may believe that all crashes were tried.
   if (!isAll && maxCrashes === undefined) processMistakes.notify(`exploreCrashes() ${summary}.`);
   return { found, tried, summary };
 }
@@ -149,7 +156,8 @@ async function run<Cluster extends ExploredCluster>(
     const count = (counts.get(place) ?? 0) + 1;
     counts.set(place, count);
     const name = `${place} #${count}`;
-    // All nodes run the same code, so a moment is one kind of place on all of them.
+    // Crashes are grouped by their point in the code. All nodes run the same code, so the group of
+    // a node's crash does not depend on the node's name.
     const kind = isNode ? when : place;
     if (!passed.has(kind)) passed.set(kind, []);
     passed.get(kind)?.push(name);
@@ -167,15 +175,18 @@ async function run<Cluster extends ExploredCluster>(
   }
 }
 
-/** Takes one item of each list in turn, so that a limit leaves out no kind of place. */
+/**
+ * Interleaves the lists, taking one item from each in turn. So even if only the start of the result
+ * is used, every list is represented.
+ */
 function inTurns(lists: readonly (readonly string[])[]): readonly string[] {
   const longest = Math.max(0, ...lists.map(({ length }) => length));
   return Array.from({ length: longest }, (_, at) => lists.flatMap((list) => list[at] ?? [])).flat();
 }
 
 /**
- * Returns the first item, the last one, and then those between them at ever smaller distances. Any
- * limit then covers the whole length of the test.
+ * Reorders the items: first, last, and then those in between at ever smaller distances. So any
+ * prefix of the result is spread over the whole list.
  */
 function spread(items: readonly string[]): readonly string[] {
   const order = new Set([0, items.length - 1]);

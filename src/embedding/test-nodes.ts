@@ -15,7 +15,10 @@ import type { TestRecorder } from "./test-recorder.ts";
 import type { TestTime } from "./test-time.ts";
 import { checkDelay, linkNamed, type NamedNodes, nodeNamed } from "./test-verbs.ts";
 
-/** A node that has not stopped after this time is killed, for example if its disk hangs. */
+/**
+ * A node that has not shut down gracefully after this time, for example because its disk hangs, is
+ * killed.
+ */
 const STOP_MS = 10_000;
 /** A node that `exploreCrashes` has crashed stays down for long enough to be replaced as leader. */
 const CRASHED_MS = 1000;
@@ -28,9 +31,12 @@ export class TestNodes implements NamedNodes {
   readonly #failpoints: Failpoints;
   /** For each disk with a fault, the function that ends the fault. */
   readonly #diskFaults = new Map<SimHost, () => void>();
-  /** The processes whose disk the test has failed, and which may halt for that reason. */
+  /**
+   * The node processes to which the test has given a disk fault. If one of them halts on an I/O
+   * error, that is not a bug.
+   */
   readonly #mayHalt = new WeakSet<SimProcess>();
-  /** The entries that hold snapshots of the state machines, each as `term index`. */
+  /** The Raft entries that store snapshots of the user's state machine, as `"<term> <index>"`. */
   readonly #ownEntries = new Set<string>();
 
   constructor(
@@ -49,7 +55,8 @@ export class TestNodes implements NamedNodes {
       after: (ms, run) => scheduler.after(ms, run),
       wait: (what, reached) => {
         const waiting = time.wait(what, reached);
-        // `close` ends the test's waits without an answer, but `reached` must then reject.
+        // If the cluster is closed, the promise from `time.wait` never settles. The race with
+        // `reached` lets the test see the failpoint's rejection in that case.
         return time.program === undefined ? Promise.race([waiting, reached]) : waiting;
       },
       fired: ({ facts, log, name: moment, node }, { action }) => {
@@ -87,7 +94,10 @@ export class TestNodes implements NamedNodes {
     return this.host(nodeNamed(this, node, log));
   }
 
-  /** Hides the snapshots of state machines from failpoints, because they are no user's records. */
+  /**
+   * Keeps failpoints from firing on the entries that store snapshots of the user's state machine.
+   * Such entries look like appends, but the test has not made them.
+   */
   ignoreStateSnapshots(): void {
     this.#simulation.watchers.push({
       created: (frames) => {
@@ -205,7 +215,10 @@ export class TestNodes implements NamedNodes {
     this.#endCuts();
   }
 
-  /** Throws if a node has halted. Unless the test has caused that, only a bug can. */
+  /**
+   * Throws if a node has halted unexpectedly, which means a bug. A halt is expected if the node was
+   * removed from the cluster, or if the test has given it a disk fault.
+   */
   checkHalts(): void {
     for (const host of this.#simulation.hosts) {
       const { halted, nodeId, process } = host;
@@ -219,7 +232,10 @@ export class TestNodes implements NamedNodes {
     this.#failpoints.close();
   }
 
-  /** Returns whether the test's failpoints may fire at the moment. */
+  /**
+   * Called when a node reaches a failpoint location (a moment). It records that, and crashes the
+   * node if `crashesAt` says so. Returns whether the test's own failpoints may still fire there.
+   */
   #passed(moment: Moment, crashesAt: CrashesAt | undefined): boolean {
     const { facts, log, name, node } = moment;
     const isDefault = log === DEFAULT_LOG_NAME;
@@ -245,7 +261,10 @@ export class TestNodes implements NamedNodes {
     return host;
   }
 
-  /** Takes a running node away from the random faults, until the test restarts or resumes it. */
+  /**
+   * Records that the test kills, stops or pauses a running node. Random faults then leave the node
+   * alone, until the test restarts or resumes it.
+   */
   #hold(verb: "kill" | "stop" | "pause", node: string, log: string | undefined): SimHost {
     const host = this.#running(node, log);
     host.isHeld = true;

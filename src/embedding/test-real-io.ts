@@ -66,15 +66,16 @@ export class RealIoWatch {
   }
 
   /**
-   * Warns if real I/O was seen, because it may explain why one of the test's assertions fails next.
+   * Warns if the user's simulated code has done real I/O. It is called before the test's own code
+   * continues, because the I/O may be the reason why the test's next assertion fails.
    */
   warnIfUsed(): void {
     if (this.#used !== undefined) warn(this.advice);
   }
 
   /**
-   * Warns if simulated time does not advance within `STANDSTILL_MS` of a program's start. If time
-   * stops later, there is no warning, because that looks the same as the end of the test.
+   * Warns if simulated time does not advance within `STANDSTILL_MS` after the test has started one
+   * of its programs. A later standstill gets no warning, because it looks like the end of the test.
    */
   watchStandstill(program: string): void {
     const warning =

@@ -21,16 +21,19 @@ export interface RecordedCluster {
   readonly originMs?: number | undefined;
   /** The directory that stays after the test, if there is one. */
   readonly keptDirectory?: string | undefined;
-  /** The cluster's clock, on which the random faults have their times, too. */
+  /** Reads the cluster's clock. The times of the random faults must come from the same clock. */
   nowMs(): number;
-  /** The events of the nodes so far, with their times on that clock. It must work after `close`. */
+  /** Returns the nodes' events so far, timed by `nowMs`. It must also work after `close`. */
   events(): readonly RunEvent[];
   /** What a real node has printed. */
   output?(node: string): string;
   closed?(): void;
 }
 
-/** A program that retries in a loop must not fill the memory. The newest failures are kept. */
+/**
+ * The most failed calls that are remembered, so that a program that retries in a loop cannot fill
+ * the memory. The oldest are dropped first.
+ */
 const MAX_FAILURES = 10_000;
 
 /**
@@ -53,18 +56,27 @@ export class TestRecorder {
     this.#directory = cluster.keptDirectory;
   }
 
-  /** @param timeMs when it happened on the cluster's clock, if that was earlier */
+  /**
+   * Records something that the test has done to its cluster.
+   * @param timeMs the time of the action on the cluster's clock. The default is the present.
+   */
   did(action: TestAction, timeMs = this.#cluster.nowMs()): void {
     this.#actions.push({ ...action, timeMs });
   }
 
-  /** Notes that a node has passed a moment. That tells which offsets were committed when. */
+  /**
+   * Records that a node has reached a failpoint location, such as `append.committed`. From these
+   * reports, the timeline learns when each offset was committed.
+   */
   passed(moment: Moment, timeMs = this.#cluster.nowMs()): void {
     const event = eventOfMoment(moment, timeMs);
     if (event !== undefined) this.#moments.push(event);
   }
 
-  /** Adds the faults of a nemesis. The list may still grow and change. */
+  /**
+   * Adds a list of random faults to the timeline. The fault injector may still change the list,
+   * because it is read only when the timeline is built.
+   */
   watchFaults(faults: readonly Fault[]): void {
     this.#randomFaults.push(faults);
   }
@@ -73,10 +85,11 @@ export class TestRecorder {
   threw(call: string, thrown: unknown): void {
     if (!(thrown instanceof LogError)) return;
     const { code, outcome, message } = thrown;
-    // These are the usual ends of tails and workers.
+    // Tails and workers normally end with ABORTED or CLOSED, so these do not count as failures.
     if ((code === "ABORTED" || code === "CLOSED") && outcome === "failed") return;
     const unknown = outcome === "unknown" ? ", outcome unknown" : "";
-    // `cluster.append()` works through a producer that the test does not see.
+    // `cluster.append()` calls `cluster.log()` internally. The timeline names the call that the
+    // test has made.
     const name = call.startsWith("cluster.log()") ? "cluster.append()" : call;
     this.failed(`${name} fails with ${code}${unknown}`, message);
   }
@@ -89,7 +102,10 @@ export class TestRecorder {
     this.#failures.push({ timeMs: this.#cluster.nowMs(), event: "test.failure", facts });
   }
 
-  /** Ends the run. A kept directory gets the recording, so that `balsa view` can open it. */
+  /**
+   * Marks the end of the run. If the cluster's directory outlives the test, the recording is saved
+   * there, so that `balsa view` can replay it.
+   */
   close(): void {
     this.#endMs ??= this.#cluster.nowMs();
     this.#cluster.closed?.();
@@ -118,13 +134,14 @@ export class TestRecorder {
   #events(): readonly RunEvent[] {
     const { nodes } = this.#cluster;
     const faults = eventsOfFaults(this.#actions, this.#randomFaults.flat(), nodes);
-    // At equal times, a fault comes last, because it reacts to a node's step or to a failed call.
+    // The faults are listed last, so that they sort after other events of the same time. A fault at
+    // the same time as an event is usually a reaction to that event.
     return [...this.#cluster.events(), ...this.#moments, ...this.#failures, ...faults]
       .map((event) => ({ ...event, timeMs: Math.max(0, event.timeMs - this.#startMs) }))
       .sort((a, b) => a.timeMs - b.timeMs);
   }
 
-  /** Writes the files, and returns the lines that say how to use them. */
+  /** Writes the recording of the run to disk, and returns a text that says how to replay it. */
   #save(events: readonly RunEvent[]): string {
     const cluster = this.#cluster;
     try {

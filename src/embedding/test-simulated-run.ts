@@ -2,7 +2,10 @@ import { type RunEvent, runEventOf } from "../common/test-recording.ts";
 import type { Simulation, SimulationEvent } from "../sim/cluster/simulation.ts";
 import { TestRecorder } from "./test-recorder.ts";
 
-/** Neither the timeline nor the page uses these frequent events. */
+/**
+ * These frequent trace events are not recorded, because neither the timeline of `explain()` nor the
+ * replay on the web page uses them.
+ */
 const UNUSED: ReadonlySet<string> = new Set(["entry.applied", "append.acknowledged"]);
 
 export function recorderOfSimulation(simulation: Simulation): TestRecorder {
@@ -16,7 +19,8 @@ export function recorderOfSimulation(simulation: Simulation): TestRecorder {
 
 function eventsOf(happened: SimulationEvent): readonly RunEvent[] {
   if (!("world" in happened)) return UNUSED.has(happened.event) ? [] : [runEventOf(happened)];
-  // The recorder learns of the other interventions from the test and from the random faults.
+  // Only the starts and crashes of the test's programs are taken from the simulation's own events.
+  // The other faults reach the recorder directly, from the test or the fault injector.
   const { time: timeMs, world, facts } = happened;
   const program = `The program ${facts?.["name"]}`;
   if (world === "program started")

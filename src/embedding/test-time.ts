@@ -37,8 +37,8 @@ interface TestTimeOptions {
 export class TestTime {
   readonly realIo = new RealIoWatch();
   /**
-   * Called when a program begins a call, and before it learns the result. The program may crash in
-   * this function. Undefined unless crashes are explored.
+   * A hook with which `exploreCrashes` crashes one of the test's programs. It is called when the
+   * program begins a client call, and again before it gets the result. Undefined in other tests.
    */
   atCall: ((program: ClientProcess, when: string) => void) | undefined;
   readonly #options: TestTimeOptions;
@@ -94,8 +94,8 @@ export class TestTime {
   }
 
   /**
-   * Lets a worker crash before and after its handler. A worker makes only one call, however many
-   * jobs it runs, so `wait` sees none of those places.
+   * Wraps a job handler, so that `exploreCrashes` can crash the worker before and after each job.
+   * Crashes are otherwise tried only around client calls, and all jobs run within one such call.
    */
   wrapHandler(what: string, handler: unknown): unknown {
     const { atCall, program } = this;
@@ -109,7 +109,7 @@ export class TestTime {
     };
   }
 
-  /** Lets a program pass a place at which it may crash, and returns whether it is still alive. */
+  /** Gives `exploreCrashes` the chance to crash the program now. Returns whether it is alive. */
   #survives(program: ClientProcess, when: string): boolean {
     if (program.process.alive) this.atCall?.(program, when);
     return program.process.alive;

@@ -7,7 +7,10 @@ import { isOfTest, type RunEvent } from "../common/test-recording.ts";
 /** Events that become one line, because they are alike and no fault lies between them. */
 type Line = [first: RunEvent, ...others: RunEvent[]];
 
-/** The events of nodes that the timeline shows, each with its summary for many logs. */
+/**
+ * The nodes' events that the timeline shows. Each text is used when many logs have the same event,
+ * as in "5 logs get a leader".
+ */
 const SHOWN: Readonly<Record<string, string>> = {
   "leader.ready": "get a leader",
   "leader.steppedDown": "lose their leader",
@@ -28,7 +31,10 @@ const SHOWN: Readonly<Record<string, string>> = {
 /** If more logs than this have the same event between two faults, one line sums them up. */
 const MAX_NAMED_LOGS = 3;
 const MAX_TEXT_LENGTH = 220;
-/** A longer timeline keeps its beginning, its end, and what follows the most important events. */
+/**
+ * A timeline of more than `MAX_LINES` lines is shortened. It keeps its first lines, its last lines,
+ * and a few lines after the most important events.
+ */
 const FIRST_LINES = 4;
 const LAST_LINES = 20;
 const MAX_IMPORTANT = 3;
@@ -78,7 +84,7 @@ function logOf({ log = DEFAULT_LOG_NAME }: RunEvent): string {
   return log;
 }
 
-/** Splits the events so that each action of the test begins a period. */
+/** Splits the events into groups. Each action of the test, such as a kill, begins a new group. */
 function periodsOf(events: readonly RunEvent[]): readonly (readonly RunEvent[])[] {
   const periods: RunEvent[][] = [[]];
   for (const event of events)
@@ -105,7 +111,7 @@ function linesOf(period: readonly RunEvent[], aimedAt: ReadonlySet<string>): rea
 }
 
 function keyOf({ event, log, node, term, facts }: RunEvent): string {
-  // Every node takes the same snapshots.
+  // The key of a snapshot event omits the node, so that all nodes' snapshots share one line.
   const who = event === "snapshot.taken" ? [] : [node, term ?? facts["term"]];
   return JSON.stringify([event, log, ...who, facts["what"], facts["queue"]]);
 }
@@ -132,7 +138,9 @@ function textOf(line: Line, ofDefaultLog: string): string {
   return `${place}${listed(nodes)} ${verb} a snapshot that covers entries 1 to ${upTo}`;
 }
 
-/** The texts of these events have a subject of their own. */
+/**
+ * The texts of these events are whole sentences, so a colon separates them from the node's name.
+ */
 const REPORTS: ReadonlySet<string> = new Set(["disk.low", "disk.stalled", "log.closed"]);
 
 function commitsText(line: Line): string {
@@ -153,7 +161,7 @@ function shortened(text: string): string {
   return printable(head.length > MAX_TEXT_LENGTH ? `${head.slice(0, MAX_TEXT_LENGTH)}…` : head);
 }
 
-/** Returns the positions of the lines that are shown. */
+/** Chooses the lines to keep if the timeline is too long, and returns their indexes. */
 function keptOf(lines: readonly Line[]): ReadonlySet<number> {
   const all = [...lines.keys()];
   if (lines.length <= MAX_LINES) return new Set(all);
@@ -167,7 +175,7 @@ function keptOf(lines: readonly Line[]): ReadonlySet<number> {
   return new Set([...all.slice(0, FIRST_LINES), ...following, ...all.slice(tail)]);
 }
 
-/** Sums up the lines that are left out. */
+/** Returns the summary that stands in for lines that are omitted from a long timeline. */
 function gapText(lines: readonly Line[]): string {
   const events = lines.flat();
   const counted = (noun: string, ...names: readonly string[]): readonly string[] => {

@@ -1,5 +1,6 @@
-// The arguments of the verbs that the simulated and the real test cluster share. All checks throw
-// a LogError with the code INVALID_ARGUMENT, unless they say otherwise.
+// This file checks the arguments of the methods, such as `kill` and `pause`, that both the
+// simulated and the real test cluster have. All checks throw a LogError with the code
+// INVALID_ARGUMENT, unless they say otherwise.
 import type { DiskFault } from "../chaos/disk-switch.ts";
 import { invalid, shownOption } from "../client/append-arguments.ts";
 import { refuseMistakes } from "../client/mistakes.ts";
@@ -10,7 +11,9 @@ import { checkLogExists } from "./failpoints.ts";
 import { checkDuration, checkNode } from "./test-arguments.ts";
 
 export interface NodeOptions {
-  /** The log whose leader the name `"leader"` means. By default, that is the default log. */
+  /**
+   * If the node is given as `"leader"`, the log whose leader is meant. Default: the default log.
+   */
   readonly log?: string | undefined;
 }
 
@@ -36,7 +39,7 @@ const DISK_FAULTS: readonly DiskFaultKind[] = [
 ];
 const SLOW_SYNC_MS = 200;
 
-/** What a cluster knows at once about its nodes and logs. */
+/** What a test cluster knows about its nodes and logs without sending a request. */
 export interface NamedNodes {
   readonly nodes: readonly string[];
   logs(): readonly string[];
@@ -64,7 +67,10 @@ export function nodeNamed(cluster: NamedNodes, name: string, log = DEFAULT_LOG_N
   );
 }
 
-/** Checks the options of a verb. Every verb with options has `log`, besides those in `others`. */
+/**
+ * Checks the options of a cluster method such as `kill`, whose name is `verb`. The allowed options
+ * are `log` and those in `others`.
+ */
 export function checkVerbOptions(
   verb: string,
   options: unknown,
@@ -79,7 +85,10 @@ export function checkVerbOptions(
   refuseMistakes(`cluster.${verb}()`, options, known);
 }
 
-/** Checks the options of `kill`. JavaScript may pass a bare signal, or the index of `map`. */
+/**
+ * Checks the options of `kill`. A JavaScript caller may instead pass a signal's name, which is
+ * accepted, or a number, which is ignored because `Array.map` passes an index in that position.
+ */
 export function killOptionsOf(given: KillOptions): KillOptions {
   if (typeof given === "number") return {};
   const options: KillOptions = typeof given === "string" ? { signal: given } : given;

@@ -9,7 +9,7 @@ import type { AdminCall, KafkaCall, KafkaContext } from "./context.ts";
 import { type KafkaCode, kafkaCodeOf, KafkaError } from "./errors.ts";
 import { checkTopic } from "./partitions.ts";
 
-/** The longest time that a request waits for its changes. A timeout of 0 also means this time. */
+/** The longest time that a request waits for its changes. It also applies if its timeout is 0. */
 const LONGEST_CHANGE_MS = 30_000;
 /**
  * The most topics and brokers that one request may name. A cluster cannot have more, and a longer
@@ -91,8 +91,8 @@ export async function askLeader<T>(
   try {
     return await scope.wait(call(channel, ended.signal));
   } catch (thrown) {
-    // If a node of another cluster answers at the leader's address, the request itself may be
-    // valid, so the client gets an error that it can retry.
+    // CLUSTER_MISMATCH means that a node of another cluster has answered at the leader's address.
+    // That is not the fault of the Kafka client, so it gets an error that it can retry.
     const { code, message } = LogError.from(thrown);
     throw code === "CLUSTER_MISMATCH" ? new LogError("UNAVAILABLE", message) : thrown;
   } finally {

@@ -130,7 +130,8 @@ async function committedSettings(log: LogApi, node: NodeApi): Promise<LogSetting
   const replica = log.replica();
   const { reader } = replica;
   await reader.offsets("linearizable");
-  // An older leader would ignore the settings that it does not know.
+  // The change needs a cluster that has been upgraded far enough, because a leader that runs an
+  // older release would silently ignore settings that it does not know.
   if (replica.clusterVersion() < SINCE_VERSION.topicSettings) {
     refuseDuringUpgrade(knownClusterVersion(node), "topicSettings");
     throw new KafkaError(

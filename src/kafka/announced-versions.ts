@@ -7,7 +7,9 @@ interface Announced {
   readonly max: number;
 }
 
-/** The newest version of each Kafka request that a node of cluster version 8 can serve. */
+/**
+ * The newest version of each Kafka request that older Balsa nodes (cluster version 8) can serve.
+ */
 const EARLY_VERSIONS: Readonly<Record<string, number>> = {
   ApiVersions: 2,
   Metadata: 8,

@@ -9,9 +9,10 @@ const FRESH_MS = 500;
 /** How long a client waits for those answers. A paused member must not hold up every client. */
 const PATIENCE_MS = 100;
 /**
- * How long a client waits for this node's first status request to another member. It is longer than
- * for later requests, because the first one must open a connection. If the wait timed out, clients
- * would cache a broker list without that member, and would miss the member's consumer groups.
+ * To list the brokers for a client, this node asks the other nodes for their status. This is how
+ * long it waits for a node's first answer, which is slower because a connection must be opened. If
+ * it gave up too early, the client would cache a broker list without that node, and would not find
+ * the consumer groups that the node coordinates.
  */
 const FIRST_PATIENCE_MS = 1000;
 

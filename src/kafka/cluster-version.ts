@@ -1,9 +1,9 @@
 import type { NodeApi } from "../runtime/node-api.ts";
 
 /**
- * Returns the highest cluster version that this node knows of. It does not rely on the log's status
- * alone, because the status shows the version on disk, which is written only after the upgrade
- * entry is applied.
+ * Returns the version to which the cluster has been upgraded, as far as this node knows. The log's
+ * status shows the version that is saved on disk, which lags behind the applied upgrade entry, so
+ * the higher of the two is used.
  */
 export function knownClusterVersion({ defaultLog }: NodeApi): number {
   const applied = defaultLog.recoveredReplica?.clusterVersion() ?? 0;

@@ -1,4 +1,4 @@
-/** Describes the settings of topics and brokers. */
+/** This file handles Kafka's DescribeConfigs, which returns the settings of topics and brokers. */
 import { brokerIdOf } from "../common/broker-id.ts";
 import { sleep } from "../common/scope.ts";
 import { confirmedLogs } from "../service/confirmation.ts";
@@ -24,7 +24,7 @@ export const describeConfigs: Handler<typeof DESCRIBE_CONFIGS> = async (context,
     if (refusal !== undefined) return { type, name, ...refusal, settings: [] };
     try {
       const all = await scope.wait(describe(context, type, name, scope.signal, call));
-      // Some clients send an empty list where they mean null.
+      // Some clients send an empty list of keys instead of null, so both select all settings.
       const asked = all.filter((one) => !keys?.length || keys.includes(one.name));
       const settings = asked.map((one) => ({
         ...one,

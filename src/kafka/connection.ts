@@ -173,9 +173,9 @@ export class KafkaConnection implements KafkaSession, Holder {
   };
 
   /**
-   * Discards the queued requests of a client that has disconnected, up to the first Produce with
-   * `acks=0`. That request is kept, because a producer may close its connection right after sending
-   * it.
+   * Discards the queued requests of a client that has disconnected, but stops at the first Produce
+   * with `acks=0`. Such a request must still run: its producer expects no answer, and so may
+   * disconnect right after sending it.
    */
   #dropAbandoned(): void {
     const input = this.#input;

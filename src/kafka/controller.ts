@@ -1,7 +1,7 @@
 /**
  * This file forwards topic changes to Kafka's controller, which in Balsa is the leader of the
- * default log. Forwarding is needed because librdkafka keeps sending topic changes to a former
- * controller for minutes, and does not retry them.
+ * default log. A node cannot just refuse such a change, because the client library librdkafka keeps
+ * sending changes to a former controller for minutes, and does not retry them.
  */
 import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
@@ -11,7 +11,8 @@ import { knownClusterVersion } from "./cluster-version.ts";
 import type { KafkaCall, KafkaContext } from "./context.ts";
 
 /**
- * Whether another node is the controller, and is new enough to understand every forwarded change.
+ * Whether this node should forward topic changes to the controller (the default log's leader). It
+ * should if another node leads, and the cluster's version guarantees that it understands them all.
  */
 export function forwardsToController({ node }: KafkaContext): boolean {
   const leaderId = leaderIn(node.defaultLog.status()) ?? node.nodeId;

@@ -31,8 +31,8 @@ export interface DescribedSetting extends SourcedValue {
 const UNSET: Partial<Record<SettingName, string>> = {
   segmentMs: LONG_MAX,
   maxCompactionLagMs: LONG_MAX,
-  // With no limit set, Balsa reports the batch size that it always accepts. It accepts a larger
-  // batch only if the batch's records are small.
+  // If `max.message.bytes` is unset, Balsa reports the largest batch size that it always accepts.
+  // It limits the size of each record, so a larger batch of small records is accepted too.
   maxMessageBytes: String(MAX_KAFKA_MESSAGE_BYTES),
 };
 

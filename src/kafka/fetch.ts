@@ -21,9 +21,9 @@ type Answer = ResponseOf<typeof FETCH>["topics"][number]["partitions"][number];
 /** A fetch waits at most this long, so that a lost right or leadership is soon noticed. */
 const MAX_WAIT_MS = 5000;
 /**
- * The Fetch version that kafka-go's reader uses. Empty batches are compressed for this version,
- * because that reader jumps back to offset 1 after an uncompressed empty batch, but keeps its
- * position after a compressed one.
+ * The Fetch version that the Go client kafka-go uses. Balsa sends an empty batch to move a client
+ * past a gap in the offsets. For this version, such a batch is marked as compressed, because
+ * kafka-go jumps back to offset 1 after an uncompressed empty batch.
  */
 const KAFKA_GO_VERSION = 10;
 
@@ -43,14 +43,16 @@ export const fetch: Handler<typeof FETCH> = async (context, request, call) => {
   );
   const all = topics.flatMap(({ partitions }) => partitions);
   // The partitions that were most often left out of a full response are read first, so that none
-  // starves. Clients would rotate the partitions themselves after a full response, but they do not
-  // notice one, because this node's size limit is lower than most clients' limits.
+  // starves. Clients normally prevent that by reordering their partitions after a full response.
+  // But this node's size limit is lower than most clients', so a client cannot tell that a response
+  // is full.
   all.sort((one, other) => other.timesLeftOut - one.timesLeftOut);
   const room = { maxBytes: Math.min(request.maxBytes, MAX_READ_BYTES), bytes: 0, isFull: false };
   const endMs = clock.nowMs() + Math.min(request.maxWaitMs, MAX_WAIT_MS);
   for (;;) {
     const changed = all.filter(({ mayHaveChanged }) => mayHaveChanged);
-    // The checks run in parallel, because each may wait for a majority.
+    // The partitions are checked for new records in parallel, because each check may have to wait
+    // until a majority confirms the leader.
     await Promise.all(changed.map((partition) => budgets.turns.run(() => partition.check())));
     for (const partition of changed) if (partition.isBehind) await partition.read(room);
     if (call.session.signal.aborted) return undefined;
@@ -150,8 +152,8 @@ class PartitionFetch {
     } catch (thrown) {
       this.#fail(thrown);
     }
-    // Reads again if this read has found only a gap in the offsets. The response would otherwise
-    // have only an empty batch, and kafkajs never gets past one.
+    // If this read has found only a gap in the offsets, such as compaction leaves, read on. The
+    // response would otherwise hold only an empty batch, and the client kafkajs gets stuck on that.
     if (this.#bytes === before && this.#next > from && this.isBehind) await this.read(room);
   }
 

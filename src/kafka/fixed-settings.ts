@@ -77,8 +77,8 @@ export function fixedSettings(voters: readonly string[]): ReadonlyMap<string, Fi
     ["remote.log.delete.on.disable", OFF],
     ["segment.index.bytes", ANY_NUMBER],
     ["segment.jitter.ms", ANY_NUMBER],
-    // The value true permits data loss but does not require it, so Balsa can accept both true and
-    // false.
+    // Balsa never elects an out-of-date leader, so it reports `false`. It still accepts `true`,
+    // because that value only permits such an election and does not require it.
     ["unclean.leader.election.enable", { ...ANY_SWITCH, value: "false" }],
   ]);
 }

@@ -24,7 +24,10 @@ import {
 /** Kafka's name for the rebalance protocol that all groups in Balsa use. */
 const GROUP_TYPE = "classic";
 
-/** Maps each right to the code of the Kafka ACL operation that it allows on a group. */
+/**
+ * Pairs each of Balsa's access rights with the Kafka ACL operation (by its numeric code) that the
+ * right allows on a consumer group.
+ */
 const OPERATIONS = [
   ["read", 3],
   ["admin", 6],

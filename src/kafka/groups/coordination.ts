@@ -180,7 +180,8 @@ export class RunningCoordinator implements KafkaMemberships {
       this.#waiting.delete(answer.ticket);
     }
     if (this.#hasEnded) return;
-    // If storing fails here, it is tried again before any response that depends on the change.
+    // The changed groups are stored in the background. A failure can be ignored here, because any
+    // response that depends on a change first calls `store` again and waits for it.
     for (const group of this.#core.takeChanged())
       this.store(group).catch(this.#ports.node.defaultLog.unexpected);
     const atMs = this.#core.wakeMs;

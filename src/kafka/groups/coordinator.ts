@@ -70,7 +70,7 @@ export class Coordinator {
   }
 
   /**
-   * Takes over a group from an earlier coordinator. Call it before this coordinator's first event.
+   * Loads a consumer group that an earlier coordinator has stored. Call it before the first `step`.
    */
   restore(stored: StoredGroup): void {
     this.#change(this.#startedMs, stored.name, (group) => group.restore(this.#startedMs, stored));

@@ -49,7 +49,7 @@ export type GroupRequest =
   | ({
       readonly type: "sync";
       readonly assignments: readonly Assignment[];
-      /** The logs that exist, by name. */
+      /** The id of each existing log, by the log's name. */
       readonly logs?: ReadonlyMap<string, LogId>;
     } & Claim)
   | ({ readonly type: "heartbeat" } & Claim)
@@ -124,7 +124,7 @@ export interface StoredGroup extends Pick<GroupView, "generation" | "protocol" |
 
 export interface MemberView {
   readonly id: string;
-  /** Whether the member has never been part of a generation, and so does not know its id. */
+  /** True if the member is joining for the first time, and has not yet been told its member id. */
   readonly isNew: boolean;
   readonly profile: Profile;
   readonly assignment: Uint8Array;

@@ -118,7 +118,10 @@ export class Group implements GroupView {
     this.#release(nowMs, member, { verdict: "NONE", joined });
   }
 
-  /** Checks that the caller is a member, and that no restarted instance has replaced it. */
+  /**
+   * Checks that the caller is a member of the group. A caller with a `group.instance.id` is fenced
+   * if a newer process has joined with the same instance id.
+   */
   identify({ instanceId, memberId }: Pick<Claim, "instanceId" | "memberId">): Verdict {
     const member = instanceId ? staticMember(this, instanceId) : this.members.get(memberId);
     if (member === undefined) return "UNKNOWN_MEMBER_ID";
@@ -141,8 +144,8 @@ export class Group implements GroupView {
   }
 
   /**
-   * Records the log ids of subscribed topics that were created after the members joined, because
-   * the group's leader may assign these topics.
+   * Fills in the log ids of topics that a member subscribed to before they existed. The group's
+   * leader may assign such a topic, and its id is needed to notice if it is later deleted.
    */
   learnLogs(logs: Profile["topics"]): void {
     for (const member of this.members.values()) {

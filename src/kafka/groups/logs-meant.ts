@@ -24,9 +24,9 @@ export function refersToDeletedTopic(
 }
 
 /**
- * Makes the connection forget the log ids of deleted topics, so that it may commit offsets to new
- * topics of the same names. This is meant for admin clients. Their commits look like a consumer's,
- * so an admin client is recognized by the other requests that it sends.
+ * Lets this connection commit offsets to topics that were deleted and created again, by forgetting
+ * the old topics' log ids. That is meant for admin clients, and not for consumers. Both send the
+ * same OffsetCommit, so this function is called for requests that only admin clients send.
  */
 export function forgetDeletedTopics({ session }: KafkaCall, topics: Topics): void {
   const logs = LAST_SEEN_LOG_IDS.get(session);

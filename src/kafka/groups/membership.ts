@@ -93,13 +93,14 @@ export const joinGroup: Handler<typeof JOIN_GROUP> = async (context, request, ca
     const join = { type: "join", group, memberId, profile } as const;
     const { verdict, joined } = await coordinator.ask(join, call.session.signal);
     requireAccepted(verdict);
-    // The new id of a static member is stored before it is sent. Otherwise the next coordinator
-    // would know only the old id, and would fence the member.
+    // A member with a `group.instance.id` gets a new member id when it restarts. That id is stored
+    // before it is sent, or else the next coordinator would know only the old id and reject it.
     if (profile.instanceId !== null) await coordinator.store(group);
     const answer = { ...usual, ...none, ...joined };
     if (joined?.formerId === undefined || joined.leader !== joined.memberId) return answer;
-    // The group's leader has restarted, and must keep the existing assignments. Older versions of
-    // JoinGroup cannot say so, so an older client hears that another member is the leader.
+    // The member that leads the group has restarted without a rebalance, so it must not compute new
+    // assignments. Old JoinGroup versions have no field for that, so an old client is told that
+    // another member leads.
     if (call.version >= SKIP_ASSIGNMENT_VERSION) return { ...answer, skipsAssignment: true };
     return { ...answer, leader: joined.formerId, members: [] };
   } catch (thrown) {
@@ -142,7 +143,10 @@ function topicsOf({ protocols: [first], protocolType }: JoinRequest): readonly s
   throw new KafkaError("GROUP_MAX_SIZE_REACHED", "the member subscribes to too many topics");
 }
 
-/** Handles SyncGroup. It answers when the assignments of the group's leader are stored. */
+/**
+ * Handles SyncGroup. It answers once the member that leads the group has sent the partition
+ * assignments, and they have been stored.
+ */
 export const syncGroup: Handler<typeof SYNC_GROUP> = (context, request, call) =>
   asMember(context, request, call, async (coordinator, logs) => {
     const view = coordinator.groups.get(request.group);
@@ -157,8 +161,8 @@ export const syncGroup: Handler<typeof SYNC_GROUP> = (context, request, call) =>
     const sync = { type: "sync", ...request, assignments, logs } as const;
     const { verdict, assignment = NO_BYTES } = await coordinator.ask(sync, call.session.signal);
     requireAccepted(verdict);
-    // The assignments are stored first, so that the next coordinator refuses commits from a
-    // partition's former owner.
+    // The assignments are stored before the member learns them. Otherwise, after a failover, the
+    // next coordinator could accept offset commits from a partition's former owner.
     await coordinator.store(request.group);
     return { error: verdict, ...own, assignment };
   }).then((answer) => ({ protocolType: null, protocol: null, assignment: NO_BYTES, ...answer }));

@@ -84,8 +84,8 @@ async function commit(
   call: KafkaCall,
 ): Promise<ResponseOf<typeof OFFSET_COMMIT>> {
   const topics = await knownTopics(context);
-  // Nothing may be awaited between the last membership check and the offset commit, so that every
-  // OffsetFetch of a later generation sees the committed offsets.
+  // Nothing may be awaited between the last membership check and the offset commit. Otherwise a
+  // rebalance could come in between, and a partition's new owner could fetch the old offset.
   const coordinator = coordinatorOf(context, request.group, call);
   const isMember = checkedMember(coordinator, request, topics, call) !== undefined;
   const confirm = (): void => requireAccepted(coordinator.decide({ type: "commit", ...request }));
@@ -200,9 +200,9 @@ async function fetchOffsets(
     if (id === undefined) return error === "UNKNOWN_TOPIC_OR_PARTITION" ? none : { ...none, error };
     if (asked !== null) rememberTopic(call, topics, topic);
     const position = positions.get(id);
-    // If there is no room to store the group's first offset in this partition, this OffsetFetch
-    // fails. Failing only the later commits would go unnoticed, because clients hide failed
-    // automatic commits.
+    // If the group has no offset for this partition, and there is no room to store one, this
+    // OffsetFetch already fails. If only the later commits failed, the user would not notice,
+    // because clients hide the errors of automatic commits.
     if (position === undefined) return fits(id) ? none : { ...none, ...REFUSALS.full };
     const { metadata = "", next, stopped } = position;
     return stopped ? { ...none, ...REFUSALS.stopped } : { ...none, offset: next, metadata };

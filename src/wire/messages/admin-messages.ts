@@ -99,9 +99,15 @@ export interface TriggerSnapshotResponse {
 
 /** What a triggered snapshot has freed on the leader's disk. */
 export interface WireSnapshotCleanup {
-  /** The leader. The other nodes clean up by the same rules, each at its own pace. */
+  /**
+   * The id of the leader, whose disk these figures describe. The other nodes clean up by the same
+   * rules, each at its own pace.
+   */
   readonly nodeId: string;
-  /** It is "taken", "unchanged" if no record is new, or "none" (empty log, or remote storage). */
+  /**
+   * The outcome: "taken", "unchanged" if no record was added since the last snapshot, or "none" if
+   * the log is empty or uses remote storage.
+   */
   readonly snapshot: string;
   /** The segments that were deleted during the call. */
   readonly deletedSegments: number;
@@ -279,9 +285,9 @@ export interface WireSegmentOutlook {
   /** The segment's object in remote storage, or empty if it has none. */
   readonly object: string;
   /**
-   * The segment's size without the entries that have no records, or its whole size if the node has
-   * not measured those. It is set for the segment with the oldest unprocessed record, and for all
-   * later ones.
+   * The total size of the segment's entries that have records, or the segment's whole size if that
+   * is not known yet. It is set from the oldest segment on that has a record which a consumer has
+   * not processed.
    */
   readonly unprocessedBytes?: number | undefined;
 }

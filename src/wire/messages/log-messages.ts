@@ -134,9 +134,9 @@ export interface ProducerOpened {
   readonly barrier: number;
   readonly leaderId: string;
   /**
-   * True if the producer may send further appends before an append with a condition is answered. If
-   * that condition is false or invalid, the later appends may still be written, and may be answered
-   * first. They never overtake it otherwise.
+   * True if the producer need not wait for the answer to a conditional append before it sends more
+   * appends. If the condition is false or invalid, the later appends may still be written, and may
+   * be answered first. Otherwise the order is kept.
    */
   readonly pipelinesConditions: boolean;
 }
@@ -174,8 +174,8 @@ export interface DelayLimitResponse {
    */
   readonly keptMs?: number | undefined;
   /**
-   * The log's time, by which queues judge the header balsa-run-at, in milliseconds since 1970.
-   * Unset if the node does not know it.
+   * The current time on the clock that stamps the log's records, in milliseconds since 1970. Queues
+   * compare a job's balsa-run-at header with this clock. Unset if the node does not know the time.
    */
   readonly nowMs?: number | undefined;
 }
@@ -379,7 +379,8 @@ export interface JoinQueue {
   /** If true, a job is dealt only when all earlier jobs with its key are closed. */
   readonly byKey: boolean;
   /**
-   * The most jobs that can be open at once. 0 means that of the existing queue, or else 250 000.
+   * The most unfinished jobs that the queue tracks at once. 0 keeps the value of an existing queue,
+   * and means 250 000 for a new one.
    */
   readonly window: number;
   /** Where a new queue begins. If it is unset, the queue begins at the source's oldest record. */
@@ -416,9 +417,9 @@ export interface JoinQueue {
   readonly workerId: number;
   readonly held: readonly JobId[];
   /**
-   * A random number up to 2^48, which becomes the id of a worker without a worker_id. A worker that
-   * repeats it keeps the jobs that were dealt to it, even if QueueJoined was lost. If it is unset,
-   * the leader chooses the id, as older nodes always do.
+   * A random number up to 2^48, which becomes the id of a worker that has no worker_id yet. If the
+   * QueueJoined answer is lost, the worker sends the same number again, and so keeps the jobs that
+   * were assigned to it. If it is unset, the leader chooses the id, as older nodes always do.
    */
   readonly newWorkerId?: number | undefined;
   /** Each delay before another attempt is longer by a random share of up to this many percent. */
@@ -460,7 +461,7 @@ export interface JobOutcome {
    * A node before cluster version 9 ignores this field and give_up.
    */
   readonly retryAfterMs?: number | undefined;
-  /** With `error`: the job is dead, however many attempts it has left. */
+  /** With `error`: the job has failed for good, however many attempts it has left. */
   readonly giveUp?: boolean | undefined;
 }
 
@@ -504,7 +505,7 @@ export interface Job {
 export interface QueuesRequest {
   /** This has the same meaning as in NamesRequest. */
   readonly local?: boolean | undefined;
-  /** If this is set, only this queue is listed, and with a page of its open jobs. */
+  /** If this is set, only this queue is listed, together with a page of its unfinished jobs. */
   readonly queue?: string | undefined;
   /** The page begins at this offset. */
   readonly jobsFrom?: number | undefined;
@@ -571,8 +572,8 @@ export interface WireQueue {
   readonly paused?: boolean | undefined;
   readonly rate?: WireQueueRate | null | undefined;
   /**
-   * True if the queue opens no more jobs, because the node's limit of open jobs is reached. All
-   * queues of the node share that limit.
+   * True if the queue reads no further jobs from the log, because the node's queues together have
+   * reached their limit of unfinished jobs.
    */
   readonly overBudget?: boolean | undefined;
 }
@@ -623,20 +624,23 @@ export interface WireOpenJob {
    * key, if the caller may read the source.
    */
   readonly key?: Uint8Array | undefined;
-  /** The time at which that delay ends. */
+  /** The time at which the delay of a waiting job ends. */
   readonly dueTimestamp?: number | undefined;
   /**
-   * The offset of the oldest open job with the same key, if that is another one. Only the leader
-   * sets this.
+   * The offset of the oldest unfinished job with the same key, unless that is this job. Only the
+   * leader sets this.
    */
   readonly waitsFor?: number | undefined;
 }
 
 export interface RetryJobsRequest {
   readonly queue: string;
-  /** The offsets of parked or delayed jobs. If one is neither, nothing changes. */
+  /**
+   * The offsets of the jobs to retry. Each must be delayed or parked (set aside after its last
+   * attempt). Otherwise the request changes nothing.
+   */
   readonly offsets: readonly number[];
-  /** If true, all parked jobs are retried. */
+  /** If true, all parked jobs (those set aside after their last attempt) are retried. */
   readonly parked: boolean;
   /** If true, all delayed jobs run now, including those that have never run. */
   readonly delayed?: boolean | undefined;
@@ -648,7 +652,7 @@ export interface DropJobsRequest {
   readonly queue: string;
   /** The offsets of open jobs. If one is not open, nothing changes. A running job is taken away. */
   readonly offsets: readonly number[];
-  /** If true, all parked jobs are dropped. */
+  /** If true, all parked jobs (those set aside after their last attempt) are dropped. */
   readonly parked: boolean;
   /**
    * If true, the queue gives up the jobs whose records retention, a restore or a rescue has
@@ -753,9 +757,9 @@ export interface TailRequest {
    */
   readonly key?: Uint8Array | undefined;
   /**
-   * The offset at which the reader will end the call. A tail that selects keys reports its position
-   * only from time to time while other keys are written, but at once when it reaches this offset.
-   * The node does not end the call, and may send later records.
+   * The offset at which the reader will end the call. While a tail that filters by key skips other
+   * records, it reports its position only from time to time, but at once when it reaches this
+   * offset. The node does not end the call, and may send later records.
    */
   readonly toOffset?: number | undefined;
 }
@@ -845,13 +849,14 @@ export interface LastOfKeyRequest {
 }
 
 /**
- * The result of one step of a search, whose work is limited. If it has found too few records and
- * searched_from is above the log start offset, ask for the rest before searched_from.
+ * The result of one request of a backward search, which may cover only a part of the log. If too
+ * few records were found and searched_from is above the log start offset, ask again with
+ * before_offset set to searched_from.
  */
 export interface LastOfKeyResponse {
   /** The number of records that were found. */
   readonly count: number;
-  /** The offset of the oldest of them, if there is one. */
+  /** The offset of the oldest record that was found, if any. */
   readonly firstOffset?: number | undefined;
   readonly searchedFrom: number;
 }
@@ -1039,7 +1044,10 @@ export interface WireNodeView {
   readonly events: readonly WireTraceEvent[];
   /** The members in the newest configuration of this node's log. */
   readonly members?: WireViewedMembers | null | undefined;
-  /** The records of the newest entries that are not sealed yet, oldest first. */
+  /**
+   * The offsets and record counts of the newest entries, oldest first. Entries in sealed segments
+   * are left out.
+   */
   readonly batches: readonly WireBatchRun[];
 }
 

@@ -101,7 +101,7 @@ export interface WireMeeting {
    */
   readonly wantedTopic?: string | undefined;
   readonly wantedPartitions?: number | undefined;
-  /** In the answer to such a request: why the topic cannot be created. */
+  /** In the answer to a request with wanted_topic: why the topic cannot be created. */
   readonly topicRefusal?: string | undefined;
   /** The percentage of the recent time for which the sender's event loop was delayed. */
   readonly lostPercent?: number | undefined;
@@ -116,7 +116,7 @@ export interface WireLinkProbe {
 }
 
 export interface WireLinkReport {
-  /** The voters to which the survey found a fast link. */
+  /** The voters to which the sender has measured a fast link. */
   readonly fastPeers: readonly string[];
   /** True if the sender or one of those voters has lately had a slow link as a leader. */
   readonly wasSlow: boolean;

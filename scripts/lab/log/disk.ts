@@ -39,7 +39,9 @@ export class LabDisk {
     return {
       list: () => {
         const names = [...this.directory.names()];
-        this.#listener.looked(() => `list() finds ${names.length} files`);
+        this.#listener.looked(
+          () => `list() finds ${names.length} file${names.length === 1 ? "" : "s"}`,
+        );
         return names;
       },
       size: (name) => {

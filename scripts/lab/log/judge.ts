@@ -6,7 +6,7 @@ import { type Advice, StudentProgram } from "../student-program.ts";
 import { explore } from "./explore.ts";
 import type { Life, Setting } from "./life.ts";
 import { LargeLog, type Measurement, MEASUREMENTS } from "./limits.ts";
-import { Recorder, storyOf } from "./recorder.ts";
+import { Recorder } from "./recorder.ts";
 import { type Broken, RULES } from "./rules.ts";
 import { Runner } from "./runner.ts";
 import { randomScript, SCRIPTS, SMALL_SEGMENT_BYTES } from "./scripts.ts";
@@ -21,7 +21,7 @@ const ADVICE: Advice = {
   world: "a log reaches the world only through its disk",
 };
 
-/** How many torn writes are tried at each moment. A scenario of one call tries all. */
+/** How many torn writes are tried at each moment. The scenarios `one-…` try all. */
 const TEARS = { single: Infinity, scenario: 8, random: 3 };
 /** Part 1 never fills a segment. */
 const ONE_SEGMENT_BYTES = 2 ** 20;
@@ -57,7 +57,7 @@ export function judge(
     const broken = played.record(recorder);
     const sentence = broken && `${broken.rule}: ${broken.message}\n${RULES[broken.rule]}`;
     const recording = recorder.recording(sentence);
-    const failures = [failureOf(run, broken, recording)];
+    const failures = [failureOf(run, broken, recording, recorder.story())];
     return { stage: stageOf(part, passed, runs.length, failures), records: [recording] };
   }
   first?.record(recorder);
@@ -69,7 +69,8 @@ function crash(program: StudentProgram, part: Part, run: Run, ran: () => void): 
   const segmentBytes = part === "records" ? ONE_SEGMENT_BYTES : SMALL_SEGMENT_BYTES;
   const setting: Setting = { program, part, segmentBytes };
   const calls = SCRIPTS[part][scenario ?? ""] ?? randomScript(part, seed);
-  const kind = scenario === undefined ? "random" : calls.length === 1 ? "single" : "scenario";
+  const kind =
+    scenario === undefined ? "random" : scenario.startsWith("one-") ? "single" : "scenario";
   const found = explore(new Runner(setting), calls, { seed, tears: TEARS[kind] }, ran);
   const record = (recorder: Recorder): Broken | undefined => {
     const steps = found ? shrink(new Runner(setting), found) : calls;
@@ -97,7 +98,12 @@ function measure(program: StudentProgram, part: Part, { segmentBytes, run }: Mea
   return { broken, record };
 }
 
-function failureOf(run: Run, broken: Broken | undefined, recording: DiskRecording): Failure {
+function failureOf(
+  run: Run,
+  broken: Broken | undefined,
+  recording: DiskRecording,
+  story: string[],
+): Failure {
   if (broken === undefined) {
     const message =
       "A run has failed, but does not repeat: does the code change a built-in object?";
@@ -110,6 +116,6 @@ function failureOf(run: Run, broken: Broken | undefined, recording: DiskRecordin
     ...run,
     broken: { rule, sentence: RULES[rule], message },
     ...(guilt && { guilt }),
-    story: storyOf(recording),
+    story,
   };
 }

@@ -89,7 +89,8 @@ const numbered =
 function manyAppends(log: LargeLog): void {
   log.fill(400, numbered(500));
   limit("400 values of 500 bytes cost writes of", log.life.disk.writtenBytes, 1024);
-  log.take({ type: "append", records: [{ key: "large", value: valueOf("v", 70_000) }] });
+  const [key, value] = [valueOf("k", 70_000), valueOf("v", 70_000)];
+  log.take({ type: "append", records: [{ key, value }] });
   log.inspect();
   log.restart();
   log.inspect();
@@ -120,12 +121,16 @@ function manySnapshots(log: LargeLog): void {
 
 function deletedKeys(log: LargeLog): void {
   const keyOf = (at: number): string => valueOf(`gone${at}`, 100);
-  log.fill(1000, (at) => ({ key: keyOf(at), value: valueOf(`v${at}`, 20) }));
+  // A few keys stay alive among the others, so that removing whole segments is not enough.
+  log.fill(1000, (at) => ({
+    key: at % 100 ? keyOf(at) : `old${at}`,
+    value: valueOf(`v${at}`, 20),
+  }));
   log.fill(1000, (at) => ({ key: keyOf(at), value: null }));
   log.fill(1000, numbered(100, 10));
   // A design may remove the values first, and their deletions in the next compaction.
   for (let round = 0; round < 2; round++) log.take({ type: "compact", offset: 3000 });
-  log.limitDisk("After the compaction of 3000 records with 10 living keys", 64, 200);
+  log.limitDisk("After the compaction of 3000 records with 20 living keys", 96, 200);
   log.inspect();
   log.restart();
   log.inspect();

@@ -1,7 +1,7 @@
 import { shown } from "../lab.ts";
 import { Broken } from "./rules.ts";
 import type { LogRecord, Snapshot } from "./starter.ts";
-import { type Call, recordText } from "./steps.ts";
+import { type Call, recordText, short, visible } from "./steps.ts";
 
 /** What a log may show. It knows the calls and the answers, and nothing of the files. */
 export interface Promised {
@@ -101,7 +101,7 @@ function checkSnapshot(answer: unknown, { snapshots }: Promised): Snapshot | und
   const { offset, state } = (answer ?? {}) as Partial<Snapshot>;
   for (const one of snapshots)
     if (one ? one.offset === offset && one.state === state : answer === undefined) return one;
-  const allowed = snapshots.map((one) => shown(one)).join(" or ");
+  const allowed = snapshots.map((one) => answerText(one)).join(" or ");
   throw new Broken(
     "Whole Snapshot",
     `snapshot() must return ${allowed}, not ${answerText(answer)}.`,
@@ -134,7 +134,19 @@ function checkRecord(
   if (typeof key !== "string" || (typeof value !== "string" && value !== null))
     throw new Broken("Interface", `${returns}, which is neither { key, value } nor undefined.`);
   const truth = record ? `${recordText(record)} was appended there` : "there is no such record";
-  throw new Broken("Right Records", `${returns}, but ${truth}.`);
+  const looksRight = record && recordText(record) === answerText(answer);
+  const detail = looksRight ? differenceOf({ key, value }, record) : "";
+  throw new Broken("Right Records", `${returns}, but ${truth}${detail}.`);
+}
+
+/** Tells two records apart whose beginnings are the same. */
+function differenceOf(wrong: LogRecord, right: LogRecord): string {
+  const field = wrong.key === right.key ? "value" : "key";
+  const [got, wanted] = [wrong[field] ?? "", right[field] ?? ""];
+  let at = 0;
+  while (at < got.length && got[at] === wanted[at]) at++;
+  const [is, was] = [got, wanted].map((text) => short(text.slice(at, at + 8), 8));
+  return `: after ${at} characters, the ${field} has ${is} in place of ${was}`;
 }
 
 /** Throws unless a record may be gone that no newer one supersedes. */
@@ -166,6 +178,6 @@ export function answerText(answer: unknown): string {
   const { key, value } = (answer ?? {}) as Partial<LogRecord>;
   if (typeof key === "string" && (typeof value === "string" || value === null))
     return recordText({ key, value });
-  const text = shown(answer);
-  return text.length > 120 ? `${text.slice(0, 120)}…` : text;
+  const text = visible(shown(answer));
+  return text.length > 140 ? `${text.slice(0, 140)}…` : text;
 }

@@ -3,10 +3,10 @@ import { pictureOf } from "#dist/sim/disk/directory-picture.js";
 import type { OperationRecord } from "#dist/sim/disk/operations.js";
 import type { SimDirectory } from "#dist/sim/disk/sim-directory.js";
 import type { Harm, Outcome } from "./outcomes.ts";
+import { type Blame, isCrash, isSync, storyOf } from "./story.ts";
 
 /** A call of the log shows so many looks at the disk, and so many changes. */
 const MAX_SHOWN = { looks: 12, changes: 80 };
-const STORY_LINES = 45;
 
 /** Writes down a run, for the page and for the terminal. */
 export class Recorder {
@@ -51,13 +51,36 @@ export class Recorder {
   recording(sentence?: string): DiskRecording {
     const { steps } = this;
     if (sentence === undefined) return { steps };
-    if (this.#harm === undefined) return { steps, broken: { sentence } };
-    const { operation, isName } = this.#harm;
-    const isCreation = operation.label.startsWith("the creation");
-    const step = this.#stepOf.get(operation.number + (isCreation ? 1 : 0));
-    const sync = isName ? "syncDirectory()" : "sync of its file";
-    const guilt = `When the power failed, no ${sync} had made ${operation.label} durable.`;
+    const { step, guilt } = this.#blame() ?? {};
     return { steps, broken: { sentence, guiltyStep: step && steps.indexOf(step), guilt } };
+  }
+
+  story(): string[] {
+    return storyOf(this.steps, this.#blame());
+  }
+
+  #blame(): Blame | undefined {
+    if (this.#harm !== undefined) {
+      const { operation, isName } = this.#harm;
+      const isCreation = operation.label.startsWith("the creation");
+      const step = this.#stepOf.get(operation.number + (isCreation ? 1 : 0));
+      const sync = isName ? "syncDirectory()" : "sync of its file";
+      const guilt = `When the power failed, no ${sync} had made ${operation.label} durable.`;
+      return { step, guilt, mark: "not durable when the power failed" };
+    }
+    // Nothing was lost, and shrinking has moved the last crash to the first moment that is fatal.
+    const crash = this.steps.findLastIndex(isCrash);
+    if (crash < 0) return undefined;
+    const step = this.steps
+      .slice(0, crash)
+      .findLast(({ kind, after }) => kind === "call" || after !== undefined);
+    if (step?.kind !== "disk" || isSync(step)) {
+      const guilt =
+        "The crash lost nothing: this start misreads the files, or they lack something.";
+      return { step: this.steps[crash + 1], guilt, mark: "finds all that was written" };
+    }
+    const guilt = `A crash right after ${step.text} breaks the rule, even if it loses nothing.`;
+    return { step, guilt, mark: "a crash right after this breaks the rule" };
   }
 
   #hasRoom(what: keyof typeof MAX_SHOWN): boolean {
@@ -67,22 +90,4 @@ export class Recorder {
       this.add("note", `This call makes more ${what === "looks" ? "reads" : what} than are shown.`);
     return count < MAX_SHOWN[what];
   }
-}
-
-/** Returns a run as lines of text. Only the last call of the log shows its reads. */
-export function storyOf({ steps, broken }: DiskRecording): string[] {
-  const lastCall = steps.findLastIndex(({ kind }) => kind === "call");
-  const lines = steps.flatMap(({ kind, text, after }, at) => {
-    if (kind === "call") return [text];
-    if (kind === "kill" || kind === "powerCut") {
-      const files = after?.files.map(({ name, size }) => `"${name}" (${size} bytes)`) ?? [];
-      return [`-- ${text}`, `-- The disk has ${files.join(", ") || "no file"}.`];
-    }
-    const isMinor = kind === "disk" ? after === undefined : kind === "note" && at > 0;
-    if (isMinor && at < lastCall) return [];
-    const mark = at === broken?.guiltyStep ? "   <-- not durable when the power failed" : "";
-    return [`${at === 0 ? "" : "  "}${kind === "print" ? "prints: " : ""}${text}${mark}`];
-  });
-  const more = lines.length - STORY_LINES;
-  return more <= 1 ? lines : [`(the page has ${more} earlier lines)`, ...lines.slice(more)];
 }

@@ -45,11 +45,27 @@ const ODD_RECORDS: readonly LogRecord[] = [
   { key: "c", value: "null" },
 ];
 
+/** A careless log trims or decodes one of these keys into another, or finds it in `{}`. */
+const ODD_KEYS: readonly LogRecord[] = [
+  { key: "k", value: "" },
+  { key: "\uFEFFk", value: "mark" },
+  { key: "K", value: "\uFEFFmark" },
+  { key: " k ", value: " \t\r\n" },
+  { key: "k\n\0", value: "\u2028\uFFFD\0" },
+  { key: "__proto__", value: "0" },
+  { key: "constructor", value: "undefined" },
+];
+
+const ODD_STATES = ["", '\uFEFFgrößer 🪵\r\n"\0\\ '].map(
+  (state, at): Call => ({ type: "saveSnapshot", offset: at + 1, state }),
+);
+
 export const SCRIPTS: Readonly<Record<Part, Readonly<Record<string, readonly Call[]>>>> = {
   records: {
     "one-record": script("a"),
     "one-batch": script("ab"),
     batches: script("ab cde a"),
+    "odd-keys": [append(ODD_KEYS)],
     "odd-records": ODD_RECORDS.map((record) => append([record])),
   },
   segments: {
@@ -61,12 +77,18 @@ export const SCRIPTS: Readonly<Record<Part, Readonly<Record<string, readonly Cal
     "cut-segments": script("abcd eabc deab c", cut(2), "A abcd eabc", cut(7), cut(5), cut(4)),
     snapshots: script("abcd eabc deab cd", snapshot(2), snapshot(13), cut(13), "a"),
     "snapshot-at-the-end": script("abcd e", snapshot(5), "a", snapshot(20), "b", cut(20)),
+    "odd-states": ODD_STATES,
     "snapshot-first": script(snapshot(7), "ab", snapshot(8)),
   },
   compaction: {
     overwrites: script("abab caca abab d", compact(6), compact(13), "a"),
     deletions: script("abcd eeee ABee eaee e", compact(9), compact(17)),
     "deletion-behind-a-snapshot": script("abcd eeee e", snapshot(8), "Aeee eeee e", compact(18)),
+    "odd-compaction": script(
+      append([...ODD_RECORDS.slice(0, 4), ...ODD_KEYS]),
+      "aaaa a",
+      compact(16),
+    ),
     "cut-after-compaction": script("abca dDab abcd", compact(6), cut(6), "Ab cdab", compact(12)),
   },
 };

@@ -32,7 +32,21 @@ export function shrink(runner: Runner, { broken, steps: found }: Found): readonl
   // Without a step, the same fault often needs a crash at another moment.
   const somehow = (steps: readonly Step[]): readonly Step[] | undefined =>
     asItIs(steps) ?? firstOf([...steps.keys()], (at) => withOtherCrash(steps, at));
-  let best = shrinkSteps(shrinkSteps(found, asItIs, smaller), somehow, smaller);
+  // A lower offset may be illegal, and then the run moves it back.
+  const seen = new Set<string>();
+  const ifNew = (failing: typeof asItIs) => (steps: readonly Step[]) => {
+    const result = failing(steps);
+    const text = JSON.stringify(result);
+    if (seen.has(text)) return undefined;
+    seen.add(text);
+    return result;
+  };
+  let best = shrinkSteps(found, ifNew(asItIs), smaller);
+  for (let at = best.length - 1; at > 0; at--) {
+    const fewer = joined(best, at);
+    best = (fewer && asItIs(fewer)) ?? best;
+  }
+  best = shrinkSteps(best, ifNew(somehow), smaller);
   lastLife = runner.lives + MAX_LIVES;
   for (let at = 0; at < best.length; at++) best = withOtherCrash(best, at) ?? best;
   return best;
@@ -46,9 +60,12 @@ function firstOf<Item, Result>(items: readonly Item[], result: (item: Item) => R
   return undefined;
 }
 
-/** The fewer changes a crash harms, the more clearly it shows which one was needed. */
+/**
+ * The fewer changes a crash harms, the more clearly it shows which one was needed. The earlier it
+ * comes, the closer it is to the guilty step.
+ */
 function mildestFirst(moments: readonly Moment[]): Crash[] {
-  const crashes = moments.toReversed().flatMap(({ outcomes: { all, untorn }, directory, back }) => {
+  const crashes = moments.flatMap(({ outcomes: { all, untorn }, directory, back }) => {
     // An odd stride meets all kinds of tears, which come in sixes.
     const stride = 6 * Math.floor((all.length - untorn) / TEARS / 6) + 5;
     return all.flatMap((policy, outcome) => {
@@ -60,7 +77,16 @@ function mildestFirst(moments: readonly Moment[]): Crash[] {
   return crashes.sort((a, b) => a.harm - b.harm).map(({ crash }) => crash);
 }
 
+/** Makes one batch of the append at this place and the one before it. */
+function joined(steps: readonly Step[], at: number): Step[] | undefined {
+  const [first, second] = [steps[at - 1], steps[at]];
+  if (first?.type !== "append" || second?.type !== "append") return undefined;
+  return steps.toSpliced(at - 1, 2, { ...first, records: [...first.records, ...second.records] });
+}
+
 function smaller(step: Step): Step[] {
+  if ("offset" in step && step.offset > 0)
+    return [step.offset >> 1, step.offset - 1].map((offset) => ({ ...step, offset }));
   if (step.type !== "append" || step.records.length === 1) return [];
   return step.records.map((_, at) => ({ ...step, records: step.records.toSpliced(-1 - at, 1) }));
 }

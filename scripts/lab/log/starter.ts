@@ -1,4 +1,7 @@
-/** The value `null` deletes the key. Keys and values are any text, also "", "é" and "\n". */
+/**
+ * The value `null` deletes the key. Keys, values and states are any Unicode text, also "", "é",
+ * "\n" and "\0". Only `new TextDecoder("utf-8", { ignoreBOM: true })` keeps a leading "\uFEFF".
+ */
 export interface LogRecord {
   key: string;
   value: string | null;

@@ -25,10 +25,21 @@ export interface Crash {
 
 export type Step = Call | Crash;
 
-const MAX_SHOWN_RECORDS = 6;
+const MAX_SHOWN_RECORDS = 12;
 
-function short(text: string | null, columns: number): string {
-  return JSON.stringify(text && text.length > columns ? `${text.slice(0, columns)}…` : text);
+/** Escapes the characters that a terminal does not show, such as a byte order mark. */
+export function visible(text: string): string {
+  return text.replaceAll(
+    /[\p{Cf}\p{Zl}\p{Zp}]/gu,
+    (one) => `\\u{${one.codePointAt(0)?.toString(16).toUpperCase()}}`,
+  );
+}
+
+/** The judge fills its values with dots, which say nothing. */
+export function short(text: string | null, columns: number): string {
+  const isLong = text !== null && text.length > columns;
+  const shown = JSON.stringify(isLong ? text.slice(0, columns).replace(/\.*$/, "…") : text);
+  return visible(shown) + (isLong && text.length > 1000 ? ` (${text.length} characters)` : "");
 }
 
 export function recordText({ key, value }: LogRecord, columns = 40): string {

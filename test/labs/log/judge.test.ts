@@ -15,11 +15,23 @@ async function failureOf(text: string, part: Part, scenario?: string) {
 const guide = readFileSync("docs/guide/log-lab.md", "utf8");
 const table = readFileSync("docs/reference/log-mistakes.md", "utf8");
 
+const FUNCTIONS: Readonly<Record<Part, readonly string[]>> = {
+  records: ["append", "read", "nextOffset"],
+  segments: [],
+  truncation: ["firstOffset", "truncateFrom", "saveSnapshot", "snapshot"],
+  compaction: ["compact"],
+};
+
 describe.each(PARTS)("the part %s", (part) => {
   const [lastScript, longRun] = Object.keys(scenariosOf(part)).slice(-2);
 
-  it("accepts the plain solution", async () => {
-    expect(await failureOf(solution("plain"), part)).toBeUndefined();
+  it("accepts the plain solution without the functions of later parts", async () => {
+    const names = PARTS.slice(0, PARTS.indexOf(part) + 1).flatMap((one) => FUNCTIONS[one]);
+    const functions = names.map((name) => `${name}: log.${name}.bind(log)`).join();
+    const text = solution("plain", {
+      "return new PlainLog(start);": `const log = new PlainLog(start); return { ${functions} };`,
+    });
+    expect(await failureOf(text, part)).toBeUndefined();
   });
 
   it.each(["footer", "manifest"])("accepts the solution %s", async (name) => {
@@ -27,11 +39,49 @@ describe.each(PARTS)("the part %s", (part) => {
       expect(await failureOf(solution(name), part, scenario)).toBeUndefined();
   });
 
-  it.each(Object.entries(MISTAKES[part]))("rejects a log that %s", async (name, [rule, edits]) => {
-    const scenario = rule === "Byte Limit" ? longRun : undefined;
-    expect((await failureOf(solution("plain", edits), part, scenario))?.broken?.rule).toBe(rule);
+  it.each(Object.entries(MISTAKES[part]))("rejects a log that %s", async (name, mistake) => {
+    const [rule, edits, scenario = rule === "Byte Limit" ? longRun : undefined] = mistake;
+    const {
+      broken,
+      guilt,
+      story = [],
+    } = (await failureOf(solution("plain", edits), part, scenario)) ?? {};
+    expect(broken?.rule).toBe(rule);
     expect(table).toContain(`| \`${part}\` | ${name} | ${rule} |`);
+    const count = (pattern: RegExp): number => story.filter((line) => pattern.test(line)).length;
+    expect(story.length).toBeLessThanOrEqual(25);
+    expect(count(/^(append|truncateFrom|saveSnapshot|compact)\(/)).toBeLessThanOrEqual(5);
+    const hasCrash = count(/^-- /) > 0;
+    expect([count(/<--/), guilt !== undefined]).toEqual([Number(hasCrash), hasCrash]);
+    expect(count(/<-- not durable/) > 0).toBe(count(/^-- The power fails/) > 0);
   });
+});
+
+it.each([
+  [
+    "truncation",
+    "deletes segments before the snapshot is durable",
+    /^ +remove\("0.log"\) +<-- a crash/,
+  ],
+  ["truncation", "does not sync the removals of a cut", /^ +remove\("4.log"\) +<-- not durable/],
+  ["compaction", "keeps the old index of a new segment", /^ +rename\(.*"0.log"\) +<-- a crash/],
+] as const)("marks the guilty step in %s of a log that %s", async (part, name, line) => {
+  const [, edits, scenario] = MISTAKES[part][name]!;
+  const failure = await failureOf(solution("plain", edits), part, scenario);
+  expect(failure?.story).toContainEqual(expect.stringMatching(line));
+});
+
+it("shows where a long value differs", async () => {
+  const text = solution("plain", { 'encode(value ?? "")': "encode(value?.slice(0, 45))" });
+  expect((await failureOf(text, "records"))?.message).toContain(
+    'after 45 characters, the value has "" in place of "..."',
+  );
+});
+
+it("accepts one file in untyped JavaScript for the records, and for nothing more", async () => {
+  const text = readFileSync("test/labs/log/solutions/one-file.txt", "utf8");
+  expect(await failureOf(text, "records")).toBeUndefined();
+  expect((await failureOf(text, "segments", "long-log"))?.broken?.rule).toBe("Byte Limit");
 });
 
 it("tells the story that the guide shows, and has its rules", async () => {

@@ -20,8 +20,11 @@ const REWRITE =
 const KEPT = "joined(kept.map((one) => this.encode(one.offset, one)))";
 const BEHIND = "(value !== null || offset >= (this.saved?.offset ?? Infinity))";
 
+/** A scenario that finds the mistake saves the tests the time of the scenarios before it. */
+type Mistake = readonly [rule: Rule, edits: Edits, scenario?: string];
+
 /** Typical mistakes, as edits of the plain solution, with the part and the rule that find them. */
-export const MISTAKES: Readonly<Record<Part, Readonly<Record<string, readonly [Rule, Edits]>>>> = {
+export const MISTAKES: Readonly<Record<Part, Readonly<Record<string, Mistake>>>> = {
   records: {
     "does not sync an append": ["Durability", { [`${WRITE} this.disk.sync(this.active);`]: WRITE }],
     "does not sync the name of a new file": [
@@ -64,6 +67,12 @@ export const MISTAKES: Readonly<Record<Part, Readonly<Record<string, readonly [R
       { "value === null ? 0": "!value ? 0" },
     ],
     "counts characters and not bytes": ["Durability", { "8, keyBytes.length": "8, key.length" }],
+    "drops a leading U+FEFF": ["Right Records", { "ignoreBOM: true": "" }],
+    "has 16 bits for the length of a key": [
+      "Durability",
+      { "8, keyBytes.length": "8, keyBytes.length & 0xffff" },
+      "many-appends",
+    ],
     "copies the whole file for an append": [
       "Byte Limit",
       {
@@ -120,6 +129,7 @@ export const MISTAKES: Readonly<Record<Part, Readonly<Record<string, readonly [R
     "deletes segments before the snapshot is durable": [
       "Durability",
       { [SAVE]: `if (offset <= this.nextOffset()) this.dropCovered(); ${SAVE}` },
+      "snapshots",
     ],
     "overwrites the snapshot in place": [
       "No Exception",
@@ -132,6 +142,12 @@ export const MISTAKES: Readonly<Record<Part, Readonly<Record<string, readonly [R
     "uses a temporary file that is left over": [
       "No Exception",
       { 'if (names.includes("temporary")) disk.remove("temporary");': "" },
+      "snapshots",
+    ],
+    "takes an empty state for no snapshot": [
+      "Whole Snapshot",
+      { "return this.saved;": "return this.saved?.state ? this.saved : undefined;" },
+      "odd-states",
     ],
     "ignores a snapshot past the end": [
       "Durability",
@@ -143,6 +159,7 @@ export const MISTAKES: Readonly<Record<Part, Readonly<Record<string, readonly [R
         "this.dropCovered(); for (const base":
           "if (this.saved?.offset! > this.nextOffset()) this.dropCovered(); for (const base",
       },
+      "snapshots",
     ],
     "deletes a segment that the snapshot covers in part": [
       "Durability",
@@ -168,11 +185,34 @@ export const MISTAKES: Readonly<Record<Part, Readonly<Record<string, readonly [R
     "compacts the newest segment first": [
       "Deleted Stays Deleted",
       { "of closed)": "of closed.toReversed())" },
+      "deletions",
     ],
-    "drops a deletion behind a snapshot": ["Deleted Stays Deleted", { [BEHIND]: "value !== null" }],
+    "drops a deletion behind a snapshot": [
+      "Deleted Stays Deleted",
+      { [BEHIND]: "value !== null" },
+      "deletion-behind-a-snapshot",
+    ],
     "lets a record past `before` supersede": [
       "Newest Stays",
       { "if (offset < before) newest": "newest" },
+    ],
+    "compacts an empty value away": [
+      "Newest Stays",
+      { "(value !== null ||": "(value ||" },
+      "odd-compaction",
+    ],
+    "keeps the keys in a plain object": [
+      "Newest Stays",
+      {
+        "new Map<string, number>();": "{};",
+        "newest.set(key, offset)": "newest[key] = offset",
+        "newest.get(key)": "newest[key]",
+      },
+      "odd-compaction",
+    ],
+    "compacts only segments of which nothing stays": [
+      "Byte Limit",
+      { "kept.length === frames.length": "kept.length > 0" },
     ],
     "never drops a deletion": ["Byte Limit", { [BEHIND]: "true" }],
   },

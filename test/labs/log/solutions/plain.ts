@@ -4,7 +4,7 @@ import type { Disk, Log, LogRecord, Snapshot, Start } from "../../../../scripts/
 /** A checksum, the offset, the key's length, and the value's length plus one or else 0. */
 const HEADER = 16;
 const encoder = new TextEncoder();
-const decoder = new TextDecoder();
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 interface Frame extends LogRecord {
   offset: number;

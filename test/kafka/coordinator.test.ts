@@ -145,6 +145,32 @@ describe("the coordinator of Kafka groups", () => {
     expect(again.joined?.members).toHaveLength(1);
   });
 
+  it.each([
+    ["session", { rebalanceMs: 9 * SESSION_MS }, SESSION_MS],
+    ["time to sync", { sessionMs: 9 * REBALANCE_MS }, REBALANCE_MS],
+  ])("starts a member's %s only when a delayed answer is sent", (_, limits, limitMs) => {
+    const bench = new Bench();
+    const id = bench.join(undefined, profileOf(limits)).joined?.memberId ?? "";
+    bench.step({ type: "answerDelayed", group: "g", id });
+    bench.wait(2 * limitMs);
+    bench.step({ type: "answerSent", group: "g", id });
+    bench.wait(limitMs - 1);
+    expect(bench.coordinator.groups.size).toBe(1);
+    bench.wait(1);
+    expect(bench.coordinator.groups.size).toBe(0);
+  });
+
+  it("removes a silent static member although an answer to its former instance was delayed", () => {
+    const bench = new Bench();
+    const profile = profileOf({ instanceId: "a" });
+    const id = bench.join(undefined, profile).joined?.memberId ?? "";
+    bench.step({ type: "answerDelayed", group: "g", id });
+    bench.join(undefined, profile);
+    bench.step({ type: "answerSent", group: "g", id });
+    bench.wait(SESSION_MS);
+    expect(bench.coordinator.groups.size).toBe(0);
+  });
+
   it.each(["join", "sync"])("removes a member that sends heartbeats but no %s", (missing) => {
     const bench = new Bench();
     const [old, young] = missing === "join" ? bench.stablePair() : bench.pair();

@@ -373,6 +373,11 @@ describe("a simulation of three nodes", () => {
     expect(violationsOf(result)).toEqual([]);
   });
 
+  it("keeps a Kafka member whose answer waits for a slow commit (seed 87000144)", async () => {
+    const result = await runSimulation({ ...DEFAULT_RUN, seed: 87_000_144, faults: "lasting" });
+    expect(violationsOf(result)).toEqual([]);
+  });
+
   it("lets a group leave a node that is too starved to answer pings (seed 81000005)", async () => {
     const result = await runSimulation({ ...DEFAULT_RUN, seed: 81_000_005, faults: "lasting" });
     expect(violationsOf(result)).toEqual([]);

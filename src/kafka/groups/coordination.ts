@@ -125,6 +125,19 @@ export class RunningCoordinator implements KafkaMemberships {
     await this.positions.storeMembers(group);
   }
 
+  /**
+   * Stores the group before a member gets the answer to its join or sync. The member sends nothing
+   * until it has that answer, so a slow commit must not count against its time limits.
+   */
+  async storeBeforeAnswer(group: string, id: string): Promise<void> {
+    this.#step({ type: "answerDelayed", group, id });
+    try {
+      await this.store(group);
+    } finally {
+      this.#step({ type: "answerSent", group, id });
+    }
+  }
+
   reset(group: string): void {
     this.#step({ type: "reset", group });
   }

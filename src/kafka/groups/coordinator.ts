@@ -129,6 +129,8 @@ export class Coordinator {
   #handle(nowMs: number, group: Group, event: Exclude<GroupEvent, { type: "timer" }>): void {
     if (event.type === "reset") return group.reset(nowMs);
     if (event.type === "abandoned") return group.abandon(nowMs, event.ticket);
+    if (event.type === "answerDelayed") return group.answerDelayed(event.id);
+    if (event.type === "answerSent") return group.answerSent(nowMs, event.id);
     const verdict = this.#verdictOn(nowMs, group, event);
     if (verdict !== undefined) this.#answers.push({ ticket: event.ticket, verdict });
   }

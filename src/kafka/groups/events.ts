@@ -61,6 +61,10 @@ export type GroupEvent =
   | (GroupRequest & { readonly ticket: Ticket })
   /** The connection of a waiting request has ended. */
   | { readonly type: "abandoned"; readonly group: string; readonly ticket: Ticket }
+  /** The answer to a join or sync is not sent yet, because the group must be stored first. */
+  | { readonly type: "answerDelayed"; readonly group: string; readonly id: string }
+  /** The delayed answer to the member with this id is sent. */
+  | { readonly type: "answerSent"; readonly group: string; readonly id: string }
   /** An operator has changed the positions, so all members must join again as new ones. */
   | { readonly type: "reset"; readonly group: string }
   /** The time that `Coordinator.wakeMs` named has come. */

@@ -24,6 +24,10 @@ interface Member extends MemberView {
   waiting: Ticket | undefined;
   /** Whether the group waits for the member's join or sync. */
   isAwaited: boolean;
+  /** The number of answers that are decided, but are sent only when the group has been stored. */
+  delayedAnswers: number;
+  /** The time at which the last delayed answer was sent. */
+  answeredMs: number;
   isNew: boolean;
 }
 
@@ -103,7 +107,7 @@ export class Group implements GroupView {
   replace(nowMs: number, ticket: Ticket, formerId: string, id: string, profile: Profile): void {
     const former = this.members.get(formerId) as Member;
     this.#release(nowMs, former, { verdict: "FENCED_INSTANCE_ID" });
-    const member = { ...former, id, profile, bytes: bytesOf(profile) };
+    const member = { ...former, id, profile, bytes: bytesOf(profile), delayedAnswers: 0 };
     const members = [...this.members.values()].map((one) => (one === former ? member : one));
     this.members.clear();
     for (const one of members) this.members.set(one.id, one);
@@ -200,6 +204,20 @@ export class Group implements GroupView {
     if (member.isNew) this.remove(nowMs, member.id);
   }
 
+  answerDelayed(id: string): void {
+    const member = this.members.get(id);
+    if (member !== undefined) member.delayedAnswers++;
+  }
+
+  /** Restarts the member's time limits, because it could not act before it had the answer. */
+  answerSent(nowMs: number, id: string): void {
+    const member = this.members.get(id);
+    if (member === undefined) return;
+    member.delayedAnswers--;
+    member.answeredMs = nowMs;
+    member.heardMs = nowMs;
+  }
+
   /** Removes the members whose time is over, and forms a generation if all others have joined. */
   advance(nowMs: number): void {
     const late = [...this.members.values()].filter((member) => this.#endOf(member) <= nowMs);
@@ -210,9 +228,10 @@ export class Group implements GroupView {
   }
 
   /** Returns when the member is removed. One that waits for an answer cannot send heartbeats. */
-  #endOf({ heardMs, isAwaited, profile, waiting }: Member): number {
-    if (waiting !== undefined) return Infinity;
-    return Math.min(heardMs + profile.sessionMs, isAwaited ? this.#roundEndsMs : Infinity);
+  #endOf({ answeredMs, delayedAnswers, heardMs, isAwaited, profile, waiting }: Member): number {
+    if (waiting !== undefined || delayedAnswers > 0) return Infinity;
+    const roundEndsMs = Math.max(this.#roundEndsMs, answeredMs + profile.rebalanceMs);
+    return Math.min(heardMs + profile.sessionMs, isAwaited ? roundEndsMs : Infinity);
   }
 
   #rebalance(nowMs: number): void {
@@ -273,7 +292,8 @@ export class Group implements GroupView {
 
 function newMember(id: string, profile: Profile, heardMs: number): Member {
   const state = { waiting: undefined, isAwaited: true, isNew: true };
-  return { id, profile, assignment: NO_BYTES, bytes: bytesOf(profile), heardMs, ...state };
+  const times = { heardMs, delayedAnswers: 0, answeredMs: -Infinity };
+  return { id, profile, assignment: NO_BYTES, bytes: bytesOf(profile), ...times, ...state };
 }
 
 export function staticMember(

@@ -93,10 +93,10 @@ export const joinGroup: Handler<typeof JOIN_GROUP> = async (context, request, ca
     const join = { type: "join", group, memberId, profile } as const;
     const { verdict, joined } = await coordinator.ask(join, call.session.signal);
     requireAccepted(verdict);
+    const answer = { ...usual, ...none, ...joined };
     // A member with a `group.instance.id` gets a new member id when it restarts. That id is stored
     // before it is sent, or else the next coordinator would know only the old id and reject it.
-    if (profile.instanceId !== null) await coordinator.store(group);
-    const answer = { ...usual, ...none, ...joined };
+    if (profile.instanceId !== null) await coordinator.storeBeforeAnswer(group, answer.memberId);
     if (joined?.formerId === undefined || joined.leader !== joined.memberId) return answer;
     // The member that leads the group has restarted without a rebalance, so it must not compute new
     // assignments. Old JoinGroup versions have no field for that, so an old client is told that
@@ -163,7 +163,7 @@ export const syncGroup: Handler<typeof SYNC_GROUP> = (context, request, call) =>
     requireAccepted(verdict);
     // The assignments are stored before the member learns them. Otherwise, after a failover, the
     // next coordinator could accept offset commits from a partition's former owner.
-    await coordinator.store(request.group);
+    await coordinator.storeBeforeAnswer(request.group, request.memberId);
     return { error: verdict, ...own, assignment };
   }).then((answer) => ({ protocolType: null, protocol: null, assignment: NO_BYTES, ...answer }));
 

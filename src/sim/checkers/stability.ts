@@ -75,11 +75,11 @@ function checkStepDowns(record: RunRecord, found: Findings): void {
   }
 }
 
-/** Whether the node was paused shortly before `atMs`, or may have been short of processor time. */
+/** Whether the node was paused or short of processor time shortly before `atMs`. */
 function wasDelayed(node: NodeId, faults: readonly Fault[], atMs: number): boolean {
-  return faults.some(({ kind, stopped, untilMs = Infinity }) => {
+  return faults.some(({ kind, stopped, target, untilMs = Infinity }) => {
     const isPause = (kind === "pause" || kind === "stall") && stopped?.includes(node) === true;
-    const delays = kind === "throttle" || isPause;
+    const delays = (kind === "throttle" && target === node) || isPause;
     return delays && untilMs <= atMs && atMs - untilMs < AFTER_DELAY.forMs;
   });
 }

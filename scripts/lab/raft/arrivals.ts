@@ -1,6 +1,7 @@
 import type { MessageRecord } from "#dist/common/scene.js";
 import { secondsOf } from "../report.ts";
 import { MAX_DELAY_MS, type Packet } from "./network.ts";
+import type { NodeState } from "./node-state.ts";
 import type { Message } from "./starter.ts";
 
 export type Marks = Pick<MessageRecord, "late" | "repeated">;
@@ -12,10 +13,11 @@ export class Arrivals {
   readonly #newest = new Map<string, number>();
 
   /**
-   * Notes that a message reaches a node that is in `term`, and returns what is odd about it.
+   * Notes that a message reaches a node that is in `state`, and returns what is odd about it.
    * @param request the message that it answers, if it is a result
    */
-  add(packet: Packet, request: Packet | undefined, term: number, nowMs: number): Marks {
+  add(packet: Packet, request: Packet | undefined, state: NodeState, nowMs: number): Marks {
+    const { term, snapshotIndex } = state;
     const { from, to, json, number, sentMs } = packet;
     const firstMs = this.#firstMs.get(packet);
     const newest = this.#newest.get(`${from}>${to}`) ?? 0;
@@ -27,6 +29,12 @@ export class Arrivals {
       return { ...marks, late: `${sent}, and ${to} is in term ${term} by now` };
     if (number < newest)
       return { ...marks, late: `${sent}, and a newer message from ${from} has overtaken it` };
+    const asked = request && (JSON.parse(request.json) as Message);
+    const upTo = asked?.type === "InstallSnapshot" ? asked.snapshot?.lastIncludedIndex : Infinity;
+    if (upTo < snapshotIndex) {
+      const newer = `${to} has one up to entry ${snapshotIndex} by now`;
+      return { ...marks, late: `it answers the snapshot up to entry ${upTo}, and ${newer}` };
+    }
     if (nowMs - sentMs > MAX_DELAY_MS) return { ...marks, late: sent };
     if (request === undefined || nowMs - request.sentMs <= 2 * MAX_DELAY_MS) return marks;
     return { ...marks, late: `it answers a request that was sent at ${secondsOf(request.sentMs)}` };

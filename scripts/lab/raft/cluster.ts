@@ -164,7 +164,7 @@ export class Cluster {
     const { from, to, json } = packet;
     const machine = this.machine(to);
     if (lost !== undefined || !machine.isUp) return this.recorder?.lost(packet, lost ?? "gone");
-    this.recorder?.arrived(packet, machine.state.term);
+    this.recorder?.arrived(packet, machine.state);
     const receive = (node: RaftNode): void => node.receive(from, JSON.parse(json) as Message);
     this.#call(machine, "receive", `"${from}", ${json}`, receive, packet);
   }

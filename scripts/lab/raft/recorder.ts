@@ -167,11 +167,11 @@ export class Recorder {
     this.#pictures.change(node, this.#time.nowMs, { saved });
   }
 
-  /** @param term that of the receiver, before it gets the message */
-  arrived(packet: Packet, term: number): void {
+  /** @param state that of the receiver, before it gets the message */
+  arrived(packet: Packet, state: NodeState): void {
     const { nowMs } = this.#time;
     const request = this.#requests.get(packet)?.packet;
-    this.#message(packet, nowMs, this.#arrivals.add(packet, request, term, nowMs));
+    this.#message(packet, nowMs, this.#arrivals.add(packet, request, state, nowMs));
   }
 
   lost(packet: Packet, lost: string, timeMs: number = this.#time.nowMs): void {

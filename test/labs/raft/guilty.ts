@@ -108,9 +108,18 @@ export const GUILTY: Readonly<Record<string, RegExp>> = {
   "forgets the snapshot's term when it votes": inOrder(step(OWN_SNAPSHOT), GRANT, WINS),
   "never sends a snapshot": inOrder(step(OWN_SNAPSHOT), LAST),
   "installs an older snapshot": step("InstallSnapshot from", "LATE"),
-  "takes a result for that of its newest snapshot": step("InstallSnapshotResult from"),
+  "takes a result for that of its newest snapshot": step(
+    "InstallSnapshotResult from .*matchIndex 5",
+    "LATE: it answers the snapshot up to entry 5, .* entry 8 by now",
+  ),
   "drops matching entries after a received snapshot": step("InstallSnapshot from", "deletes"),
-  "keeps conflicting entries after a received snapshot": INSTALLS,
+  "keeps conflicting entries after a received snapshot": inOrder(
+    "n1 appends entry 5",
+    step("InstallSnapshot from .*term 2, snapshot up to entry 4", "n1 has a snapshot"),
+  ),
   "does not save a received snapshot": inOrder(INSTALLS, "crashes", LAST, "success false"),
-  "does not restore its snapshot after a crash": inOrder("restarts with .*a snapshot", step("")),
+  "does not restore its snapshot after a crash": inOrder(
+    "restarts with .*a snapshot up to entry 3",
+    step(SUCCESS, "commits entry 4"),
+  ),
 };

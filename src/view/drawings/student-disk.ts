@@ -60,11 +60,18 @@ export function drawDisk({ steps, broken }: DiskRecording, at: number): DiskDraw
   }
   const powerCut = cut && {
     step: cut.step,
-    before: barsOf(cut.before),
+    before: byName(barsOf(cut.before)),
     after: leftBy(cut.before, barsOf(cut.after), cut.after),
     unsyncedNames: cut.before.unsyncedNames,
   };
-  return { directory: state, bars: barsOf(state), powerCut };
+  return { directory: state, bars: byName(barsOf(state)), powerCut };
+}
+
+const NAMES = new Intl.Collator("en", { numeric: true });
+
+/** Puts `128.log` before `1024.log`, so that the segments stand in the order of the log. */
+function byName(bars: readonly Bar[]): Bar[] {
+  return bars.toSorted((a, b) => NAMES.compare(a.name, b.name));
 }
 
 export function nameChangeText({ removed, added }: NameChange): string {
@@ -218,7 +225,7 @@ function leftBy(before: DirectoryPicture, bars: readonly Bar[], after: Directory
       const parts: Part[] = [{ range: [0, size], tone: "lost", label: "lost", title: "lost" }];
       return { name, size: 0, parts, remarks: ["the file is gone"] };
     });
-  return [...left, ...gone].sort((a, b) => (a.name < b.name ? -1 : 1));
+  return byName([...left, ...gone]);
 }
 
 function damageOf(origin: FilePicture, file: FilePicture): Part[] {

@@ -11,7 +11,7 @@ import { Legend } from "./legend.tsx";
 import { LessonButtons, LessonPanel } from "./lesson-panel.tsx";
 import { LogChoice } from "./log-choice.tsx";
 import { MessageNote } from "./message-marks.tsx";
-import { Part, shortNames } from "./panel.tsx";
+import { Part, shortNames, withCode } from "./panel.tsx";
 import { TOOLS } from "./selection.ts";
 import type { Stage } from "./stage.ts";
 import { windowText } from "./stream-drawing.ts";
@@ -43,11 +43,11 @@ export function App({ viewer, state, stage }: AppProps) {
         <Header viewer={viewer} state={state} />
       </Part>
       <p role="status" class="banner broken" hidden={failure === undefined}>
-        {failure}
+        {withCode(failure ?? "")}
       </p>
       {banner !== undefined && (
         <p role="alert" class={banner.isBroken ? "banner broken" : "banner"}>
-          {banner.text}
+          {withCode(banner.text)}
         </p>
       )}
       <WideView viewer={viewer} />

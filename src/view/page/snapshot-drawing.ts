@@ -63,8 +63,12 @@ export function drawDeleted(
   }
   const last = spots.at(-1);
   const style = { size: 11.5, fill: bad, align: "right" } as const;
-  if (last !== undefined)
-    pen.text("deleted", last.x + last.width - 4, cellY - layout.labelGap, style);
+  const right = last === undefined ? 0 : last.x + last.width - 4;
+  // A compacted segment has its own label above the snapshot.
+  const isTaken =
+    view.segments?.[0]?.state === "compacted" &&
+    right - pen.widthOf("deleted", style) < layout.logLeft + layout.snapshotWidth + 4;
+  if (last !== undefined && !isTaken) pen.text("deleted", right, cellY - layout.labelGap, style);
   return spots;
 }
 

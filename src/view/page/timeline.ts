@@ -1,8 +1,9 @@
 import type { MessageRecord, NodePicture } from "../../common/scene.ts";
 import type { SceneHistory } from "../history.ts";
 import { Moment } from "../moment.ts";
-import { type StoryItem, wordsOf } from "../story.ts";
+import type { StoryItem } from "../story.ts";
 import { Pen, termColour, type Theme } from "./pen.ts";
+import { labelOf, placeLabels } from "./timeline-labels.ts";
 
 /** Clock text for a time of the scene. */
 export type ClockText = (timeMs: number, digits: number) => string;
@@ -71,9 +72,9 @@ export class Timeline {
     const end = this.#x(endMs) + 1;
     if (end < this.#right)
       pen.box(end, 16, this.#right - end + 1, pen.height - 16, 0).fill(theme.panel);
-    this.#drawMarks(pen, scene, y);
     pen.line([x, 14], [x, pen.height]).stroke(theme.ink, { width: 2 });
     pen.line([x - 6, 9], [x + 6, 9], [x, 17]).fill(theme.ink);
+    this.#drawMarks(pen, scene, y);
   }
 
   /** The time at a place of the canvas. */
@@ -148,31 +149,26 @@ export class Timeline {
   /** Marks new leaders and faults, with a short label where there is room. */
   #drawMarks(pen: Pen, { story, knownUntilMs }: Scene, y: (node: string) => number): void {
     const { theme } = pen;
-    let freeFrom = -Infinity;
-    for (const item of story) {
+    const style = { size: 12, weight: 600 };
+    const marks = story.flatMap((item) => {
       const [first] = item.nodes;
       const isShown =
         item.timeMs >= this.#fromMs && item.timeMs <= Math.min(this.#toMs, knownUntilMs);
       const isNotable = item.tone === "trouble" || item.tone === "turn";
-      if (!isNotable || first === undefined || !isShown) continue;
-      const colour = item.tone === "trouble" ? theme.bad : theme.ink;
-      const x = this.#x(item.timeMs);
-      pen.circle(x, y(first.node), 4).fill(colour);
-      const { names, text } = wordsOf(item);
-      const words = item.tone === "turn" ? `leads term ${item.term}` : shortened(text);
-      const left = Math.min(x - 4, this.#right - 110);
-      if (left < freeFrom) continue;
-      const style = { size: 12, weight: 600, fill: colour };
-      freeFrom = left + 10 + pen.text(`${names} ${words}`, left, 24, style);
+      if (!isNotable || first === undefined || !isShown) return [];
+      const fill = item.tone === "trouble" ? theme.bad : theme.ink;
+      const [x, label] = [this.#x(item.timeMs), labelOf(item)];
+      return [{ x, node: first.node, fill, label, width: pen.widthOf(label, style) }];
+    });
+    for (const { x, node, fill } of marks) pen.circle(x, y(node), 4).fill(fill);
+    for (const { left, width, label, fill } of placeLabels(marks, pen.width - 4)) {
+      // The line of the current moment would strike the words through.
+      pen.box(left - 2, 17, width + 4, 14, 0).fill(theme.panel);
+      pen.text(label, left, 24, { ...style, fill });
     }
   }
 }
 
 function runs(process: NodePicture["process"] | undefined): boolean {
   return process === "up" || process === "paused";
-}
-
-function shortened(text: string): string {
-  const [head = ""] = text.split(/[,;]|(?<!^reports?):/);
-  return head.length > 28 ? `${head.slice(0, 26)}…` : head;
 }

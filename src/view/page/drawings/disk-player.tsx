@@ -1,8 +1,8 @@
-import { useLayoutEffect, useMemo } from "preact/hooks";
+import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import type { DiskRecording, DiskStep, FilePicture } from "../../../common/disk-recording.ts";
 import { type Bar, scaleOf } from "../../drawings/bar.ts";
 import { drawDisk, nameChangeText, type PowerCutDrawing } from "../../drawings/student-disk.ts";
-import { shortNames } from "../panel.tsx";
+import { shortNames, withCode } from "../panel.tsx";
 import type { Viewer } from "../viewer.ts";
 import { FileBar, Legend } from "./file-bar.tsx";
 import { Stepper, type Steps, useSteps } from "./stepper.tsx";
@@ -107,7 +107,7 @@ function Verdict({ recording: { broken }, steps }: Props) {
   const { sentence, guiltyStep, guilt } = broken;
   return (
     <p role="alert" class="banner broken">
-      {shortNames(sentence)}
+      {withCode(shortNames(sentence))}
       {guiltyStep !== undefined && (
         <span>
           <button type="button" onClick={() => steps.go(guiltyStep)}>
@@ -131,6 +131,8 @@ function bringIntoView(element: HTMLElement | null): void {
 
 function StepList({ recording, steps: { at, count, go } }: Props) {
   const first = Math.max(0, Math.min(at - LISTED_STEPS / 2, count - LISTED_STEPS));
+  const current = useRef<HTMLLIElement>(null);
+  useLayoutEffect(() => bringIntoView(current.current), [at, innerWidth, innerHeight]);
   return (
     <ol class="calls" aria-label="Steps">
       {recording.steps.slice(first, first + LISTED_STEPS).map(({ kind, text }, row) => {
@@ -141,7 +143,7 @@ function StepList({ recording, steps: { at, count, go } }: Props) {
             key={step}
             class={`${kind}${isGuilty ? " guilty" : ""}`}
             aria-current={step === at && "step"}
-            ref={step === at ? bringIntoView : null}
+            ref={step === at ? current : null}
           >
             <button type="button" onClick={() => go(step)}>
               <span class="quiet">{step + 1}</span>

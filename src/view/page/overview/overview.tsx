@@ -1,6 +1,7 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
 import type { Overview, Problem, QueueRow, Row } from "../../../common/overview.ts";
 import { showLog } from "../log-choice.tsx";
+import { withCode } from "../panel.tsx";
 import type { Viewer } from "../viewer.ts";
 import { groupColumns, logColumns, NODE_COLUMNS, queueColumns } from "./columns.tsx";
 import { OverviewFeed, problemCount } from "./feed.ts";
@@ -180,7 +181,7 @@ function Problems({ problems }: { readonly problems: readonly Problem[] }) {
               {all.map(({ what }) => (
                 <p key={what}>{what}</p>
               ))}
-              {all[0].fix !== "" && <p class="quiet">To do: {withCommands(all[0].fix)}</p>}
+              {all[0].fix !== "" && <p class="quiet">To do: {withCode(all[0].fix)}</p>}
             </div>
           </li>
         ))}
@@ -188,9 +189,4 @@ function Problems({ problems }: { readonly problems: readonly Problem[] }) {
       {more}
     </section>
   );
-}
-
-/** Advice has its commands between backticks. */
-function withCommands(text: string) {
-  return text.split("`").map((part, at) => (at % 2 === 1 ? <code key={at}>{part}</code> : part));
 }

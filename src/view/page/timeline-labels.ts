@@ -1,0 +1,31 @@
+import { shortNames } from "../numbers.ts";
+import { type StoryItem, wordsOf } from "../story.ts";
+
+/** A label reaches at least this far to both sides of its mark. */
+const OVERHANG_PX = 4;
+const GAP_PX = 12;
+
+/** Returns the first clause of an item, which says what happened without the details. */
+export function labelOf(item: StoryItem): string {
+  const { names, text } = wordsOf(item);
+  const [clause = ""] = text.split(/[,;] |(?<!^reports?): /);
+  return `${names} ${item.tone === "turn" ? `leads term ${item.term}` : shortNames(clause)}`;
+}
+
+/**
+ * Places the labels of marks in one line, from 0 to `room`. A label is shown whole or not at all.
+ * It begins at its mark if it can, and otherwise moves to the left. Later marks come first.
+ * @param marks from left to right, each with the width of its label
+ */
+export function placeLabels<Mark extends { readonly x: number; readonly width: number }>(
+  marks: readonly Mark[],
+  room: number,
+): (Mark & { readonly left: number })[] {
+  let freeUntil = room;
+  return marks.toReversed().flatMap((mark) => {
+    const left = Math.min(mark.x - OVERHANG_PX, freeUntil - mark.width);
+    if (left < 0 || freeUntil < mark.x + OVERHANG_PX) return [];
+    freeUntil = left - GAP_PX;
+    return [{ ...mark, left }];
+  });
+}

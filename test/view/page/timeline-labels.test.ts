@@ -1,0 +1,27 @@
+import { describe, expect, it } from "vitest";
+import { labelOf, placeLabels } from "../../../src/view/page/timeline-labels.ts";
+
+describe("the labels of the timeline", () => {
+  it.each([
+    ["gets only 2244 of 4488 bytes of a write onto its disk", undefined],
+    ["loses power, and all that was not synced", "loses power"],
+    ["has a slow disk: each write and sync takes 9 ms", "has a slow disk"],
+    ["reports: entry 7 is corrupt; it asks n2", "reports: entry 7 is corrupt"],
+    ["lost 00000000000000000125.index", "lost …\u20600125.index"],
+  ])("have a whole clause of '%s'", (text, clause) => {
+    const nodes = [{ node: "n1", timeMs: 0 }];
+    expect(labelOf({ timeMs: 0, nodes, tone: "trouble", text })).toBe(`n1 ${clause ?? text}`);
+  });
+
+  it.each([
+    ["begin at their marks", [100, 300], 100, [96, 296]],
+    ["stay within the right edge", [490], 100, [400]],
+    ["make room for a later one", [250, 300], 100, [184, 296]],
+    ["are left out if they could not stand above their mark", [295, 300], 100, [296]],
+    ["are left out if they are wider than the line", [300], 501, []],
+  ])("%s", (_, places, width, lefts) => {
+    const marks = places.map((x) => ({ x, width }));
+    const placed = placeLabels(marks, 500).toReversed();
+    expect(placed.map(({ left }) => left)).toEqual(lefts);
+  });
+});

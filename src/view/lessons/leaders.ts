@@ -61,7 +61,9 @@ export const WHO_LEADS: Lesson = {
       watch: () => (now) => now.leader !== undefined,
     },
     {
-      text: "Wait until five records are committed: five tall boxes are in full colour.",
+      text:
+        "Wait until five records are committed: the tall boxes @0 to @4 are in full colour. " +
+        "The low boxes are entries too, but hold no record.",
       commands: ["seq 5 | balsa append"],
       hint:
         "A client appends by itself, as soon as there is a leader. Press Play if time stands " +

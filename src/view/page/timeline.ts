@@ -110,7 +110,8 @@ export class Timeline {
       if (to <= from) continue;
       const [left, right] = [this.#x(from), this.#x(to)];
       if (!runs(process)) {
-        pen.line([left, y], [right, y]).stroke(theme.bad, { width: 1.5, dash: [2, 4] });
+        const colour = process === "starting" ? theme.quiet : theme.bad;
+        pen.line([left, y], [right, y]).stroke(colour, { width: 1.5, dash: [2, 4] });
         continue;
       }
       const height = role === "leader" ? 11 : 3;

@@ -83,7 +83,8 @@ export const SCRIPTS: Readonly<Record<Part, Readonly<Record<string, readonly Cal
   compaction: {
     overwrites: script("abab caca abab d", compact(6), compact(13), "a"),
     deletions: script("abcd eeee ABee eaee e", compact(9), compact(17)),
-    "deletion-behind-a-snapshot": script("abcd eeee e", snapshot(8), "Aeee eeee e", compact(18)),
+    "deletion-behind-a-snapshot": script("abcd eeee e", snapshot(9), "ABeee eeee e", compact(18)),
+    "emptied-segments": script("abab ABeeee eeee e", compact(15)),
     "odd-compaction": script(
       append([...ODD_RECORDS.slice(0, 4), ...ODD_KEYS]),
       "aaaa a",

@@ -192,6 +192,22 @@ export const MISTAKES: Readonly<Record<Part, Readonly<Record<string, Mistake>>>>
       { [BEHIND]: "value !== null" },
       "deletion-behind-a-snapshot",
     ],
+    "drops a deletion at the snapshot's offset": [
+      "Deleted Stays Deleted",
+      { "offset >= (this.saved": "offset > (this.saved" },
+      "deletion-behind-a-snapshot",
+    ],
+    "removes emptied segments without a sync between": [
+      "Deleted Stays Deleted",
+      {
+        "if (kept.length === frames.length) continue;": `if (kept.length === frames.length) continue;
+        if (kept.length === 0) {
+          this.removeSegment(this.bases.splice(this.bases.indexOf(base), 1)[0]!);
+          continue;
+        }`,
+      },
+      "emptied-segments",
+    ],
     "lets a record past `before` supersede": [
       "Newest Stays",
       { "if (offset < before) newest": "newest" },

@@ -48,6 +48,7 @@ describe("the story of a leader that is isolated and comes back", () => {
   });
 
   it("sums up the current state in one sentence", () => {
+    expect(headlineOf(history, 500)).toMatch(/ n1, n2 and n3 are starting\.$/);
     expect(headlineOf(history, 4900)).toMatch(/^n2 leads term 1\. \d+ entries are committed\.$/);
     expect(headlineOf(history, 5010)).toBe(
       "n2 leads term 1, but reaches no majority: it can commit nothing.",

@@ -65,7 +65,10 @@ export class SceneObserver {
     };
     watchers.push({
       stepped: (host, _, after) => this.#stepped(host, after),
-      started: (host) => this.#watchRecovery(host),
+      started: (host) => {
+        this.#change(host.nodeId, { process: "starting" });
+        this.#watchRecovery(host);
+      },
       traced: ({ event, node, facts }, host) => {
         if (event === "log.opened") this.#recovering.delete(node);
         if (event === "entry.appended") this.#appending(host, Number(facts["first"]));

@@ -16,7 +16,7 @@ export const USAGE = `usage: npm run bench -- [options]
 Measures a running cluster of three nodes beside the ceiling: a bare pipeline with the same
 transport and the same syncs that decides nothing.
 
-  --headlines       the README's table, beside etcd and NATS, in less than ten minutes
+  --headlines       the main figures, beside etcd and NATS, in less than ten minutes
   --only NAME,NAME  only these benchmarks; failover, recovery, waiting-jobs, crowds, growth and
                     …-growth run only when named, and kafka-…, which need a JDK and Maven, when
                     named or with --peers

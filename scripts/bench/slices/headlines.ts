@@ -2,7 +2,7 @@ import type { BenchmarkName } from "../benchmarks.ts";
 import { type Figure, judge, medianRound, numberText, rangeText } from "../figure.ts";
 import { CONTESTS, type Reading, READINGS } from "./contests.ts";
 
-/** The contests of the README's table. */
+/** The contests of the first table in docs/reference/performance.md. */
 export const HEADLINES: readonly BenchmarkName[] = [
   "append-rate",
   "warm-append",

@@ -24,7 +24,7 @@ export class JsonObjects {
     if (keyField === "" || (keyField ?? "").split(".").length > MAX_KEY_FIELD_NAMES)
       throw new LogError(
         "INVALID_ARGUMENT",
-        `key-field must have 1 to ${MAX_KEY_FIELD_NAMES} names`,
+        `the key field must have 1 to ${MAX_KEY_FIELD_NAMES} names`,
         { hint: "name a field such as host, or one in an inner object such as kubernetes.pod" },
       );
   }

@@ -60,7 +60,7 @@ describe("the figures of a contest", () => {
     expect(cpu).toMatch(/CPU for each, beside etcd +15 us/);
   });
 
-  it("become one row of the README's table for each system that was measured", () => {
+  it("become one row of the table of headlines for each system that was measured", () => {
     const etcd = { name: "etcd 3", peer: "etcd", slices: [1, 10, 2].map(slice) } as const;
     const table = headlineTable(contestFigures(cold, [3, 15, 2].map(slice), [etcd]));
     const ratio = "1.50 (1.00 to 3.00)";

@@ -24,7 +24,7 @@ const SYNONYMS: Readonly<Record<string, string>> = {
   "log.roll.ms": "log.segment.ms",
 };
 
-const RETENTION_CHECK = "retention is checked every second";
+const RETENTION_CHECK = "retention is checked every 1 to 10 s";
 const DENSE_INDEX = "the index has one entry for every batch";
 const ALWAYS_SYNCED = "every append is synced before it is acknowledged";
 

@@ -32,7 +32,7 @@ describe("a file with the keys of other log systems", () => {
       minCleanableDirtyRatio: 0.25,
     });
     expect(notices).toEqual([
-      'f:3: "log.retention.check_interval_ms" has no effect: retention is checked every second',
+      'f:3: "log.retention.check_interval_ms" has no effect: retention is checked every 1 to 10 s',
       'f:6: "log.index.interval_bytes" has no effect: the index has one entry for every batch',
       expect.stringMatching(/^f:7: "log.index.size_max_bytes" has no effect: an index grows/),
     ]);

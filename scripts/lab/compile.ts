@@ -13,6 +13,8 @@ const TYPE_CHECK = [
   ["--target", "es2023", "--lib", "es2023,webworker", "--types", ""],
 ].flat();
 
+const UNTYPED_ADVICE = "Declare it, or begin the file with the line: // @ts-nocheck";
+
 /** Compiles the student's file, which is the first stage of grading every lab. */
 export async function compileCopy(
   copy: WorkingCopy,
@@ -53,13 +55,23 @@ export async function compile(
   if (imports >= 0) return [`${file}:${imports + 1}: a lab imports nothing; delete this line`];
   try {
     const compiled = await translate(file, text);
-    const errors = await typeErrors(path, isStrict);
+    const errors = (await typeErrors(path, isStrict)).map((error) => advised(error, isStrict));
     return errors.length > 0 ? errors : compiled;
   } catch (thrown) {
     const { errors } = thrown as Partial<TransformFailure>;
     if (errors === undefined) throw thrown;
     return errors.map(({ location, text: error }) => `${file}:${location?.line ?? 1}: ${error}`);
   }
+}
+
+/** tsc advises to install Node's types, and refuses the classes of plain JavaScript. */
+function advised(error: string, isStrict: boolean): string {
+  const isUntyped = !isStrict && /Property '\w+' does not exist on type '[^']*'\.$/.test(error);
+  if (isUntyped) return `${error} ${UNTYPED_ADVICE}`;
+  return error.replace(
+    /Do you need to install type .*/s,
+    "A lab cannot use the globals of Node.js.",
+  );
 }
 
 function typeErrors(path: string, isStrict: boolean): Promise<string[]> {

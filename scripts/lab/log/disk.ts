@@ -97,6 +97,7 @@ export class LabDisk {
     checkNumber("write", "position", position, MAX_FILE_BYTES);
     if (!types.isUint8Array(bytes))
       throw new Misuse(`disk.write needs a Uint8Array, but got ${shown(bytes).slice(0, 40)}`);
+    checkNumber("write", "end (position + length)", position + bytes.length, MAX_FILE_BYTES);
     const label = `write("${name}", ${position}, ${bytes.length} bytes)`;
     if (this.directory.get(name) === undefined) {
       const operation = { number: ++this.changes, label: `the creation of "${name}"` };

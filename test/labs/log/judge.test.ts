@@ -1,6 +1,8 @@
-import { readFileSync } from "node:fs";
-import { describe, expect, it } from "vitest";
-import { translate } from "../../../scripts/lab/compile.ts";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { compile, translate } from "../../../scripts/lab/compile.ts";
 import { judge, scenariosOf } from "../../../scripts/lab/log/judge.ts";
 import { RULES } from "../../../scripts/lab/log/rules.ts";
 import { type Part, PARTS } from "../../../scripts/lab/log/steps.ts";
@@ -92,6 +94,17 @@ it("tells the story that the guide shows, and has its rules", async () => {
   for (const rule of Object.keys(RULES)) expect(guide).toContain(rule);
 });
 
+it("tells how to get past the type errors of plain JavaScript", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "balsa-lab-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const [path, text] = [join(folder, "log.ts"), "class A { f() { this.b = Buffer; } }"];
+  writeFileSync(path, text);
+  expect(await compile(path, text, false)).toEqual([
+    expect.stringMatching(/^log\.ts:1: Property 'b' .* the line: \/\/ @ts-nocheck$/),
+    "log.ts:1: Cannot find name 'Buffer'. A lab cannot use the globals of Node.js.",
+  ]);
+});
+
 it("accepts module variables, a reused buffer, CRLF and a BOM", async () => {
   const text = solution("plain", {
     "this.disk = disk;": "this.disk = disk; if (++starts > 1) throw 0;",
@@ -106,6 +119,11 @@ it.each([
   ["(async () => {})()", /write no async, await or promises \(log\.ts:\d+\)/],
   ["this.disk.write('a', 0, 'text')", /needs a Uint8Array, but got 'text' \(log\.ts:\d+\)/],
   ["this.disk.read('0.log', NaN, 1)", /needs a whole position of at least 0, but got NaN/],
+  [
+    "this.disk.write('a', 1, new Uint8Array(2 ** 24))",
+    /end .* from 0 to 16777216, but got 16777217/,
+  ],
+  ["(function f() { f(); })()", /append threw RangeError: Maximum call stack .*\(log\.ts:\d+\)/],
   ["this.disk.size('absent')", /disk\.size finds no file "absent" \(log\.ts:\d+\)/],
   ["this.encode(0, null)", /append threw TypeError: .*, called from append \(log\.ts:\d+\)/],
   ["for (;;) this.disk.sync('0.log')", /append does not return: does a loop never end/],

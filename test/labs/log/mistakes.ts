@@ -200,7 +200,7 @@ export const MISTAKES: Readonly<Record<Part, Readonly<Record<string, Mistake>>>>
     "removes emptied segments without a sync between": [
       "Deleted Stays Deleted",
       {
-        "if (kept.length === frames.length) continue;": `if (kept.length === frames.length) continue;
+        "frames.length) continue;": `frames.length) continue;
         if (kept.length === 0) {
           this.removeSegment(this.bases.splice(this.bases.indexOf(base), 1)[0]!);
           continue;

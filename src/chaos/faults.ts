@@ -135,9 +135,10 @@ function resetFault(
 }
 
 function diskFault(cluster: ChaosCluster, node: NodeId, fault: DiskFault): PreparedFault {
+  const fails = fault.kind === "sync-error" || fault.kind === "no-space";
   return {
     nodes: [node],
-    facts: { hinders: true, mayHalt: [node] },
+    facts: { hinders: true, ...(fails && { mayHalt: [node] }) },
     begin: async () => cluster.disks?.set(node, fault),
     end: async () => {
       cluster.disks?.set(node, undefined);

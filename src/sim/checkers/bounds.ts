@@ -45,12 +45,25 @@ const UNPROVOKED: ReadonlySet<TraceEventName> = new Set<TraceEventName>([
   "snapshot.damaged",
 ]);
 
-/** These faults may end a process, but they do not corrupt the files of its logs. */
-const ENDS_ONLY: ReadonlySet<string> = new Set([
+/** These faults leave a disk without free space. */
+const NO_SPACE: ReadonlySet<string> = new Set([
+  "full-disk",
+  "stays-full",
+  "full-disks",
+  "no-space",
+]);
+
+/** These faults make calls to a disk fail, but they change nothing that was synced. */
+export const IO_ERRORS: ReadonlySet<string> = new Set([
   "write-error",
   "sync-error",
   "read-error",
-  "full-disk",
+  ...NO_SPACE,
+]);
+
+/** These faults may end a process, but they do not corrupt the files of its logs. */
+const ENDS_ONLY: ReadonlySet<string> = new Set([
+  ...IO_ERRORS,
   "incoming-rot",
   "lost-journal-slot",
   "journal-extent",
@@ -82,7 +95,7 @@ function checkHalts({ faults, trace }: RunRecord, found: Findings): void {
     const explains = ({ kind: fault, atMs, mayHalt }: Fault): boolean =>
       atMs <= time &&
       mayHalt?.includes(node) === true &&
-      (event === "node.halted" || !ENDS_ONLY.has(fault));
+      (event === "node.halted" ? isHaltFor(fault, kind, reason) : !ENDS_ONLY.has(fault));
     const excused = faults?.some(explains) ?? true;
     if (kind !== "invariant" && excused) continue;
     const corrupt = event === "entry.damaged" ? `entry ${index}` : `${facts["file"]}`;
@@ -92,6 +105,12 @@ function checkHalts({ faults, trace }: RunRecord, found: Findings): void {
         : `finds ${corrupt} corrupt, and no fault has corrupted its disk`;
     found.add(`${node} ${what}`, { timeMs: time, nodes: [node] });
   }
+}
+
+/** A failed call explains only a halt for an I/O error, and a full disk only one for ENOSPC. */
+function isHaltFor(fault: string, kind: unknown, reason: unknown): boolean {
+  if (NO_SPACE.has(fault)) return String(reason).includes("ENOSPC");
+  return kind === "io" || !IO_ERRORS.has(fault);
 }
 
 /** After these events a disk no longer counts as nearly full. */

@@ -1,6 +1,7 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
 import type { Fault, RunRecord } from "../observations/history.ts";
+import { IO_ERRORS } from "./bounds.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { ClusterLogs, factOf, type NodeLog, withoutLogTrace } from "./cluster-logs.ts";
 import { isMajority, MemberLogs, type SeenMembers } from "./members.ts";
@@ -139,6 +140,7 @@ function mayLoseData(node: string, timeMs: number, faults: readonly Fault[]): bo
     ({ atMs, kind, wiped, mayHalt }) =>
       atMs <= timeMs &&
       !LOST_SLOTS.has(kind) &&
+      !IO_ERRORS.has(kind) &&
       (kind === FORGETTING || wiped?.includes(node) === true || mayHalt?.includes(node) === true),
   );
 }

@@ -43,9 +43,10 @@ export function checkKafkaGroup({ programs, trace }: RunRecord, found: Findings)
   }
   // A Kafka group coordinator with a full disk cannot store a group's members, so the next
   // coordinator may not know them. An early loss of membership is therefore a finding only if no
-  // disk ran low.
-  if (!trace.some(({ event }) => event === "disk.low"))
-    for (const { client, timeMs } of programs?.kafka?.earlyDismissals ?? [])
+  // disk ran low before it.
+  const lowMs = trace.find(({ event }) => event === "disk.low")?.time ?? Infinity;
+  for (const { client, timeMs } of programs?.kafka?.earlyDismissals ?? [])
+    if (timeMs < lowMs)
       found.add(`${client} lost its membership before its session was over`, { timeMs });
   if (unfinished !== undefined) found.add(`after the faults, ${unfinished}`);
 }

@@ -142,8 +142,14 @@ function checkNeedless(record: RunRecord, found: Findings): void {
           fromMs <= atMs && (untilMs >= atMs - settleMs || mayHalt !== undefined),
       );
     // A leader that has judged itself unfit to lead, for example because its disk is slow, may hand
-    // over its leadership long after the fault has ended. So the election is excused.
-    const wasUnfit = trace.some((one) => one.event === "leader.unfit" && one.term === leader.term);
+    // over its leadership long after the fault has ended. So its successor's election is excused.
+    const wasUnfit = trace.some(
+      (one) =>
+        one.event === "leader.unfit" &&
+        one.term === leader.term &&
+        one.time <= atMs &&
+        one.facts["to"] === node,
+    );
     if (wasUnfit || shaken || atMs - sinceMs <= settleMs) continue;
     found.add(
       `${node} stands for term ${term} at ${atMs} ms, though a majority has heard ${leader.node} ` +

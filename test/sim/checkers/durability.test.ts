@@ -160,6 +160,10 @@ describe("the durability check", () => {
       expect(blamed([{ kind: "power-loss", atMs: 1, untilMs: 8, stopped: ["n2"] }])).toBe(1);
     });
 
+    it.each(["full-disk", "sync-error", "read-error"])("reports the loss after a %s", (kind) => {
+      expect(blamed([{ kind, atMs: 1, untilMs: 1, mayHalt: ["n2"] }])).toBe(1);
+    });
+
     it("reports a node that wrongly believes that its disk lost data", () => {
       const facts = { reason: "n1 knows better" };
       const trace = new TraceBuilder().add(9, "n2", 2, "disk.forgot", facts).events;

@@ -147,6 +147,16 @@ export const LIFE: readonly Planted[] = [
     message: "n3 finds entry 2 corrupt, and no fault has corrupted its disk",
   },
   {
+    check: "bounds",
+    title: "a node halts for corruption after its disk was only full",
+    plant: broken((run) => {
+      const facts = { kind: "corruption", reason: "a bad slot" };
+      run.faults.push({ kind: "full-disk", atMs: 4000, mayHalt: ["n3"] });
+      run.trace.push(...new TraceBuilder().add(END, "n3", 2, "node.halted", facts).events);
+    }),
+    message: "n3 has halted (corruption): a bad slot",
+  },
+  {
     check: "retention",
     title: "retention trims records that the policy keeps",
     plant: trimmed({}),

@@ -1,7 +1,7 @@
 /**
- * The long search: many more simulations than CI has time for, in several settings, and the figures
- * of docs/internals/testing.md. `npm run tool -- campaign --seeds 20000 --first-seed 1`; ends with
- * 10 when any simulation broke a promise.
+ * The long search: many more simulations than CI has time for, in several settings.
+ * `npm run tool -- campaign --seeds 20000 --first-seed 1` exits with 10 if any simulation broke a
+ * promise.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";

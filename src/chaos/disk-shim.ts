@@ -9,8 +9,8 @@ import { type DiskFault, type DiskSwitch, SWITCH_VARIABLE } from "./disk-switch.
  */
 
 /**
- * The chaos run writes the disk fault to inject into a file, which every disk operation reads.
- * While operations hang, that file is also polled at this interval.
+ * The chaos run names the current disk fault in a file, and every disk operation reads that file.
+ * While operations hang, the file is also polled at this interval.
  */
 const READ_EVERY_MS = 10;
 
@@ -103,8 +103,8 @@ function install(): void {
   );
   wrap("write", (original, args) => {
     const [fd, bytes, offset, length, position, done] = args;
-    // Only writes that give a file position go to data files. Writes to stdout give no position,
-    // and must not fail.
+    // A write to a data file always has a file position. Other writes, such as those to stdout,
+    // have none and must not fail.
     if (typeof position !== "number" || typeof length !== "number") return original(...args);
     const part = fault?.kind === "short-write" ? Math.ceil(length / 2) : length;
     return aroundWrite(original, [fd, bytes, offset, part, position, done]);

@@ -58,8 +58,9 @@ export class FailpointJournal extends ArmedFailpoints {
   /** The failpoints that this process has armed, by the id of their `arm` line in the file. */
   readonly #own = new Map<string, OwnFailpoint>();
   /**
-   * The failpoints that have fired, by the id of the `pass` line that triggered each. An entry is
-   * deleted when the parent process reports that it has paused the node.
+   * The failpoints that have fired. Each is keyed by the id of the `pass` line in the journal file
+   * that triggered it. An entry is deleted when the parent process reports that it will pause the
+   * node.
    */
   readonly #fired = new Map<string, FailpointRule>();
   #polling: NodeJS.Timeout | undefined;

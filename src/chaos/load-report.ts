@@ -51,8 +51,8 @@ export function loadReportOf(record: RunRecord): LoadReport | null {
 }
 
 function wakeUpsIn({ appends, reads }: RunRecord): number {
-  // Of the reads, only linearizable ones count as activity, because a log stops its heartbeats even
-  // while a tail is waiting for its records.
+  // Of the reads, only linearizable ones count as activity. A tail that waits for new records does
+  // not keep the log's leader from stopping its heartbeats.
   const calls = [...appends, ...reads.filter(({ consistency }) => consistency === "linearizable")];
   calls.sort((a, b) => a.invokedMs - b.invokedMs);
   let wakeUps = 0;

@@ -4,23 +4,23 @@ import { eventOfMoment, type RunEvent } from "../common/test-recording.ts";
 import { parseObject } from "../sim/campaign/trace-file.ts";
 
 /**
- * The environment variable with the path of the file to which all nodes of a test write when they
- * have accepted, synced and committed records.
+ * The environment variable that holds the path of a file which all nodes of a test share. A node
+ * writes a line to the file whenever it has accepted, synced or committed records.
  */
 export const MOMENTS_VARIABLE = "CHAOS_MOMENTS";
 export const MOMENTS_FILE = "moments.ndjson";
 
 const ROUND_MS = 100;
 /**
- * A node writes at most this many events at once in each period of `ROUND_MS`. It merges further
+ * In each period of `ROUND_MS`, a node writes up to this many events immediately. It merges further
  * events and writes them when the period ends, so that a busy node does not write for each append.
  */
 const LINES_PER_ROUND = 30;
 
 /**
- * Writes to a file when a real node has accepted, synced and committed records, because the node's
- * own output does not say so. Unless the node is busy, each event is written immediately, so that
- * it is not lost if the node is killed right afterwards.
+ * Records in a file each time that a real node accepts, syncs or commits records. The node's own
+ * output does not report these events. Unless the node is busy, each event is written immediately,
+ * so that it is not lost if the node is killed right afterwards.
  */
 export class MomentLog {
   readonly #path: string;

@@ -247,7 +247,7 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
   }
 
   /**
-   * Waits until a majority confirms a leader of the log, and returns its name.
+   * Waits until a majority confirms a leader of the log, and returns the leader's node id.
    * @throws LogError NO_QUORUM, LOG_NOT_FOUND, CLOSED
    */
   waitForLeader(log = DEFAULT_LOG_NAME, timeoutMs = START_TIMEOUT_MS): Promise<NodeId> {
@@ -336,7 +336,7 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
     this.#reaper.dismiss();
   }
 
-  /** Closes the cluster, and deletes its directory in any case. */
+  /** Closes the cluster and deletes its directory, even if the caller supplied that directory. */
   async remove(): Promise<void> {
     await this.close();
     this.#deleteDirectory();
@@ -372,8 +372,8 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
       },
       // A chaos run still checks the nodes after a Ctrl-C, so that signal must not reach them.
       detached: faults,
-      // A failpoint may have killed the node. Reading the fired failpoints now keeps such an exit
-      // from being reported as unexpected.
+      // A failpoint may have killed the node. Find out at once which failpoints have fired, so that
+      // such an exit is not reported as unexpected.
       exited: () => this.failpoints?.update(),
     };
   }

@@ -31,7 +31,7 @@ const LEASE_MS = 1000;
 const LIFE_MS_MAX = 8000;
 const WRITER_PAUSE_MS_MAX = 150;
 const JOB_MS_MAX = 30;
-/** The first attempt of one in this many jobs fails. */
+/** One job in this many fails on its first attempt. */
 const JOBS_PER_FAILURE = 10;
 /** The writers move on to a new key after this many appends. */
 const APPENDS_PER_KEY = 20;
@@ -69,7 +69,7 @@ interface Run {
   readonly signal: AbortSignal;
 }
 
-/** Returns a client that runs a program again and again, each time with new connections. */
+/** Returns a function that runs `main` again and again, each time with a newly connected client. */
 function restarted(
   { closing, endpoints, history }: LoadContext,
   main: (run: Run) => Promise<void>,

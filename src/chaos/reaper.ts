@@ -31,8 +31,9 @@ export class Reaper {
       detached: true,
       stdio: ["pipe", "ignore", "ignore"],
     });
-    // Errors of the shell are ignored. Even without it, a node that is not paused exits when the
-    // parent process dies, because the node's stdin then closes.
+    // Errors of the shell are ignored, because the shell is only a safety net. When the parent
+    // process dies, each node's stdin closes, and the node then exits by itself unless it is
+    // paused.
     this.#shell.on("error", () => {});
     this.#shell.stdin?.on("error", () => {});
     this.#shell.unref();

@@ -409,9 +409,9 @@ export class AppendBuffer {
   }
 
   /**
-   * Removes sent batches whose callers have all stopped waiting. Batches after a conditional batch
-   * that a caller still awaits are kept. Removing one would make {@link rejectOvertaken} conclude
-   * that the later batch was answered first, and fail the conditional batch.
+   * Removes sent batches whose callers have all stopped waiting. It stops at the first conditional
+   * batch that a caller still awaits. If a later batch were removed, {@link rejectOvertaken} would
+   * conclude that it had been answered first, and would fail the conditional batch.
    */
   dropAbandoned(): void {
     for (const batch of this.#sent.values()) {

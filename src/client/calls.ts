@@ -75,9 +75,9 @@ export function openScope(context: ClientContext, options?: CallOptions): Scope 
 }
 
 /**
- * Creates the retry state for a call. The retries may go on for as long as the call's timeout. That
- * limit is fixed, unlike the default limit of {@link openScope}, which is extended on a slow link
- * so that an attempt that is under way can finish transferring its data.
+ * Creates the retry state for a call. The retries may go on for as long as the call's timeout, and
+ * this limit is never extended. In contrast, {@link openScope} extends the default timeout on a
+ * slow link, so that the current attempt can finish transferring its data.
  */
 export function callRetries(
   context: ClientContext,

@@ -63,8 +63,8 @@ export class DeadLetters {
   }
 
   /**
-   * Appends one dead letter, and resolves with its offset. Resolves with undefined if the log was
-   * deleted and created again meanwhile, so that the caller must try again.
+   * Appends one dead letter, and resolves with its offset. Resolves with undefined if the
+   * dead-letter log was deleted and created again meanwhile. The caller must then try again.
    */
   async #attempt(job: HeldJob): Promise<number | undefined> {
     const { signal } = job;

@@ -84,9 +84,9 @@ const TOLERATED_SKEW_MS = 1000;
 const REPORTED_SKEW_MS = 10_000;
 
 /**
- * Checks the delays of jobs against the log's retention, and corrects them for clock skew. The
- * retention and the cluster's time are fetched in one request, which concurrent appends share, and
- * are then cached.
+ * Checks the delays of jobs against the log's retention, and corrects the delays for clock skew.
+ * One request fetches both the retention and the cluster's time. Concurrent appends share that
+ * request, and its answer is cached.
  */
 export class DelayLimit {
   readonly #context: ClientContext;

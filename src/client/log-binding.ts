@@ -70,7 +70,8 @@ export class LogBinding {
 
   /**
    * Calls `listener` with the number of partitions in this log's topic, as soon as a node has
-   * reported it. Only one listener can wait at a time, so a second call replaces the first one's.
+   * reported that number. Only one listener can wait at a time, so a new listener replaces the
+   * earlier one.
    */
   whenResolved(listener: (partitions: number) => void): void {
     if (this.isResolved) listener(this.#partitions);

@@ -241,8 +241,8 @@ const MEMBERS_TIMEOUT_MS = 1000;
 /** Matches a wildcard listening address, to which a client cannot connect. */
 const ANY_ADDRESS = /^(0\.0\.0\.0|\[::\]):/;
 /**
- * The delay before the client first asks for the addresses of all cluster members. The delay spares
- * that request for the many clients that make one call and then close.
+ * The delay before the client first asks for the addresses of all cluster members. Many clients
+ * make one call and then close, so with this delay they never send that request.
  */
 const FIRST_MEMBERS_DELAY_MS = 500;
 

@@ -113,7 +113,7 @@ export class ProducerSession {
     if (isStuck) return Number.POSITIVE_INFINITY;
     const { binding, clock } = this.#context;
     // This producer has no open stream, so any current traffic on the link belongs to other calls.
-    // Only the time recorded for its earlier streams counts.
+    // Use only the time at which one of its earlier streams was last congested.
     if (address === undefined) return clock.nowMs() - this.#congestedMs;
     return Math.min(clock.nowMs() - this.#congestedMs, binding.congestion(address)());
   }
@@ -220,9 +220,10 @@ export class ProducerSession {
       else this.#resend(stream, this.#unwritten());
       this.#sender.stream = stream;
       this.#sender.schedule();
-      // When a stream breaks, the producer searches the log for appends whose acknowledgements were
-      // lost. On a stream that was idle for long, that search would cover all that others wrote
-      // meanwhile, so an idle stream is closed. Without retries there is no search.
+      // Close the stream when it becomes idle. After a stream breaks, the producer searches the log
+      // for appends whose acknowledgements were lost. After a long idle time, that search would
+      // have to read everything that other producers wrote meanwhile. If retries are disabled,
+      // there is no search, so the stream stays open.
       if (this.#context.policy.enabled)
         this.#closeWhenIdle(stream, scope.signal).catch(() => undefined);
       return await stream.ended;

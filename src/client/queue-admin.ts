@@ -308,8 +308,8 @@ async function retry(
 
 /**
  * Whether a request to retry or drop the jobs at `offsets` has taken effect. That is the case if
- * the queue has read past all these offsets, and each of these jobs is either finished or makes
- * `needsChange` return false.
+ * the queue has read past all these offsets, and `needsChange` returns false for each of these jobs
+ * that is still unfinished.
  */
 async function areChanged(
   describeQueue: Describe,

@@ -76,7 +76,10 @@ const MAX_CLOCK_SKEW_MS = 120_000;
 const MARGIN_MS = 1000;
 const LETTERS_AT_ONCE = 1000;
 
-/** Refuses unknown options, because a misspelt `dryRun` would otherwise append the letters. */
+/**
+ * Refuses unknown options. Otherwise a misspelt `dryRun` would be ignored, and the failed jobs
+ * would really be appended again.
+ */
 export function checkRedriveOptions(options: RedriveOptions): void {
   refuseMistakes("redriveQueue()", options, REDRIVE_OPTIONS);
   const { dryRun = false, from } = options;
@@ -193,10 +196,11 @@ export class Redrive {
   }
 
   /**
-   * Waits until the clock of the source log's leader has passed the timestamps of these dead
-   * letters, and returns the time reached. The leader records when letters were last sent
-   * (`usedTimestamp`), and the wait makes that time later than every sent letter's timestamp. A
-   * later `redriveQueue` can thus tell that a letter with a newer timestamp was never sent.
+   * Waits until the timestamps of these dead letters are in the past for the leader of the log with
+   * the jobs. Returns a time that the leader's clock has reached. When the letters are sent again
+   * as jobs, the leader stores its time as `usedTimestamp`. The wait makes that time later than the
+   * timestamp of every sent letter. A later `redriveQueue` thus knows that a letter newer than
+   * `usedTimestamp` was never sent.
    */
   async #waitUntilAfter(letters: readonly LogRecord[], sourceMs: number): Promise<number> {
     const { closing, scheduler } = this.#source;
@@ -275,8 +279,8 @@ class ExactHeaders extends Map<string, string> {
  */
 function jobOf({ createTime, headers, key, value }: LogRecord): AppendInput<Uint8Array> {
   const { stored } = headers as ExactHeaders;
-  // A dead letter has the job's original headers, followed by those that Balsa added. The added
-  // ones begin with `balsa-log`, and are dropped.
+  // A dead letter has the job's original headers, followed by those that Balsa added. The first
+  // added header is named `balsa-log`. It and all later headers are dropped.
   const own = stored.findLastIndex(({ name }) => name === "balsa-log");
   const kept = stored.slice(0, own).filter(({ name }) => name !== RUN_AT_HEADER);
   const pairs = kept.map((header) => [header.name, header.value]);

@@ -44,7 +44,8 @@ export class ReadWindow {
    * Waits until the limit on concurrent reads allows one more, and returns the permit for it.
    * @param sinceMs the time at which the call began, from which `limit` counts
    * @param isRetry true if the call has had a permit before. It then goes ahead of new calls.
-   * @throws LogError BACKPRESSURE if the call would time out waiting, or the reason of the signal
+   * @throws LogError BACKPRESSURE if the call would time out while waiting
+   * @throws the signal's reason if the signal aborts
    */
   async enter(
     signal: AbortSignal,

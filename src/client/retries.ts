@@ -159,8 +159,8 @@ interface RetryLimits {
 const ELECTION_MS = 5000;
 const ELECTION_PAUSE_SHARE = 0.1;
 /**
- * The longest pause between retries early in an election. Later, the longest pause is
- * `ELECTION_PAUSE_SHARE` of the time since the first failure, once that exceeds this value.
+ * During an election, a pause between retries is limited to the larger of two times: this value,
+ * and `ELECTION_PAUSE_SHARE` of the time since the first failure.
  */
 const ELECTION_PAUSE_MS = 50;
 /**
@@ -207,8 +207,8 @@ export class Retries {
   #hasAskedForMembers = false;
   /**
    * The nodes at which this retry loop has failed, and which it skips. The set is cleared once all
-   * nodes are in it. The client's preferred node is not enough for this purpose: all calls share
-   * it, so another call could point it back to a node that has failed here.
+   * nodes are in it. Changing the client's preferred node would not be enough to skip them. All
+   * calls share that preference, so another call could set it back to a node that has failed here.
    */
   readonly #tried = new Set<string>();
   /**

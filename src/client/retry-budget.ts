@@ -53,7 +53,10 @@ export class RetryBudget {
     this.#refilledMs = clock.nowMs();
   }
 
-  /** Waits until the budget allows one retry, or the signal aborts. Never rejects. */
+  /**
+   * Waits until the budget allows one retry, `maxWaitMs` has passed, or the signal aborts. Never
+   * rejects.
+   */
   turn({ log, isLasting, maxWaitMs }: RetryRequest, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return Promise.resolve();
     const waiters = isLasting ? this.#lasting : this.#recent;

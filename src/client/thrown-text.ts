@@ -7,7 +7,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** The most errors to visit in a chain of causes. It is limited because causes can form a cycle. */
 const MAX_VISITED = 32;
-/** The most causes, and the most items of a list of errors, that the text shows. */
+/** The text shows at most this many causes, and at most this many items of a list of errors. */
 const MAX_SHOWN = 3;
 const ERROR_FIELDS = ["code", "status", "statusCode", "statusText", "error", "reason"];
 
@@ -31,8 +31,8 @@ function messagesOf(thrown: unknown, visited: Set<unknown>): readonly string[] {
   if (visited.has(thrown) || visited.size >= MAX_VISITED) return [];
   visited.add(thrown);
   const { cause, error, errors, issues } = thrown as Fields;
-  // Errors of validators such as zod have a list of issues. The list is used in place of their
-  // message, which is the same list as long JSON.
+  // An error from a validator such as zod has a list of issues. Use that list and not the error's
+  // message, which only repeats the list as lengthy JSON.
   if (isList(issues) && issues.every(messageOf)) return [listed(issues, issueText)];
   const inner = cause ?? (typeof error === "object" ? error : undefined);
   const causes = inner === undefined || inner === null ? [] : messagesOf(inner, visited);

@@ -122,8 +122,8 @@ async function mayHave(
     const { record } = await callCluster(context, "read", "Get", request, { signal, timeoutMs });
     return record?.value !== undefined;
   } catch (thrown) {
-    // The lookup fails if the caller may not read, or if the log does not support lookups by key.
-    // The key is then assumed to exist.
+    // The lookup fails if the caller lacks the right to read, or if the log does not support
+    // lookups by key. The key is then assumed to exist.
     const { code } = LogError.from(thrown);
     if (code === "PERMISSION_DENIED" || code === "INVALID_ARGUMENT") return true;
     throw thrown;

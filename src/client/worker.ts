@@ -43,7 +43,7 @@ export class Worker<V> {
    */
   readonly #maxOutageMs: number;
   #outage: Outage | undefined;
-  /** The jobs that the leader has neither closed nor taken, by offset. */
+  /** This worker's jobs, by offset. A job stays until the leader closes it or takes it back. */
   readonly #held = new Map<number, HeldJob>();
   /** The jobs that have arrived and not started. */
   readonly #arrived: HeldJob[] = [];
@@ -58,7 +58,7 @@ export class Worker<V> {
   #stream: WorkStream | undefined;
   /**
    * Cancels the gRPC call of the previous stream. The worker keeps that call open while it opens a
-   * new stream, so that the leader does not give its jobs to other workers.
+   * new stream, so that the leader does not reassign this worker's jobs.
    */
   #cancelAbandoned: Cancel | undefined;
   #joined = { queueId: 0, workerId: 0 };

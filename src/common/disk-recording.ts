@@ -16,7 +16,7 @@ export interface BrokenPromise {
   readonly sentence: string;
   /** The step that is to blame, such as a write that was never synced. It counts from 0. */
   readonly guiltyStep?: number | undefined;
-  /** What is wrong with that step, such as `This write was never synced.` */
+  /** What is wrong with the step `guiltyStep`, such as `This write was never synced.` */
   readonly guilt?: string | undefined;
 }
 

@@ -179,8 +179,8 @@ export const SMALL_QUEUE_WINDOW = 1024;
  */
 export const MAX_OPEN_JOBS = 16_384;
 /**
- * The most distinct error texts and record keys that a queue keeps for its jobs. It is also the
- * most jobs on one page of a job listing that are shown with their error text and key.
+ * The maximum number of distinct error texts and record keys that a queue keeps for its jobs. Also,
+ * one page of a job listing shows the error text and key for at most this many jobs.
  */
 export const MAX_DETAILED_JOBS = 8192;
 /** The highest allowed `window`, which is a queue's limit on jobs read but not yet finished. */

@@ -81,9 +81,9 @@ export function errorAbout(log: string | undefined, error: LogError): LogError {
 }
 
 /**
- * Returns a warning to append to advice about deleting old records. A log with the setting
- * `key.index` can return all records of one key (its history), and such reads fail by default once
- * old records were deleted. For any other log, the result is empty.
+ * If the log has the setting `key.index`, returns a warning to add to advice about deleting old
+ * records. Such a log can return all records of one key (the key's history), and these reads fail
+ * by default once old records were deleted. For any other log, returns an empty string.
  */
 export function costToHistories(settings: { readonly keyIndex: boolean } | undefined): string {
   if (settings?.keyIndex !== true) return "";

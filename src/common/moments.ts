@@ -24,7 +24,7 @@ export type MomentName = keyof typeof CAUSES;
 
 export const MOMENT_NAMES = Object.keys(CAUSES) as readonly MomentName[];
 
-/** The batch of an append. */
+/** The data that a node reports about the batch of records in one append. */
 type BatchFacts = {
   /** The offset of the batch's first record. */
   readonly offset: number;

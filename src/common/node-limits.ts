@@ -41,17 +41,20 @@ export const NODE_LIMITS = {
    */
   openJobs: 1_000_000,
 
-  /** The elections that a node starts at once. More would only wait for each other's disk syncs. */
+  /**
+   * The most elections that a node starts at the same time. Further elections would only wait for
+   * the disk syncs of the others.
+   */
   elections: 3,
   /**
-   * The concurrent snapshot transfers to one peer. It is two so that the transfer of a large log
-   * does not block those of small logs.
+   * The maximum number of concurrent snapshot transfers to one peer. It is two so that the transfer
+   * of a large log does not block those of small logs.
    */
   snapshotsToPeer: 2,
   /**
-   * The concurrent disk syncs of all logs but the default log. It equals the number of threads that
-   * Node.js has for file I/O. Further syncs would wait inside Node.js, where an urgent sync, such
-   * as that of a Raft vote, cannot overtake them.
+   * The limit on concurrent disk syncs, shared by all logs except the default log. The limit equals
+   * the number of threads that Node.js has for file I/O. Further syncs would wait inside Node.js,
+   * where an urgent sync, such as that of a Raft vote, cannot overtake them.
    */
   syncs: 4,
   /**
@@ -80,8 +83,8 @@ export const NODE_LIMITS = {
    */
   orderedKeyBytes: 64 << 20,
   /**
-   * The (key, offset) pairs that are in memory and not yet in an index file, for all logs with
-   * `key.index`. This many take about 20 MB.
+   * The limit on the (key, offset) pairs that are in memory and not yet in an index file, summed
+   * over all logs with `key.index`. At the limit, the pairs take about 20 MB.
    */
   recentPairs: 1 << 19,
   /**
@@ -90,8 +93,9 @@ export const NODE_LIMITS = {
   keyReads: 8,
 
   /**
-   * The memory for the requests and answers of all Kafka connections. It allows `pendingBytes` for
-   * unanswered appends, plus as much for partly received requests as the node's other ports allow.
+   * The memory for the requests and answers of all Kafka connections. It is large enough for
+   * `pendingBytes` of unanswered appends, plus `MAX_PORT_REQUEST_BYTES` of partly received
+   * requests, which is the limit on the node's other ports.
    */
   kafkaMemoryBytes: 128 << 20,
   /** The most unanswered requests of one Kafka connection. A slow node allows fewer. */
@@ -107,8 +111,8 @@ export const NODE_LIMITS = {
    */
   kafkaReads: 32,
   /**
-   * The most concurrent lookups of topics that Kafka clients name but this node does not know. Each
-   * lookup needs a Raft read index, and concurrent lookups can share one.
+   * The limit on concurrent lookups of topics that Kafka clients name but this node does not know.
+   * Each lookup needs a Raft read index, and concurrent lookups can share one.
    */
   kafkaLookups: 256,
 };

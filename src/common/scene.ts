@@ -308,7 +308,10 @@ export interface LookupStep {
   readonly position?: number | undefined;
   /** The Raft index of the entry that this step of the lookup examines or has found. */
   readonly index?: number | undefined;
-  /** If the step compares a value with the one that is looked up: `offset` or `timestamp`. */
+  /**
+   * The field that this step compares with the value being searched for: `offset` or `timestamp`.
+   * Undefined if the step compares nothing.
+   */
   readonly compared?: string | undefined;
 }
 

@@ -18,8 +18,8 @@ export interface TestRecordingHead {
 /**
  * An event in the recording of a test. It comes from a node, or from the test itself:
  * - `test.fault`, `test.step`, `test.failpoint` and `test.failure` have a description in
- *   `facts.text`, which continues the name of `node` if that is set. `facts.process` is the new
- *   state of the node's process, and `facts.isWiped` says that its disk was emptied. If
+ *   `facts.text`. If `node` is set, its name is printed before that text. `facts.process` is the
+ *   new state of the node's process, and `facts.isWiped` says that its disk was emptied. If
  *   `facts.isMinor` is set, the web page shows the event, but the printed timeline does not.
  * - `test.links` lists in `facts.cut` all links that are cut from then on, as in `n1>n2 n2>n1`.
  */

@@ -211,7 +211,10 @@ export function needingAwait<T>(arming: Promise<T>): Promise<T> {
   });
 }
 
-/** A lazy promise. Each time it is awaited, it calls `awaited`, and settles like the result. */
+/**
+ * A lazy promise. Each time it is awaited, it calls the function `awaited`, and settles like the
+ * promise that this function returns.
+ */
 class WatchedPromise<T> extends Promise<T> {
   static override readonly [Symbol.species] = Promise;
   readonly #awaited: () => Promise<T>;

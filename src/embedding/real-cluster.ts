@@ -245,7 +245,10 @@ export class RealCluster implements AsyncDisposable {
     return needingAwait(arm());
   }
 
-  /** Sends SIGKILL to the node at once. Resolves with its name when its process is gone. */
+  /**
+   * Sends SIGKILL to the node at once, unless the options ask for SIGTERM. Resolves with the node's
+   * name when its process is gone.
+   */
   kill(name: string, given: KillOptions = {}): Promise<string> {
     const options = killOptionsOf(given);
     if (options.signal === "SIGTERM") return this.stop(name, { log: options.log });
@@ -379,7 +382,10 @@ export class RealCluster implements AsyncDisposable {
     this.#own.disks?.set(node, undefined);
   }
 
-  /** Returns whether the node's process exists. It also ends by itself if a write or sync fails. */
+  /**
+   * Returns whether the node's process exists. A node may stop without being killed: it exits if a
+   * write or sync fails.
+   */
   isRunning(name: string): boolean {
     return this.#own.process(this.#node(name)).isUp;
   }

@@ -124,8 +124,8 @@ function protectingControlled(
   const unlessHeld =
     (verb: "kill" | "start" | "restart" | "pause" | "resume") =>
     async (nodeId: string): Promise<void> => {
-      // Reads the nodes' latest failpoint reports first, because a random fault must also leave a
-      // node alone that a failpoint has just killed or paused.
+      // Read the nodes' latest failpoint reports first. A failpoint may have just killed or paused
+      // this node, and a random fault must not touch it then.
       own.failpoints?.update();
       if (!held.has(nodeId)) await own[verb](nodeId);
     };

@@ -103,9 +103,9 @@ function nodesEnvironment(): NodeJS.ProcessEnv {
  * before a retry would never end.
  */
 async function checkTimers(): Promise<void> {
-  // The time limit for this check is a socket's timeout, because a test runner cannot fake that. It
-  // can fake all other timers, even `AbortSignal.timeout`. A socket's timeout does not keep the
-  // process alive, so a message port is held open during the check.
+  // This check uses a socket's timeout as its time limit. A test runner cannot fake that timer, but
+  // can fake all others, even `AbortSignal.timeout`. A socket's timeout does not keep the process
+  // alive, so a message port is held open during the check.
   const limit = new Socket();
   const { port1 } = new MessageChannel();
   port1.ref();

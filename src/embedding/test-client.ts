@@ -5,7 +5,10 @@
 export interface CallWatcher {
   readonly hasEnded: boolean;
   wait<T>(what: string, call: Promise<T>): Promise<T>;
-  /** Wraps the job handler that a test passes to a queue's `work`. The worker calls the result. */
+  /**
+   * Wraps the job handler that a test passes to a queue's `work`. The worker then calls the
+   * returned wrapper instead.
+   */
   wrapHandler?(what: string, handler: unknown): unknown;
 }
 

@@ -504,7 +504,10 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     this.#nodes.resume(node);
   }
 
-  /** Returns whether the node's process exists. It also ends by itself if a write or sync fails. */
+  /**
+   * Returns whether the node's process is running. The process may end without being killed, for
+   * example when a write or sync fails.
+   */
   isRunning(node: string): boolean {
     return this.#nodes.resolve(node).process.alive;
   }

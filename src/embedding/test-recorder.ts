@@ -74,8 +74,8 @@ export class TestRecorder {
   }
 
   /**
-   * Adds a list of random faults to the timeline. The fault injector may still change the list,
-   * because it is read only when the timeline is built.
+   * Adds a list of random faults to the timeline. The list is not read until the timeline is built,
+   * so the fault injector may still change it.
    */
   watchFaults(faults: readonly Fault[]): void {
     this.#randomFaults.push(faults);

@@ -8,8 +8,8 @@ import { isOfTest, type RunEvent } from "../common/test-recording.ts";
 type Line = [first: RunEvent, ...others: RunEvent[]];
 
 /**
- * The nodes' events that the timeline shows. Each text is used when many logs have the same event,
- * as in "5 logs get a leader".
+ * The nodes' events that the timeline shows. If many logs have the same event, the timeline sums
+ * them up with the text given here, as in "5 logs get a leader".
  */
 const SHOWN: Readonly<Record<string, string>> = {
   "leader.ready": "get a leader",
@@ -53,7 +53,8 @@ export function secondsText(ms: number): string {
 /** Returns the lines of a short timeline of a test's run. */
 export function timelineOf(events: readonly RunEvent[]): readonly string[] {
   const shown = events.filter(isShown);
-  // The logs in which a failpoint has fired always get lines of their own.
+  // Similar events of many logs are merged into one line. The logs in which a failpoint has fired
+  // are exempt, and always get lines of their own.
   const aimedAt = new Set(shown.filter(({ event }) => event === "test.failpoint").map(logOf));
   const lines = periodsOf(shown).flatMap((period) => linesOf(period, aimedAt));
   const kept = keptOf(lines);

@@ -9,7 +9,10 @@ import type { AdminCall, KafkaCall, KafkaContext } from "./context.ts";
 import { type KafkaCode, kafkaCodeOf, KafkaError } from "./errors.ts";
 import { checkTopic } from "./partitions.ts";
 
-/** The longest time that a request waits for its changes. It also applies if its timeout is 0. */
+/**
+ * The longest time that a request waits for its changes. A request whose own timeout is 0 also gets
+ * this limit.
+ */
 const LONGEST_CHANGE_MS = 30_000;
 /**
  * The most topics and brokers that one request may name. A cluster cannot have more, and a longer
@@ -46,8 +49,9 @@ export class RequestScope extends Scope {
 }
 
 /**
- * Makes a change to a topic if the caller has the right `admin`, and logs the call.
- * @param logged the equivalent gRPC call, under whose name it is logged; undefined for a dry run
+ * Makes a change to a topic if the caller has the `admin` permission, and logs the call.
+ * @param logged the name of the equivalent gRPC call, under which this call is logged; undefined
+ *   for a dry run
  */
 export async function administer(
   context: KafkaContext,

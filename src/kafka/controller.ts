@@ -1,7 +1,7 @@
 /**
  * This file forwards topic changes to Kafka's controller, which in Balsa is the leader of the
- * default log. A node cannot just refuse such a change, because the client library librdkafka keeps
- * sending changes to a former controller for minutes, and does not retry them.
+ * default log. Another node cannot just refuse such a change. The client library librdkafka does
+ * not retry a refused change, and keeps sending new changes to a former controller for minutes.
  */
 import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
@@ -12,7 +12,8 @@ import type { KafkaCall, KafkaContext } from "./context.ts";
 
 /**
  * Whether this node should forward topic changes to the controller (the default log's leader). It
- * should if another node leads, and the cluster's version guarantees that it understands them all.
+ * should if another node is the controller, and if the cluster version is high enough to guarantee
+ * that the controller understands every such change.
  */
 export function forwardsToController({ node }: KafkaContext): boolean {
   const leaderId = leaderIn(node.defaultLog.status()) ?? node.nodeId;

@@ -31,8 +31,9 @@ export interface DescribedSetting extends SourcedValue {
 const UNSET: Partial<Record<SettingName, string>> = {
   segmentMs: LONG_MAX,
   maxCompactionLagMs: LONG_MAX,
-  // If `max.message.bytes` is unset, Balsa reports the largest batch size that it always accepts.
-  // It limits the size of each record, so a larger batch of small records is accepted too.
+  // If `max.message.bytes` is unset, Balsa reports the largest batch size that it always accepts. A
+  // larger batch of small records is accepted too, because Balsa then limits only the size of each
+  // record.
   maxMessageBytes: String(MAX_KAFKA_MESSAGE_BYTES),
 };
 

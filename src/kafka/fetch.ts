@@ -127,8 +127,8 @@ class PartitionFetch {
     this.mayHaveChanged = false;
     try {
       const { reader } = (await this.#open()).log.replica();
-      // The client would jump if it heard that its offset is beyond the end. A leader that was
-      // replaced without noticing it may lack records that the client has read.
+      // A client resets its position if it hears that its offset is beyond the end. So the end is
+      // confirmed first: a deposed leader may lack records that the client has already read.
       const consistency = this.#next > reader.highWatermark ? "linearizable" : "local";
       this.#ends = await reader.offsets(consistency);
     } catch (thrown) {

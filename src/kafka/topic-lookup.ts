@@ -116,8 +116,8 @@ class TopicLookup {
   }
 
   /**
-   * Closes the connection if this node's linearizable read of the list of logs has failed, and may
-   * succeed on another node. Returns whether it closed the connection.
+   * Closes the client's connection if this node has failed to read the list of logs linearizably,
+   * and another node may be able to. Returns whether it closed the connection.
    */
   async closeIfCutOff(): Promise<boolean> {
     const { session } = this.#call;

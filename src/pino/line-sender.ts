@@ -46,7 +46,10 @@ export class LineSender {
     return (producer instanceof LogProducer ? producer.lastFailure : undefined) ?? this.#failure;
   }
 
-  /** True if the last attempt has failed with a permanent error, such as a missing log or right. */
+  /**
+   * True if the last attempt has failed with a permanent error, for example because the log does
+   * not exist or permission is denied.
+   */
   get isRefused(): boolean {
     const { failure } = this;
     return failure !== undefined && isFinal(failure);

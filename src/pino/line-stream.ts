@@ -98,9 +98,9 @@ export class LineStream extends Writable {
   }
 
   /**
-   * Implements `logger.flush()`. pino calls this method for only one flush at a time, so the
-   * timeouts of several flushes would add up. To avoid that, the stream starts each later flush as
-   * soon as the program calls `logger.flush()`.
+   * Implements `logger.flush()`. pino calls this method for the next flush only when the previous
+   * one has ended, so the timeouts of several flushes would add up. To avoid that, the stream
+   * starts each later flush as soon as the program calls `logger.flush()`.
    */
   flush(done: () => void): void {
     void this.#holdFlushesUntil(this.#heldFlushes.shift() ?? this.#beginFlush()).then(done);

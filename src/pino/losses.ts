@@ -1,6 +1,6 @@
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
 
-/** Counts the lines that have not reached the log, by their cause. */
+/** Counts the lines that are lost or may be lost, by cause. */
 export class Losses {
   bufferFull = 0;
   tooLarge = 0;

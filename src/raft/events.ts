@@ -140,8 +140,8 @@ type TimingEvent =
  */
 type RestEvent =
   /**
-   * Allows this node, as leader, to stop sending heartbeats while the log is idle. It is sent once
-   * all members support that.
+   * Allows this node, as leader, to stop sending heartbeats while the log is idle. The runtime
+   * posts this event once all members support that feature.
    */
   | { readonly type: "restAllowed" }
   /** `peer` sends no more heartbeats, because its core has begun to rest. */
@@ -218,7 +218,7 @@ type FitnessEvent =
       readonly unheard: readonly NodeId[];
     }
   /**
-   * The problems that make this node a poor leader have changed (`handicap.ts`). `handicap` does
-   * not include low disk space.
+   * This node's handicap has changed. The handicap is a bit set of the problems that would make the
+   * node a poor leader (see `handicap.ts`). This event leaves out the bit for low disk space.
    */
   | { readonly type: "handicapChanged"; readonly handicap: number };

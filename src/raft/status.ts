@@ -37,7 +37,10 @@ export interface RaftStatus {
   readonly handicap: number;
   /** A follower that would be a better leader than this node (`handicap.ts`), and can take over. */
   readonly fitter: NodeId | undefined;
-  /** The ReadIndex round for which this leader awaits a majority. */
+  /**
+   * The number of the heartbeat round with which this leader is confirming its leadership for
+   * linearizable reads (ReadIndex). Undefined if no round is waiting for a majority.
+   */
   readonly awaitedRound?: number | undefined;
   /** True while the core sends and expects no heartbeats, because the log is idle. */
   readonly resting: boolean;

@@ -24,9 +24,9 @@ const MAX_UNCHECKED_SHARE = 1 / 8;
  * The disk is *low* when less than `lowBytes` are free, and leaders then refuse new records.
  *
  * The first half of `lowBytes` is the *allowance*. Queues and consumer groups use it to record
- * their progress, so that retention can delete what they have processed. The next quarter takes
- * entries that were already in flight. The last quarter is the *reserve*, for the small writes that
- * elections and the deletion of old records need.
+ * their progress, so that retention can delete what they have processed. The next quarter is for
+ * entries that were already in flight when the disk became low. The last quarter is the *reserve*.
+ * It is kept for the small writes that are needed to hold elections and to delete old records.
  */
 export class LowDisk {
   readonly #lowBytes: number;
@@ -46,7 +46,7 @@ export class LowDisk {
    * measurement may have missed them, because they may have reached the disk only afterwards.
    */
   #takenBeforeCheck = 0;
-  /** How many bytes of the last free space (`#reserveBytes`) each log has used. */
+  /** How many bytes of the reserve (see `#reserveBytes`) each log has used. */
   readonly #reserveUsed = new Map<LogId, number>();
 
   constructor({ lowBytes }: SpaceMarks) {
@@ -82,8 +82,9 @@ export class LowDisk {
   measured(low: boolean, freeBytes: number): void {
     const { hasAllowance, isLow } = this;
     if (low && !isLow) {
-      // The space kept for small entries is normally a quarter of `lowBytes`. It is less if the
-      // disk is already much fuller, for example because another program has filled it.
+      // The last part of the free space is reserved for small entries. This reserve is normally a
+      // quarter of `lowBytes`, the threshold for low disk space. It is smaller if the free space is
+      // already far below that threshold, for example because another program has filled the disk.
       this.#reserveBytes = Math.min(this.#lowBytes / 4, freeBytes / 2);
       this.#reserveUsed.clear();
     }
@@ -97,7 +98,8 @@ export class LowDisk {
   /** Counts the bytes of entries that a log is about to store. */
   take(bytes: number): void {
     if (!this.isLow) {
-      // Measure early under heavy writes, because another program may have filled the disk.
+      // Under heavy writes, measure the free space before the next regular check, because another
+      // program may have filled the disk.
       this.#uncheckedBytes += bytes;
       if (this.#uncheckedBytes >= UNCHECKED_SHARE * this.#lowBytes) this.#checkDue();
       return;

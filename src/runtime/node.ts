@@ -308,8 +308,9 @@ export class LogNode implements NodeApi {
   }
 
   /**
-   * Whether this node cannot reach the member `nodeId`. If this node leads the default log,
-   * unanswered heartbeats show that much sooner than a failed attempt to contact the member.
+   * Whether this node cannot reach the member `nodeId`. If this node leads the default log, it also
+   * checks for unanswered heartbeats, which reveal an outage much sooner than a failed handshake
+   * does.
    */
   #isCutOffFrom(nodeId: NodeId): boolean {
     if (nodeId === this.nodeId) return false;
@@ -488,9 +489,9 @@ export class LogNode implements NodeApi {
   }
 
   /**
-   * Whether this is a one-node cluster. The list of peers is not enough, because it lacks voters
-   * that were added later until the log is recovered. So this also checks `marks`, which is what
-   * this node has stored about the other voters' disks.
+   * Whether this is a one-node cluster. An empty list of peers does not prove that. Until the log
+   * is recovered, the list lacks the voters that joined after the cluster was formed. So this also
+   * checks `marks`, which is what this node has stored about the other voters' disks.
    */
   get #isAlone(): boolean {
     const { marks } = this.#directory.disks.current;

@@ -20,8 +20,8 @@ export interface CheckedLog {
 
 interface Schedule {
   /**
-   * The timer tick at which this log is checked while it is idle, and so is not checked at every
-   * tick. The value differs between logs, to spread their checks over time.
+   * An idle log is checked only once in every `ROUNDS_PER_QUIET_CHECK` timer ticks, and this number
+   * says at which of them. It differs between logs, to spread their checks over time.
    */
   readonly phase: number;
   idleChecks: number;

@@ -18,13 +18,13 @@ const DELAY_HALF_LIFE_MS = 1500;
 /** The share of time lost to delays is averaged over about this long. */
 const AVERAGE_MS = 20_000;
 /**
- * One measurement has at most this weight in the average over `AVERAGE_MS`, so that a single long
- * pause cannot dominate that average.
+ * Each measurement is weighted by the time that it covers, but by no more than this. A single long
+ * pause therefore cannot dominate the average over `AVERAGE_MS`.
  */
 const MAX_SAMPLE_MS = 1000;
 /**
- * The node counts as short of processor time once event-loop delays take the share `begins` of its
- * time, and until their share falls to `ends`.
+ * Thresholds for the share of its time that a node loses to event-loop delays. The node counts as
+ * short of processor time once the share exceeds `begins`, and until the share falls to `ends`.
  */
 const SHORT_SHARE = { begins: 0.3, ends: 0.15 };
 
@@ -47,7 +47,10 @@ export interface ProcessorLoad {
   readonly delayMs: number;
   /** Whether the node is short of processor time: it has recently lost much time to delays. */
   readonly isShort: boolean;
-  /** Works like {@link Scheduler.after}, but the node's own delays do not count. */
+  /**
+   * Works like {@link Scheduler.after}, but time that the node loses to event-loop delays does not
+   * count toward the timeout.
+   */
   after(timeoutMs: number, run: () => void): Cancel;
 }
 

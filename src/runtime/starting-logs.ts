@@ -15,9 +15,10 @@ const MAX_WAIT_MS = 500;
  */
 export class StartingLogs {
   /**
-   * The time at which a starting log last elected its preferred leader. In the other starting logs,
-   * this node lets the preferred leader campaign first, and counts that wait from this time. The
-   * wait restarts in this way because the logs hold their elections one after another.
+   * The last time at which any starting log elected its preferred leader. In a log that has no
+   * leader yet, this node delays its own campaign to give the preferred leader a head start. That
+   * delay restarts at this time, because the preferred leader runs only a few elections at once and
+   * may not have reached that log yet.
    */
   preferredWonMs = Number.NEGATIVE_INFINITY;
   readonly #logs = new Set<LogId>();
@@ -27,7 +28,10 @@ export class StartingLogs {
     return this.#logs.size >= MANY_LOGS;
   }
 
-  /** How long a client should wait before it asks for a starting log again, if at all. */
+  /**
+   * How long a client should wait before it retries a call to a log that is starting. Undefined if
+   * only a few logs are starting.
+   */
   get retryAfterMs(): number | undefined {
     return this.areMany ? Math.min(MAX_WAIT_MS, WAIT_MS_PER_LOG * this.#logs.size) : undefined;
   }

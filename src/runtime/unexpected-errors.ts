@@ -17,8 +17,9 @@ const STACKS_IN_PERIOD = 5;
 const PROBLEM_MS = 10 * 60_000;
 
 /**
- * Reports and counts the unexpected exceptions in one replicated log that the node survives. A bug
- * in a read must not crash the node, because the client would repeat that read on every other node.
+ * Reports and counts the unexpected exceptions of one replicated log. The node keeps running after
+ * them. A bug in a read must not crash the node, because the client would repeat that read on every
+ * other node.
  */
 export class UnexpectedErrors {
   readonly #clock: Clock;

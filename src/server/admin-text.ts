@@ -36,8 +36,9 @@ const REFUSALS: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * Turns a line of the JSON log that records an administrative call into a sentence. Returns an
- * empty string if the client retries the call by itself, and undefined for any other kind of line.
+ * Describes an administrative call in a sentence, given the call's line in the JSON log. Returns an
+ * empty string if the client retries the call by itself. Returns undefined if the line is not about
+ * an administrative call.
  */
 export function adminText(line: Readonly<Record<string, unknown>>): string | undefined {
   const { identity, address, call, result } = line;

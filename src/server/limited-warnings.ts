@@ -4,8 +4,9 @@ import type { NodeLogger } from "./node-logger.ts";
 const MINUTE_MS = 60_000;
 
 /**
- * Returns a function that logs each warning at most once a minute, and no more than `perMinute`
- * different ones, so that callers cannot fill the node's output.
+ * Returns a function that logs warnings at a limited rate, so that callers cannot fill the node's
+ * output. In each minute it logs at most `perMinute` different warnings, and each of them only
+ * once.
  */
 export function limitedWarnings(logger: NodeLogger, perMinute: number): (message: string) => void {
   const logged = new Set<string>();

@@ -7,9 +7,9 @@ import type { Moment } from "../common/moments.ts";
 export type MomentHook = (moment: Moment, disconnect: () => void) => void;
 
 /**
- * The global key of the hook that runs a test's failpoints. Only a module that Node.js has
- * preloaded can set it, so no setting, file or request can turn failpoints on. It is global,
- * because that module and the bundled server each have their own copy of this file.
+ * The key in `globalThis` of the hook that runs a test's failpoints. Only a module that Node.js has
+ * preloaded can set the hook, so no setting, file or request can turn failpoints on. The hook is
+ * global, because that module and the bundled server each have their own copy of this file.
  */
 const HOOK = Symbol.for("balsa.momentHook");
 

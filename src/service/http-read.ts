@@ -51,7 +51,7 @@ class HttpRead {
   readonly #follows: boolean;
   readonly #signal: AbortSignal;
   readonly #output: RecordOutput;
-  /** The offset before which the read ends, as far as that is known. */
+  /** The offset at which the read ends (exclusive). It is infinite while no end is known. */
   #end = Number.POSITIVE_INFINITY;
   /** The time in the query parameter `to`. It is cleared once it has been converted to `#end`. */
   #endMs: number | undefined;

@@ -56,7 +56,10 @@ interface RecordsOptions extends LogHandlers {
   readonly maxRequests: number;
   /** Marks the connection of an accepted request as in use, so that it stays open until the end. */
   readonly keep: (connection: Connection) => void;
-  /** Resolves when it is a request's turn to be served. Waiting connections are accepted first. */
+  /**
+   * Resolves when a request may be served. It first lets the server accept any new connections that
+   * are waiting.
+   */
   readonly takeTurn: () => Promise<void>;
   readonly refused: { busy: number };
 }

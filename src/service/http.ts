@@ -29,7 +29,10 @@ export interface HttpService {
   /** The `host:port` on which the service listens. */
   readonly address: string;
   readonly connections: Connections;
-  /** Counts the requests for records that were refused because too many were being served. */
+  /**
+   * Counts the HTTP requests to read or append records that were refused because too many such
+   * requests were in progress.
+   */
   readonly calls: { readonly refused: { readonly busy: number } };
   /** Ends the requests whose callers have lost their right. */
   endRefused(): void;
@@ -124,8 +127,9 @@ const MAX_AWAITED_ARRIVALS = 16;
 
 /**
  * Delays a request until the waiting connections have been accepted. Node.js accepts only one
- * connection in each turn of the event loop. If each turn also served a request, no two appends
- * would share a sync, and health probes would wait behind all the appends.
+ * connection in each turn of the event loop. Without the delay, the appends of new connections
+ * would be served one per turn, each with its own disk sync, and health probes would wait behind
+ * them all.
  */
 class Arrivals {
   count = 0;

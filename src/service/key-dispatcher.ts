@@ -116,8 +116,9 @@ class KeyDispatcher {
   }
 
   /**
-   * Registers a tail (a streaming read) that goes to sleep. It will be woken to tell its client how
-   * far it has skipped records of other keys, and when the log reaches the tail's end offset.
+   * Registers a tail (a streaming read) that goes to sleep. The tail is woken now and then, to tell
+   * its client up to which offset it has skipped the records of other keys. It is also woken when
+   * the log reaches the tail's end offset.
    */
   sleeps(tail: KeySubscription): void {
     if (tail.sent < this.position) this.#pacer.add(tail);
@@ -155,9 +156,9 @@ class KeyDispatcher {
     const frames = [...iterateFrames(bytesOfRun(answer.run))];
     const { baseOffset = this.position, recordCount = 0 } = frames.at(-1)?.header ?? {};
     const end = answer.nextOffset ?? ((baseOffset + recordCount) as Offset);
-    // Compaction may have dropped a tombstone from the records just read, and its key is unknown.
-    // So every tail must read these offsets itself, which warns its client that a deletion may be
-    // missing.
+    // Compaction may have dropped a tombstone from the records just read, and there is no telling
+    // which key it had. So every tail must read these offsets itself. That read warns the tail's
+    // client that a deletion may be missing.
     if (this.position < (answer.compactedTo ?? 0)) return this.#dispatchToAll(end);
     for (const [tails, range] of this.#matches(frames))
       for (const tail of tails) tail.concerns(range);
@@ -202,8 +203,9 @@ class KeyDispatcher {
   }
 
   /**
-   * Wakes each tail whose last offset sent to its client has been trimmed from the log. The tail
-   * then sends a newer offset, because a client that resumed from a trimmed one would get an error.
+   * Wakes a tail if the last offset that it sent to its client has been trimmed from the log. The
+   * tail then sends a newer offset, because a client that resumed from a trimmed one would get an
+   * error.
    */
   #trimmed(): void {
     const { logStartOffset } = this.#reader;

@@ -97,8 +97,9 @@ class BackwardSearch {
   }
 
   /**
-   * Searches from the batch that contains `from` up to `to`. Returns undefined if the whole search
-   * has read `maxBytes` before reaching `to`, or if a trim has deleted a part of the range.
+   * Searches from the batch that contains `from` up to `to`. Returns undefined if a trim has
+   * deleted a part of the range, or if the bytes read reach `maxBytes` before the search gets to
+   * `to`. The bytes read for earlier ranges count too.
    */
   async #inRange(from: number, to: number, maxBytes: number): Promise<Found | undefined> {
     const offsets: number[] = [];

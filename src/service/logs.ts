@@ -285,8 +285,8 @@ const LAST_PAUSE_MS = 100;
  * Waits until all partitions of a new log accept appends, or have been deleted.
  *
  * If this node stops leading the default log, it may be cut off and would wait forever. So the wait
- * then fails, and the client retries at the new leader. This needs `token`, which identifies the
- * request and so makes a retry safe.
+ * then fails, and the client retries at the new leader. A retry is safe only if `token` identifies
+ * the request, so without a token the wait continues.
  */
 async function waitForLeaders(
   { node, scheduler }: ServiceContext,
@@ -329,7 +329,10 @@ export async function deleteLog(
   return {};
 }
 
-/** Returns the named log with this id, if it exists and the caller has the right `admin` to it. */
+/**
+ * Returns the named log with this id. Throws if the log does not exist, or if the caller lacks the
+ * `admin` permission for it.
+ */
 async function administeredLog(node: NodeApi, id: string, caller: Caller): Promise<NamedLog> {
   if (!isLogId(id))
     throw new LogError("INVALID_ARGUMENT", "this is not the id of a log", {

@@ -17,9 +17,9 @@ interface Sleeper {
 }
 
 /**
- * Wakes idle tails (streaming reads) in turn, so that each tells its client up to which offset it
- * has skipped records of other keys. Taking turns limits the rate of those messages, whatever the
- * rate of appends.
+ * A tail (streaming read) that filters by key is idle while only records of other keys arrive. This
+ * class wakes idle tails in turn, so that each tells its client up to which offset it has skipped.
+ * Taking turns limits the rate of those messages, whatever the rate of appends.
  */
 export class PositionPacer {
   readonly #scheduler: Scheduler;

@@ -13,7 +13,8 @@ import type { ProgressRecord } from "./observations/progress-record.ts";
  */
 const PERIOD_MS = 32_000;
 /**
- * The permanent fault begins this soon after the random faults, often while nodes still catch up.
+ * The permanent fault begins at most this long after the random faults end, so it often hits while
+ * nodes are still catching up.
  */
 const BEGIN_WITHIN_MS = 3000;
 const START_MS = 10_000;

@@ -159,9 +159,9 @@ export class OpenJobs {
   }
 
   /**
-   * Returns the rows of the jobs that are not assigned to a worker, for a checkpoint. The errors
-   * are numbered in the order of their first use, so that equal jobs give equal bytes on every
-   * node.
+   * Returns the rows of the jobs that are not assigned to a worker, for a checkpoint. A row refers
+   * to its job's error message by a number. The messages are renumbered in the order of their first
+   * use, so that the same jobs give the same bytes on every node.
    */
   storedRows(): StoredRows {
     const rows = this.#rows.toBytes();

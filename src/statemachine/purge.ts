@@ -27,8 +27,8 @@ export interface PurgeMark {
 }
 
 /**
- * Describes a new purge (a full compaction). `before` describes the previous purge, and `newest` is
- * the period since the last jump in the log's timestamps.
+ * Returns the mark for a new purge (a full compaction). `before` is the mark of the previous purge.
+ * `newest` is the current {@link TimePeriod}, which began when the log's timestamps last jumped.
  */
 export function nextPurge(
   before: PurgeMark | undefined,

@@ -98,8 +98,8 @@ export interface Opening {
   /** For each new job, the hash of its key. */
   readonly keyHashes?: readonly number[] | undefined;
   /**
-   * For each new job, its earliest start time. A string is an error message instead, and the job is
-   * parked (set aside for an operator) with that error.
+   * The earliest start time of each new job. An element that is a string is an error message, and
+   * that job is parked (set aside for an operator) with this error.
    */
   readonly runAt?: readonly (number | string)[] | undefined;
 }
@@ -159,7 +159,7 @@ export type QueueControl =
   | { readonly control: "changeQueue"; readonly id: number; readonly settings: QueueSettings }
   /**
    * Adjusts the times in all queues after a `control: time` entry has made the log's timestamps
-   * jump. `fromMs` is the timestamp that this entry would have had without the jump.
+   * jump. `fromMs` is the timestamp that the `shiftQueues` entry would have had without the jump.
    */
   | { readonly control: "shiftQueues"; readonly fromMs: number }
   | { readonly control: "deleteQueue"; readonly id: number };

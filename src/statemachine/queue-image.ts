@@ -21,7 +21,10 @@ import { firstSettings, type Queue, QueueTable, type QueueTotals } from "./queue
  */
 export interface QueuesImage {
   readonly fields: object;
-  /** The jobs in binary form, as one byte array for each queue that has such jobs. */
+  /**
+   * The jobs in binary form, as one byte array for each queue. A queue without any job in binary
+   * form has no array.
+   */
   readonly rows: readonly Uint8Array[];
 }
 

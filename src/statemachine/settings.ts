@@ -99,8 +99,8 @@ export const WITHOUT_TOPIC_SETTINGS = {
 } as const;
 
 /**
- * The values of the settings that a `control: settings` entry omits. New logs do not get these
- * values, but the defaults of the node's configuration, which differ in `segmentMs` and
+ * The values of the settings that a `control: settings` entry omits. These are not the defaults for
+ * new logs. Those come from the node's configuration, and differ in `segmentMs` and
  * `messageTimestampType`.
  */
 export const DEFAULT_LOG_SETTINGS: LogSettings = {
@@ -153,8 +153,9 @@ export const MAX_SETTING_MS = 3650 * 86_400_000;
 export const MIN_SNAPSHOT_RECORD_BYTES = 1024;
 export const MIN_SNAPSHOT_INTERVAL_MS = 100;
 /**
- * The time that the nodes are allowed for compacting a value away, once `min.compaction.lag.ms`
- * permits it. So `max.compaction.lag.ms` must exceed that setting by at least this much.
+ * Once `min.compaction.lag.ms` allows an old value to be removed, the nodes get at least this long
+ * to remove it. So `max.compaction.lag.ms` must exceed `min.compaction.lag.ms` by at least this
+ * much.
  */
 export const MIN_PURGE_MS = 10_000;
 

@@ -261,8 +261,9 @@ export class NamedDirectories {
     const { disks, journal, storedJournal } = this.#root;
     if (disks.current.clusterVersion < SINCE_VERSION.savedGroups) return false;
     if (!(await this.#wasUsed(id))) return false;
-    // If an earlier call has already saved the log's journal entries, reuse them. They are still
-    // complete, because opening the log would have removed the saved files.
+    // If an earlier call has already saved the log's journal entries, reuse them. Opening the log
+    // removes the saved files. So if they still exist, the log has not been opened since, and has
+    // no newer entries.
     const before = await readSavedGroups(fileSystem, path);
     if (before !== undefined && before.saved === undefined) return true;
     const source = journal.writer ? new StoredJournal(fileSystem, this.#path) : storedJournal;

@@ -60,8 +60,8 @@ async function askDf(directory: string, { blocks, bsize }: StatsFs): Promise<num
   const options = { timeout: DF_TIMEOUT_MS };
   const { stdout } = await promisify(execFile)("df", ["-Pk", "--", directory], options);
   const [, kibibytes] = /\s(\d+)\s+\d+\s+-?\d+\s+\d+%/.exec(stdout) ?? [];
-  // The result is rounded to a power of two, because some file systems change their size all the
-  // time.
+  // Some file systems change their size all the time, so `df` and `statfs` may have seen different
+  // sizes. Rounding to a power of two removes that error.
   const bytes = 2 ** Math.round(Math.log2((1024 * Number(kibibytes)) / blocks));
   return bytes > 0 && bytes < bsize ? bytes : bsize;
 }

@@ -259,8 +259,9 @@ export interface RestPlan {
   /** The followers that do not answer. */
   readonly silent: readonly NodeId[];
   /**
-   * Whether an unresponsive follower (one in `silent`) may have this log open. If it cannot, then a
-   * message from its node does not mean that it will answer, so `wake` is not called.
+   * Whether an unresponsive follower (one in `silent`) may have this log open. If not, a message
+   * from the follower's node does not trigger `wake`, because the follower still could not answer
+   * for this log.
    */
   mayAnswer(peer: NodeId): boolean;
   readonly pulseEveryMs: number;

@@ -1,7 +1,10 @@
 // This file tracks the record offsets of the log entries that the web page draws.
 import type { BatchRun } from "../common/scene.ts";
 
-/** The most runs of entries to remember. The page has room to draw fewer entries than this. */
+/**
+ * The most runs to remember. A run is a sequence of entries with equal record counts. This limit is
+ * enough, because the page never draws this many entries.
+ */
 const RUNS_MAX = 100;
 
 /** Returns the first offset and the number of records of an entry, if they are known. */

@@ -74,7 +74,8 @@ export function sceneOfTest(
   const decisive = failpoints.at(-1) ?? own.find(({ event }) => event === "test.fault");
   const title = seed === undefined ? "Test" : `Test, seed ${seed}`;
   const startMs = decisive?.timeMs ?? endMs;
-  // Without `originMs`, the page shows times since the test's start, as the test's output does.
+  // `head` omits `originMs` on purpose. The page then shows times since the test's start, as the
+  // test's output does.
   const head = { balsaScene: 1, verbs: [], isLive: false, title, startMs } as const;
   // Round the end up, because a link to the test's last moment has a time that is rounded up.
   return [head, ...scene.records, { kind: "time", timeMs: Math.ceil(endMs) }];
@@ -98,7 +99,8 @@ class TestScene {
   /** For each leader, the highest commit index that it is assumed to have sent to its followers. */
   readonly #toldCommits = new Map<string, number>();
   /**
-   * The newest line of the page's list of events, if it reports commits. Later commits extend it.
+   * The newest line in the page's list of events, if that line reports commits. Commits that follow
+   * soon on the same node are merged into it.
    */
   #commits: { readonly event: RunEvent; readonly facts: { records: number } } | undefined;
 

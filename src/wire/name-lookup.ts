@@ -1,7 +1,7 @@
 import { promises as dns, type LookupAddress } from "node:dns";
 import { Semaphore } from "../common/semaphore.ts";
 
-/** Node runs DNS lookups on at most half of its thread pool, and queues further lookups. */
+/** Node.js runs DNS lookups on at most half of its thread pool, and queues further lookups. */
 const THREADS = Math.ceil((Number(process.env["UV_THREADPOOL_SIZE"]) || 4) / 2);
 const running = new Semaphore(THREADS);
 

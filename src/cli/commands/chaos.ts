@@ -266,7 +266,8 @@ function keptDirectory(keep: string | undefined): string {
  */
 function requirePassed(report: ChaosReport): void {
   const [first] = report.violations;
-  // A violated guarantee is reported first, because it may be why the tested program has failed.
+  // If a guarantee was violated, that is reported instead of the tested program's failure, because
+  // the violation may have caused the failure.
   if (first === undefined && report.command?.passed === false) {
     const { how, timedOut } = report.command;
     throw new Failure(

@@ -143,7 +143,8 @@ function hintFor(remaining: readonly RepairFinding[], path: string, isAlone: boo
   const isOfNamedLog = ({ file }: RepairFinding) =>
     file.startsWith(join(path, `${LOGS_DIRECTORY}/`));
   // A log's folder was copied from a running or crashed node, so its newest entries may be missing.
-  // The user must copy it again first, because starting with it may cost the node its vote.
+  // The user must first get a complete copy, because a node that starts with this one may lose its
+  // right to vote.
   if (remaining.some(({ what }) => what.endsWith(COPY_AGAIN))) return COPY_AGAIN;
   if (has("stuck") && remaining.every((found) => found.kind !== "stuck" || isOfNamedLog(found)))
     return "start the node: its message or `balsa check` says how to get this log back";

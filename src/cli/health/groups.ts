@@ -32,8 +32,8 @@ const FINDINGS: Readonly<Record<string, (sample: GroupSample) => Finding>> = {
     const seek = `${listAdvice(group)}; ${stoppedAdvice(group)}`;
     if (group.isOfKafka) return warning(`${stopped} the log has lost records`, seek);
     // The group has stopped either because its source log was deleted, or because that log has lost
-    // records. A node reports a lag only while it has loaded the source, so a lag rules out the
-    // first.
+    // records. A node reports the group's lag only while the source log is open on that node. So if
+    // there is a lag, the source was not deleted.
     if (groupMetric(sample, "balsa_group_lag") !== undefined)
       return warning(`${stopped} its source has lost records`, seek);
     return warning(

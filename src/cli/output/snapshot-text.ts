@@ -53,8 +53,8 @@ export function replacedUpTo(
 }
 
 /**
- * Returns a note that a node still keeps entries which its newest snapshot covers, and that a
- * follower which is far behind therefore gets an older snapshot from it, or none.
+ * Returns a note that a node still keeps some entries that its newest snapshot covers. The note
+ * explains that the node sends a lagging follower those entries, after an older snapshot if needed.
  */
 export function stillKeptText(nodeId: string, covered: number, replaced: number): string {
   const sent =

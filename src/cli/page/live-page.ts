@@ -236,7 +236,10 @@ export class LiveSource implements ViewSource {
   }
 }
 
-/** Connects a client with the credentials for the web page's requests. */
+/**
+ * Connects the client that carries out the requests of the web page. It uses the credentials of the
+ * local cluster if `processes` has any, and otherwise those of the command.
+ */
 export async function connectPage(
   connection: ClusterConnection,
   nodes: readonly LiveNode[],

@@ -38,7 +38,7 @@ export function openSimulation(options: RunOptions): OpenedRecording {
   return { source: sceneSource([]), shown };
 }
 
-/** @throws Failure if the path is not a recording, or a directory with one */
+/** @throws Failure if the path is neither a recording nor a directory that contains one */
 export async function openRecording(file: string): Promise<OpenedRecording> {
   if ((await stat(file).catch(() => undefined))?.isDirectory() === true) return openDirectory(file);
   const head = parseObject(await firstLineOf(file)) ?? {};

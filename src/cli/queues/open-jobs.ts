@@ -38,7 +38,8 @@ export function withOldestJobs(admin: Admin, name: string): Promise<QueueDetails
  * Returns the jobs that need attention. Parked jobs, which wait for an operator to retry them, come
  * first, followed by failed and long-running jobs.
  * @param jobs the first page of the queue's unfinished jobs
- * @param enough the most parked jobs, and the most failed jobs, to fetch from the later pages
+ * @param enough at most this many parked jobs, and this many failed jobs, are fetched from the
+ *   later pages
  */
 export async function notableJobs(
   admin: Admin,

@@ -28,8 +28,8 @@ export function errorIn(stderr: string, maxBytes: number): string | undefined {
 }
 
 /**
- * Returns the error message that begins at the line `start`. The message may span several lines,
- * and ends where a stack trace begins.
+ * Returns the error message that begins at the line `start`. The message may span several lines. It
+ * ends at an empty line, a stack frame or the next exception.
  */
 function messageAt(lines: readonly string[], start: number): string {
   const isEnd = (line: string): boolean =>

@@ -10,9 +10,9 @@ import { BUDGET_ADVICE, parkedAdvice, pausedAdvice, largerWindowAdvice } from ".
 
 const POLL_MS = 200;
 /**
- * After each request for the queue's state, the worker pauses longer by that request's duration
- * times this factor. A slow request means that the queue has many jobs, and listing them often
- * would burden the leader.
+ * The pause between two checks of the queue's state is `POLL_MS`, plus this factor times the
+ * duration of the last check. A slow check means that the queue has many jobs, and frequent
+ * listings of them would burden the leader.
  */
 const PAUSE_FACTOR = 5;
 const MAX_PAUSE_MS = 10_000;

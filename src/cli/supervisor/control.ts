@@ -40,8 +40,8 @@ export interface ControlRequest {
   readonly log?: string | undefined;
   readonly signal?: NodeJS.Signals;
   /**
-   * For `kill` and `pause`, the failpoint that a node must reach before it is killed or paused. By
-   * default that happens at once.
+   * For `kill` and `pause`, the failpoint that a node must reach before it is killed or paused. If
+   * this is omitted, the node is killed or paused at once.
    */
   readonly at?: MomentRequest | undefined;
   /** For a restart, whether each node waits until the one before has caught up. */
@@ -241,8 +241,8 @@ export async function requireAnswer(
   requester?: Requester,
 ): Promise<ControlAnswer> {
   const file = readClusterFile(clusterFilePath(dirname(resolve(procfile))));
-  // The command checks that the supervisor (the process that runs the nodes) has failpoints,
-  // because one of an older release would ignore `at` and kill the node at once.
+  // Check that the supervisor (the process that runs the nodes) has failpoints enabled. A
+  // supervisor of an older release would ignore `at`, and kill the node at once.
   const lacksFailpoints = request.at !== undefined && file?.failpoints !== true;
   if (lacksFailpoints && (await findSupervisor(procfile)).kind === "running")
     throw new Failure(

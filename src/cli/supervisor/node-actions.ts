@@ -144,8 +144,8 @@ export class NodeActions {
     if (failpoints === undefined || this.#supervisor.isStopping())
       throw refusal("the cluster takes no failpoints now");
     const named = log === undefined || log === DEFAULT_LOG_NAME ? undefined : storedName(log);
-    // Check that the log exists. Other errors of the lookup are ignored, because it needs a
-    // majority, and a user may arm a failpoint while there is none, to hit the next election.
+    // Check that the log exists, but ignore any other error. The lookup fails if the cluster has no
+    // majority, and a user may want to arm a failpoint just then, for the next election.
     if (named !== undefined)
       await this.resolve(named).catch((thrown: unknown) => {
         if (reportOf(thrown).code === "LOG_NOT_FOUND") throw thrown;
@@ -199,7 +199,7 @@ export class NodeActions {
     });
   }
 
-  /** Ends the isolation of the nodes, or of all nodes if none is named. */
+  /** Ends the isolation of the selected nodes, or of all nodes if `selectors` is empty. */
   async heal(selectors: readonly string[]): Promise<readonly string[]> {
     const network = this.#network();
     const chosen = selectors.length === 0 ? this.#isolated() : await this.select(selectors);

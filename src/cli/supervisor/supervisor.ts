@@ -273,8 +273,9 @@ export class Supervisor {
       throw new RequestError(404, `${nodeId} was started elsewhere: only there can it be stopped`);
     const known = PAGE_VERBS.get(verb);
     if (known === undefined) throw new RequestError(400, `"${verb}" is not an action on a node`);
-    // The user may click "reconnect" (`heal`) on a node that was not isolated itself. Its links can
-    // be cut only because other nodes were isolated, so all nodes are reconnected.
+    // The user may click "reconnect" (`heal`) on a node that was not isolated itself. If such a
+    // node has cut links, the cause must be that other nodes are isolated. So all nodes are
+    // reconnected.
     const isForAll = node === undefined || (known === "heal" && !node.isIsolated);
     const page = { signal: new AbortController().signal, progress: () => undefined };
     try {

@@ -148,8 +148,9 @@ export class Group implements GroupView {
   }
 
   /**
-   * Fills in the log ids of topics that a member subscribed to before they existed. The group's
-   * leader may assign such a topic, and its id is needed to notice if it is later deleted.
+   * Fills in the log id of each subscribed topic that did not exist yet when the member subscribed.
+   * The group's leader may assign such a topic, and the topic's log id is needed to notice a later
+   * deletion of the topic.
    */
   learnLogs(logs: Profile["topics"]): void {
     for (const member of this.members.values()) {
@@ -209,7 +210,10 @@ export class Group implements GroupView {
     if (member !== undefined) member.delayedAnswers++;
   }
 
-  /** Restarts the member's time limits, because it could not act before it had the answer. */
+  /**
+   * Called when the delayed answer to a join or sync has been sent. Restarts the member's timeouts,
+   * because the member could do nothing while it waited for that answer.
+   */
   answerSent(nowMs: number, id: string): void {
     const member = this.members.get(id);
     if (member === undefined) return;

@@ -24,9 +24,10 @@ export function refersToDeletedTopic(
 }
 
 /**
- * Lets this connection commit offsets to topics that were deleted and created again, by forgetting
- * the old topics' log ids. That is meant for admin clients, and not for consumers. Both send the
- * same OffsetCommit, so this function is called for requests that only admin clients send.
+ * Forgets the log ids of deleted topics, so that this connection may commit offsets to new topics
+ * with the same names. Admin clients may do that, but consumers must not. An OffsetCommit does not
+ * show which kind of client sent it, so this function is called during other requests, which only
+ * admin clients send.
  */
 export function forgetDeletedTopics({ session }: KafkaCall, topics: Topics): void {
   const logs = LAST_SEEN_LOG_IDS.get(session);

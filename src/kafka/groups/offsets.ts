@@ -100,8 +100,8 @@ async function commit(
     if (offset > MAX_RECEIVED_NUMBER) return { index, error: "OFFSET_OUT_OF_RANGE" };
     if (text.length > MAX_COMMIT_METADATA) return { index, error: "OFFSET_METADATA_TOO_LARGE" };
     if (isMember || !refersToDeletedTopic(call, topics, topic)) rememberTopic(call, topics, topic);
-    // The client means a deleted topic whose name was used again, so its commit is refused. Only
-    // offset 0 is accepted, because it skips no record of the new topic.
+    // The client means an earlier topic of this name, which was deleted, so its commit is refused.
+    // Only offset 0 is accepted, because it skips no record of the new topic.
     else if (offset !== 0) return { index, ...EARLIER_TOPIC };
     // Some clients reset a group by committing a negative offset.
     offsets.set(log.id, offset < 0 ? undefined : offset);

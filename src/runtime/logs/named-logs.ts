@@ -91,8 +91,8 @@ export class NamedLogs {
   /** The catalogue with the most deletions among those that other members have reported. */
   #heard: CatalogueIds = EMPTY_CATALOGUE;
   /**
-   * The logs that failed to open. Each ends up marked as corrupt on this node or deleted, unless
-   * the failure halts the node.
+   * The logs that failed to open. Each such log is later deleted, or marked as corrupt on this
+   * node, unless the failure halts the node.
    */
   readonly #unopened = new Set<LogId>();
   /** The running pass of the loop, or undefined while the loop is idle. */
@@ -341,9 +341,9 @@ export class NamedLogs {
   #failed(log: LocalLog, thrown: unknown): void {
     const isOpen = this.#open.has(log.id);
     if (isOpen && this.#closeIfCorrupt(log, thrown)) return;
-    // A log that was deleted, or shut down as corrupt, causes errors because work in progress finds
-    // its files closed or gone. These errors are ignored, except that a disk failure in a corrupt
-    // log halts the node. Any error of an open log halts it too.
+    // An error of an open log halts the node. Errors of a log that was deleted, or shut down as
+    // corrupt, are ignored, because work in progress is expected to find the files closed or gone.
+    // The exception is a disk failure in a corrupt log, which also halts the node.
     const isOfDisk = thrown instanceof IoError && corruptionIn(thrown) === undefined;
     if (isOpen || (isOfDisk && this.#closed.has(log.id)))
       this.#host.fail(asFatal(thrown, log.name));

@@ -16,8 +16,9 @@ import type { Tracer } from "../tracer.ts";
 const PADDING_BYTES = 256 << 10;
 const FAST_MS = 250;
 /**
- * Answers from a majority count as slow if they take this long. If the request asks the peers to
- * test their own network links first, this time includes the `FAST_MS` that the test may take.
+ * A round trip to a majority counts as slow if it takes this long. Some requests ask the peers to
+ * test their own network links before they answer. That test takes up to `FAST_MS`, and counts as
+ * part of the round trip.
  */
 const SLOW_MS = 500;
 /**
@@ -31,8 +32,8 @@ const LASTING_MS = 3000;
 const REPORT_TIMEOUT_MS = 20_000;
 /**
  * The pause between two *surveys*, in which the other voters test the network links among
- * themselves. Surveys add traffic, so the pause doubles up to the maximum. It is reset when no log
- * has had to wait too long for its followers for `CALM_MS`.
+ * themselves. Surveys add traffic, so the pause doubles up to the maximum. It returns to the
+ * minimum after a period of `CALM_MS` in which no log had to wait too long for its followers.
  */
 const PAUSE_MS_MIN = 2000;
 const PAUSE_MS_MAX = 60_000;
@@ -114,8 +115,8 @@ export class LinkWatch {
   /**
    * The voters that had fast links to each other in the last test, but have not answered this node
    * since that test began. They are presumed to be alive, with their answers delayed by this node's
-   * slow link. A voter that answers link tests is never listed, even if it is silent in one log,
-   * because its copy of that log may be corrupt and unable to vote.
+   * slow link. A voter that answers link tests is never listed, even if it is silent in one log.
+   * The link does not explain that silence: the voter's copy of the log may be corrupt.
    */
   get unheard(): readonly NodeId[] {
     const { peers, sinceMs } = this.#fast;

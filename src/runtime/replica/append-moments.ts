@@ -23,7 +23,7 @@ export class AppendMoments {
     this.#reach = reach;
   }
 
-  /** Must be called before the entries are written or sent. */
+  /** Notes new entries of the log. It must be called before they are written or sent. */
   appending(frames: FrameBlock, isOwn: boolean): void {
     for (let at = 0; at < frames.count; at++) {
       const records = frames.recordCount(at);

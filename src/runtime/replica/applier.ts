@@ -149,8 +149,8 @@ export class Applier {
   }
 
   /**
-   * Reads from the log some of the unapplied entries that `#changes` has evicted from memory, and
-   * applies them. They are committed, so they cannot be truncated during the read.
+   * Reads some unapplied entries from the log and applies them. These are entries that `#changes`
+   * has evicted from memory. They are committed, so they cannot be truncated during the read.
    */
   #applyFromLog(target: LogIndex, term: Term | undefined): void {
     const upTo = LogIndex(Math.min(target, this.#changes.droppedUpTo));

@@ -7,8 +7,8 @@ import type { ClusterMembers } from "../cluster-members.ts";
 import type { Leadership } from "./leadership.ts";
 
 /**
- * The longest time that this node delays an election until it has had a handshake with a majority.
- * It then campaigns anyway, because it may be wrong about which voters are ready.
+ * Before it campaigns, this node waits at most this long for handshakes with a majority. It then
+ * campaigns anyway, because it may be wrong about which voters are ready.
  */
 const UNSETTLED_MS = 5000;
 /**
@@ -59,11 +59,15 @@ export class CampaignGate {
     return !this.#hasHadLeader && members.membership.preferred?.[0] === nodeId;
   }
 
-  /** Returns how much longer this node should wait to campaign after its election timeout. */
+  /**
+   * Returns how much longer this node should wait before it campaigns, once its election timeout
+   * has expired.
+   */
   waitMs(): number {
     const { budgets, clock, leader, options } = this.#context;
-    // The election timeout has expired, so a known leader has gone silent. Campaign at once,
-    // because the Raft core keeps naming that leader until this node campaigns.
+    // The election timeout has expired, so if a leader is still known, it has gone silent. Campaign
+    // at once. Until this node campaigns, the Raft core keeps reporting the silent node as the
+    // leader.
     if (leader.leaderId !== undefined) return 0;
     if (!this.#hasSettledMajority)
       return budgets.processor.leftOf(UNSETTLED_MS, (this.#waitingSinceMs ??= clock.nowMs()));

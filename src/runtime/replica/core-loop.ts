@@ -13,8 +13,8 @@ type RunEffect = (effect: Effect, payload: EventPayload) => void;
 const STALLED_MS = 10_000;
 
 /**
- * Time by which this node's event loop ran late does not count towards Raft's timeouts. The core is
- * told of such time only once it adds up to this much.
+ * Delays of this node's event loop do not count towards Raft's timeouts. They are reported to the
+ * Raft core only once they add up to this much.
  */
 const MIN_EXCUSED_MS = 10;
 
@@ -32,8 +32,8 @@ export class CoreLoop implements Core {
   #stopped = false;
   #held = false;
   /**
-   * The total time that timeouts ignore because this node ran late, as last reported to the core.
-   * Undefined before the first event.
+   * The total excused time, as last reported to the Raft core. Time is excused when this node runs
+   * late, and then does not count towards timeouts. Undefined before the first event.
    */
   #excusedMs: number | undefined;
 

@@ -70,7 +70,8 @@ interface ReadingGroup extends Group {
   readonly lag: number;
   readonly lost: number;
   /**
-   * Returns the group's members and time lag. It is a function because most gauges do not need it.
+   * Returns the group's members and time lag. They are computed only on demand, because most gauges
+   * do not need them.
    */
   readonly activity: () => GroupActivity | undefined;
 }
@@ -108,8 +109,8 @@ export interface ReplicaStatistics {
   /** The consumer groups that read another log. */
   readonly sourcedGroups: () => readonly (Group & { readonly isStopped: boolean })[];
   /**
-   * The used share of the limit on how many committed offsets the log stores for Kafka groups.
-   * Undefined if it stores none.
+   * How much of its space for the committed offsets of Kafka groups the log has used. At 1, there
+   * is no room for a new group. Undefined if the log stores no such offsets.
    */
   readonly kafkaUseRatio?: number | undefined;
 }

@@ -7,7 +7,7 @@ const LAST_PART = 0.1;
 
 /** Balsa's client closes a connection itself after a little more than this much silence. */
 const CLIENT_CLOSES_MS = 2000;
-/** A node closes a connection itself after a little more than this much silence. */
+/** A node closes a client's connection once it has been silent for a little longer than this. */
 const NODE_CLOSES_MS = 9000;
 /**
  * A client may close its connection while the network is down. When the network recovers, this node

@@ -331,9 +331,9 @@ export class Replica implements ReplicaApi {
 
   /** The reason why this node cannot store the entries that the others have committed, if any. */
   get standstill(): string | undefined {
-    // Report nothing unless the leader has committed entries that this node has not applied. If all
-    // disks are full, nothing is committed, and the nodes must keep serving so that a client can
-    // trim the log.
+    // A reported reason makes this node refuse reads. So report one only if the leader has
+    // committed entries that this node has not applied. If all disks are full, nothing is
+    // committed, and the nodes must keep serving so that a client can trim the log.
     if (this.messages.leaderCommit <= this.state.appliedIndex) return undefined;
     return this.#isDiskFull ? "its disk is too full to take entries" : this.core.diskStall;
   }

@@ -47,9 +47,10 @@ export class Rest {
     const pulseEveryMs = Math.max(beatMs, Math.min(2 * beatMs, silenceMs / 2));
     const leftMs = (heardMs: number): number => budgets.processor.leftOf(silenceMs, heardMs);
     const beganMs = clock.nowMs();
-    // Decides whether a silent follower is worth new heartbeats once its node responds again. A
-    // restarted node responds long before it has opened this log, so wait for the log's handshake
-    // with that node, or for `RETRY_TIMEOUTS` election timeouts.
+    // Returns whether an unresponsive follower may have this log open again, so that sending it
+    // heartbeats makes sense. A restarted node responds long before it has opened this log. So the
+    // result is true only after this log's handshake with that node, or after `RETRY_TIMEOUTS`
+    // election timeouts.
     const mayAnswer = (peer: NodeId): boolean =>
       this.#marks.isSettled(peer) ||
       budgets.processor.leftOf(RETRY_TIMEOUTS * silenceMs, beganMs) <= 0;
@@ -61,9 +62,10 @@ export class Rest {
 
   /**
    * Whether a message may be a late answer to a heartbeat. The leader of an idle log stops its
-   * heartbeats, and normally resumes them on any message. It must not do so for a late answer,
-   * because the new heartbeats would get late answers again. A follower whose message is ignored by
-   * mistake gets through later, at the latest with a pre-vote.
+   * heartbeats, and normally resumes them on any message. It must not resume them for a late
+   * answer. Otherwise the new heartbeats would also be answered late, and the cycle would never
+   * end. If a follower's message is ignored by mistake, a later one wakes the leader, at the latest
+   * a pre-vote.
    */
   isLateAnswer(from: NodeId, message: Message, term: number): boolean {
     if (!this.isResting || message.type !== "AppendEntriesResult") return false;

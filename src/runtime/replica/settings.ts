@@ -107,8 +107,9 @@ export class Settings implements SettingsApi {
     if (partition === 0) return undefined;
     if (this.#partitionZeroId === undefined) {
       const { logs = [] } = neighbour(DEFAULT_LOG.id)?.state.catalogue ?? {};
-      // Look up partition 0 by name only if the cluster's list of logs has this log. Otherwise this
-      // log's topic is deleted or not known here yet, and the name may belong to another topic.
+      // Look up partition 0 by name only if this log is in the cluster's list of logs. If it is
+      // not, its topic was deleted or is not known here yet, and the name may belong to another
+      // topic.
       if (logs.some(({ id }) => id === logRef.id))
         this.#partitionZeroId = [DEFAULT_LOG, ...logs].find(({ name }) => name === topic)?.id;
     }

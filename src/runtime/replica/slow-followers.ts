@@ -68,7 +68,7 @@ export class SlowFollowers {
 
   /**
    * Called when a follower has received a snapshot. Takes over `pin`, which keeps the entries after
-   * the snapshot from being deleted, and advances it as the follower stores them.
+   * the snapshot from being deleted. The pin moves forward as the follower stores those entries.
    */
   delivered(to: NodeId, index: LogIndex, pin: Pin): void {
     const { clock, core } = this.#context;
@@ -140,8 +140,8 @@ export class SlowFollowers {
     if (matchIndex < follower.matchIndex) follower.round = undefined;
     follower.matchIndex = matchIndex;
     if (this.#isStalled(follower)) follower.snapshot?.pin.release();
-    // A follower with a nearly full disk reports that itself. The timing of its catch-up starts
-    // over when it has room.
+    // A follower reports its own nearly full disk, so it need not be reported as slow too. The
+    // timing of its catch-up starts over when it has room again.
     if (diskLow) Object.assign(follower, { round: undefined, lacksRoom: false });
     const { round } = follower;
     if (round !== undefined && (matchIndex < round.lastIndex || state === "snapshot")) {

@@ -1,6 +1,6 @@
 // Control entries are not encrypted, but some contain texts that users chose, such as the name of a
-// group or the error of a job. An encrypted log encrypts each of these texts separately. Queues
-// store the result in one format, and cursors (named producers and consumer groups) in another.
+// group or the error of a job. An encrypted log encrypts each of these texts separately. The
+// encrypted texts have one format for queues, and another for named producers and consumer groups.
 import type { Cursor, OpenedCursor } from "../../statemachine/cursors.ts";
 import type { StoredText as CursorText } from "../../statemachine/kafka-generations.ts";
 import type { StoredText } from "../../statemachine/queue-controls.ts";

@@ -61,9 +61,10 @@ function nameOfOlder({ id, name }: NamedLog): string {
 }
 
 /**
- * Makes up an id for a lost partition. A log id begins with a sequence number, and this id gets an
- * unused one, if possible below that of `next`. The number must be above `created`, the highest
- * that the cluster has given out, because an unlisted log with an older number counts as deleted.
+ * Makes up an id for a lost partition. A log id begins with a sequence number. This id gets an
+ * unused number, if possible below that of `next`. The number must be above `created`, the highest
+ * number that the rescued default log has given out. A log with a number up to `created` counts as
+ * deleted if the cluster's list of logs lacks it.
  */
 function takeIdBefore(next: LogId, taken: Set<number>, created: number): LogId {
   let sequence = sequenceOf(next);

@@ -11,8 +11,9 @@ import { isDead, type JobHistory, type QueueHistory, queueHistories } from "./jo
 const WAIT_LIMIT_MS = 4000;
 const OUTCOME_LIMIT_MS = 500;
 /**
- * The interval at which the checker samples how busy the workers are. It is a prime, so that the
- * samples do not keep step with the jobs and always fall into the gap between two of them.
+ * The interval at which the checker samples how busy the workers are. It is a prime number, so that
+ * the samples do not keep step with the jobs. Otherwise every sample might fall into the gap
+ * between two jobs.
  */
 const LOOK_EVERY_MS = 97;
 /**

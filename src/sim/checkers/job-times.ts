@@ -49,8 +49,7 @@ function checkDelays(judged: Judged, { offset, releases, turns }: JobHistory): v
     const askedMs = runOf(judged, offset, turn)?.end?.retryAfterMs;
     const hasOutcome = error !== undefined && crashes + failures === faults;
     faults = crashes + failures;
-    // The queue adds random jitter to the delay that the handler asked for, which at most doubles
-    // it.
+    // Random jitter may make the delay up to twice as long as the handler asked for.
     if (askedMs !== undefined && hasOutcome && (delayMs < askedMs || delayMs > 2 * askedMs))
       add(`job ${offset} is put off for ${delayMs} ms instead of ${askedMs}`, offset);
   }

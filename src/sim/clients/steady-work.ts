@@ -14,8 +14,9 @@ import type { Workload } from "./workload.ts";
 const STEP_LIMIT_MS = 10_000;
 /**
  * The time within which a queue's worker must make progress. It is longer than for other clients,
- * because the queue may have to wait for a dead worker's lease to expire. Its leader may also need
- * 15 s to notice that its replica of the log with the jobs is stuck, and to hand over.
+ * because the queue may have to wait for a dead worker's lease to expire. Also, the queue's leader
+ * may be unable to read the log that holds the jobs. It then needs 15 s to notice that and to hand
+ * over its leadership.
  */
 const WORKER_LIMIT_MS = 20_000;
 /**

@@ -88,10 +88,11 @@ export class PlainWriter extends Writer {
   }
 }
 
-/** The fraction of the appends of a `QuietWriter` after which it takes a long pause. */
+/** The probability that a `QuietWriter` takes a long pause after an append. */
 const REST_SHARE = 0.3;
 /**
- * A long pause may be shorter or longer than the time after which a producer closes an idle stream.
+ * The range of a long pause's length. Some pauses last long enough for the producer to close its
+ * idle stream, and some do not.
  */
 const REST_MS_MIN = 4000;
 const REST_MS_MAX = 8000;

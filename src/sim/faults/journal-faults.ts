@@ -46,17 +46,17 @@ function crashExpendableHost(injection: FaultInjection): SimHost | undefined {
   const { simulation } = injection;
   const host = simulation.running.find((one) => mayEndForGood(simulation, one));
   if (host === undefined || hasLostDisk(simulation)) return undefined;
-  // A kill would leave unsynced writes in the journal file, but a power loss does not. Such a write
-  // may be the only evidence that the data which the caller will corrupt had been synced. If a
-  // later power loss dropped that evidence, the corruption would look like a torn write.
+  // Use a power loss, because a kill would leave unsynced writes in the journal file. The caller is
+  // about to corrupt synced data, and an unsynced write may be the only evidence that this data was
+  // synced. If a later power loss dropped that write, the corruption would look like a torn write.
   injection.endProcess(host, "power loss");
   injection.restartSoon(host);
   return host;
 }
 
 /**
- * The overwritten range begins at most this many slots (fixed-size blocks of the journal file)
- * before the journal's newest write.
+ * `corruptExtent` begins to overwrite the journal file at most this many slots (fixed-size blocks)
+ * before the newest write.
  */
 const MAX_OLDER_SLOTS = 4;
 

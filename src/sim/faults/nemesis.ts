@@ -155,8 +155,8 @@ export class Nemesis {
    * the final fault.
    */
   injectLast(): void {
-    // A fault that triggers an overload is brief, and ends itself with a timer. Such timers do
-    // nothing while `stopped` is true, so the flag is cleared.
+    // A fault that triggers an overload is brief, and ends itself with a timer. The timers of
+    // faults do nothing while `stopped` is true, so `stopped` is set to false.
     if (this.#last[0]?.trigger === true) this.stopped = false;
     this.#inject(++this.injections, this.#last);
   }

@@ -151,8 +151,8 @@ function breakLog(injection: FaultInjection, host: SimHost): void {
 }
 
 /**
- * Makes every access to the key index's files fail. Sometimes it also restarts the node, which
- * empties the cache of those files.
+ * Makes every attempt to create, open or read a file of the key index fail. Sometimes this function
+ * also restarts the node, to empty the node's cache of those files.
  */
 function failKeys(injection: FaultInjection, host: SimHost): void {
   failAlways(host, ["create", "open", "read"], { effect: "fail", path: /\/keys\// });

@@ -44,9 +44,9 @@ export class KafkaMember extends KafkaProgram {
   }
 
   /**
-   * Consumes until the member must rejoin its group, or simulates a restart. After a restart, it
-   * returns a function that commits an offset as the instance from before the restart. The
-   * coordinator must refuse that commit.
+   * Consumes records until the member must rejoin its group. A static member may also stop at
+   * random to simulate a restart. The result is then a function that commits an offset as the
+   * instance from before the restart. The coordinator must refuse that commit.
    */
   async #work(
     client: KafkaClient,

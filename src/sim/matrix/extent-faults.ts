@@ -61,8 +61,8 @@ function* gridOf(file: string, fileBytes: number): Iterable<Extent> {
 }
 
 /**
- * Yields one fault per entry, which overwrites the segment and its index from that entry to the
- * end.
+ * Yields one fault for each entry of a segment. The fault overwrites the segment and its index file
+ * from that entry to the end.
  */
 function* suffixesOf(
   file: string,

@@ -8,7 +8,8 @@ export class PauseWatch {
   readonly #unfinished = new Set<() => void>();
 
   /**
-   * Begins a pause, and returns the function that ends it. A pause also ends when the process does.
+   * Records that a node has stopped reading a client's stream, and returns the function that ends
+   * this pause. The pause also ends when the node's process ends.
    */
   begin(nodeId: NodeId, process: SimProcess, call: string): () => void {
     const fromMs = process.nowMs;

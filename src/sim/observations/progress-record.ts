@@ -34,7 +34,10 @@ export interface WorkerLife {
   killedMs?: number;
 }
 
-/** The progress of one client that the permanent fault must not stop. */
+/**
+ * The progress of one client during a permanent fault. The client must keep making progress despite
+ * the fault.
+ */
 export interface ClientProgress {
   readonly client: string;
   /** The longest time that the client may go without progress. */

@@ -153,8 +153,9 @@ export class Sandbox {
     if (rule === undefined) return;
     const { moment, node } = rule;
     simulation.record("failpoint armed", undefined, { action: rule.action, moment, node });
-    // When the failpoint fires, update the page's view of the nodes. That normally happens after a
-    // step of some node's Raft core, but after this fault no node may take another step.
+    // When the failpoint fires, update the page's view of the nodes. The view is normally updated
+    // after each step of a Raft core, but it is possible that no core takes another step after this
+    // fault.
     this.#failpoints.armed.arm(new FailpointCounter(rule), () =>
       simulation.time.plan(0, () => this.#observer.look()),
     );

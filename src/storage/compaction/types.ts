@@ -51,8 +51,8 @@ export interface CompactionOrder {
   readonly isPurge?: boolean;
   /**
    * A snapshot that ordered an earlier compaction, which this node may have missed. A tombstone
-   * expires some time after its first compaction. For tombstones before this snapshot, that time is
-   * counted as if the node had not missed it.
+   * expires some time after its first compaction. Tombstones before this snapshot count as
+   * compacted at the snapshot's time or earlier, even if this node missed that compaction.
    */
   readonly cover?: Cover | undefined;
   /** The id of the key that encrypts the new files. If omitted, they are not encrypted. */

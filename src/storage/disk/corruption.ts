@@ -22,9 +22,9 @@ const RESCUE =
   "see what `balsa rescue DIR --dry-run` would keep, or restore a backup and lose later records";
 /**
  * The advice for corruption that cannot be repaired in place. It recommends an empty data directory
- * only if the other nodes have a leader, which can refill the node. Without one, a cluster's only
- * node would start a new cluster. And one of two voters could never vote again, because readmitting
- * it needs a majority.
+ * only if the other nodes have a leader, which can refill the node. In a cluster of one, an emptied
+ * node would start a new cluster. In a cluster of two, it could never vote again, because
+ * readmitting it needs a majority.
  */
 export const START_EMPTY: string =
   "keep this data directory; if other nodes have a leader, start the node with an empty one, " +

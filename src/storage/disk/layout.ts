@@ -13,8 +13,9 @@ export const LOG_LIST_FILE = "log-list";
 /** The journal holds small groups of entries of all logs that are not yet in a segment. */
 export const JOURNAL_FILE = "journal";
 /**
- * The name of a pair of files in a named log's directory. When the log is closed, they receive its
- * entries that are still in the journal, the file that all logs of the node share.
+ * The name of a pair of files in a named log's directory. When the log is closed, its entries that
+ * are still in the journal are copied to these files. The journal is the file that all logs of the
+ * node share.
  */
 export const SAVED_GROUPS_FILE = "saved-journal";
 /** This directory caches the data that readers have fetched from the remote store. */

@@ -24,7 +24,7 @@ const PIECE_BYTES = 1 << 20;
 
 /**
  * A disk with fewer free inodes than this counts as low on space. The number leaves each log enough
- * inodes to seal a segment and save a checkpoint.
+ * inodes to seal a segment and save a checkpoint. {@link lowInodes} lowers it for a small disk.
  */
 const LOW_INODES = 1024;
 

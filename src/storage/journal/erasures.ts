@@ -28,8 +28,9 @@ interface WrittenRecord extends SlotRange {
 }
 
 /**
- * Tracks which log entries are still in the journal, and schedules overwriting those that their
- * logs have deleted. Otherwise a deleted value would stay in the file until the ring wraps around.
+ * Tracks which log entries are still in the journal. When a log deletes entries, this class
+ * schedules their copies in the journal to be overwritten. Otherwise a deleted value would stay in
+ * the file until the journal, which is a ring buffer, wraps around.
  */
 export class Erasures {
   readonly #ring: JournalRing;
@@ -70,8 +71,8 @@ export class Erasures {
   }
 
   /**
-   * Whether the journal should overwrite slots with deleted entries now. Logs still need the slots
-   * from sequence number `oldest` on, so only earlier slots may be overwritten.
+   * Whether the journal should now overwrite the slots that hold deleted entries. Logs still need
+   * the slots from sequence number `oldest` on, so only earlier slots may be overwritten.
    */
   isDue(oldest: number): boolean {
     if (this.#state !== "due") return false;
@@ -83,8 +84,8 @@ export class Erasures {
 
   /**
    * Returns the range of slots to overwrite next. Call it only when {@link isDue} is true. The
-   * range may include journal records without deleted entries, because one write is cheaper than
-   * several. It covers at least one journal record, and is no longer than the largest allowed one.
+   * range may include journal records that hold no deleted entries, because one write is cheaper
+   * than several. The range covers at least one journal record, and at most `maxRecordSlots` slots.
    */
   begin(oldest: number): SlotRange {
     const from = this.#unwanted[0]?.from ?? oldest;

@@ -52,7 +52,10 @@ export const BLANK_COPY: Buffer = Buffer.alloc(JOURNAL_COPY_BYTES, "BALSAJN-");
  * appends that wait behind it.
  */
 const MAX_RECORD_SLOTS = 32;
-/** In a small journal, the size limit of a journal record is lowered so that this many fit. */
+/**
+ * In a small journal, the size limit of a journal record is lowered, so that the journal holds at
+ * least this many records.
+ */
 const MIN_RECORDS = 8;
 
 const PREV_CHAIN_AT = 4;
@@ -213,8 +216,8 @@ function erasureIn(view: DataView): SlotRange | undefined {
 
 /**
  * Whether the bytes look like one of the two copies of a journal slot, which means that most bytes
- * of the magic number are intact. They are after a flipped bit, but not after other data has
- * overwritten the slot.
+ * of the magic number are intact. A copy with a flipped bit still passes this test. A copy that
+ * other data has overwritten does not.
  */
 export function resemblesCopy(copy: Uint8Array): boolean {
   return MAGIC.filter((byte, at) => copy[at] === byte).length > MAGIC.length / 2;

@@ -78,7 +78,10 @@ export class NodeJournal {
     this.#members.add(logId);
   }
 
-  /** Whether the journal that this process writes may have entries that the log's segments lack. */
+  /**
+   * Whether the log still needs the node's current journal, which may hold entries that are not yet
+   * in the log's segments.
+   */
   isNeededBy(logId: LogId): boolean {
     return this.#members.has(logId);
   }
@@ -93,8 +96,8 @@ export class NodeJournal {
   }
 
   /**
-   * Schedules a log's entries first..last to be erased from the journal. The default is all of
-   * them.
+   * Schedules the erasure of a log's entries `first` to `last` from the journal. By default, all
+   * entries of that log are erased.
    */
   erase(logId: LogId, first = 0, last = Infinity): void {
     this.#writer?.erasures.request({ logId, first, last });

@@ -15,14 +15,15 @@ import {
 
 const BLANKS_BYTES = 1 << 20;
 /**
- * Each journal record stores a size limit for the next record, and this is the lowest limit used.
- * Recovery may take damage within the limit for a torn write, so a lower value would detect more
- * corruption. But more writes would then need an extra record and sync, just to raise the limit.
+ * Each journal record stores a size limit for the next record. This is the minimum of that limit.
+ * Recovery may mistake corruption within the limit for a torn write, so a lower minimum would
+ * detect more corruption. But more writes would then need an extra record and sync, just to raise
+ * the limit.
  */
 const MIN_ANNOUNCED_SLOTS = 4;
 /**
- * Each journal record announces a size limit for the next one. The limit is based on twice the size
- * of the largest among this many recent records.
+ * Each journal record announces a size limit for the next one. The limit is normally twice the size
+ * of the largest recent record. This many records count as recent.
  */
 const RECENT_RECORDS = 16;
 /**
@@ -142,9 +143,9 @@ export class JournalRing {
     const { id, slots } = this;
     const { to } = range;
     assert(to <= oldest, "only released slots are erased");
-    // Two journal records are written, one before and one after the range is overwritten. Skip the
-    // slots that they reuse. If a crash tore the slot just after the newest record, recovery could
-    // conclude that corruption has destroyed newer records.
+    // Two journal records are written, one before and one after the range is overwritten. The slots
+    // that they reuse are left out of the range. Otherwise a crash could tear the slot just after
+    // the newest record, and recovery could conclude that corruption has destroyed newer records.
     const from = Math.max(range.from, this.#next + ERASURE_RECORDS - slots);
     await this.#writeRecord([], oldest, waitingBytes, { from, to });
     // Each erased slot becomes an empty record, and not a blank slot. If corruption destroyed all
@@ -187,8 +188,8 @@ export class JournalRing {
   }
 
   /**
-   * Chooses the most slots that the next journal record may have. A torn write cannot damage more
-   * slots than that, so recovery treats any damage beyond them as corruption.
+   * Chooses the maximum number of slots for the next journal record. A torn write cannot damage
+   * more slots than that, so recovery treats any damage beyond those slots as corruption.
    */
   #announce(recordSlots: number, waitingSlots: number): number {
     this.#recent.push(recordSlots);

@@ -21,7 +21,10 @@ const FRAMES_AT = 4;
 const COPIES = pairOf(SAVED_GROUPS_FILE);
 const UNFINISHED = `${SAVED_GROUPS_FILE}.tmp`;
 
-/** The entries of one log that were copied out of the journal with the id `journalId`. */
+/**
+ * The entries of one log that were copied out of the node's journal. `journalId` identifies that
+ * journal.
+ */
 export interface SavedGroups {
   readonly journalId: number;
   /** The entries, in the groups in which they were written to the journal, newest first. */
@@ -40,8 +43,8 @@ export interface SavedFile {
 }
 
 /**
- * Whether the file names of a log's directory include a file with entries that were copied out of
- * the node's shared journal.
+ * Whether a log's directory has a file with entries that were copied out of the node's shared
+ * journal. `names` lists the files in that directory.
  */
 export function hasSavedGroups(names: readonly string[]): boolean {
   return COPIES.some((name) => names.includes(name));

@@ -84,7 +84,7 @@ export class StoredJournal {
   }
 
   /**
-   * Supplies the data directory's hard state, which {@link isDetached} needs for the id of the
+   * Supplies the data directory's hard state, from which {@link isDetached} takes the id of the
    * node's journal. Without this call, `isDetached` reads the hard state from disk for each log.
    */
   follow(rootHardState: { readonly current: JournalUse }): void {

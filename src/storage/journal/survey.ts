@@ -38,14 +38,14 @@ export interface Survey {
 }
 
 interface SlotState {
-  /** The positions of the copies that are neither intact nor blank. */
+  /** The file positions of those copies of this slot that are neither intact nor blank. */
   readonly bad: readonly number[];
   /**
    * Whether at least one copy is intact and current, rather than left over from before the ring
    * buffer last wrapped around.
    */
   readonly isWritten: boolean;
-  /** Whether zeros or garbage have replaced a copy. */
+  /** Whether zeros or garbage have replaced one or both copies of this slot. */
   readonly isOverwritten: boolean;
   /**
    * Whether the newest journal record says that this slot is about to be overwritten to remove
@@ -118,12 +118,12 @@ function slotsFromNewestRecord(newest: SlotHeader, copies: readonly Found[]): re
 
 /**
  * Decides which invalid slot copies are due to a torn write, and which to corruption. A crash tears
- * at most one record: the newest or, if the newest is complete, the next.
+ * at most one record. That is the newest record if it is incomplete, and otherwise the next one.
  *
  * The journal ends at the first slot that is not written. If one copy of that slot is old or blank,
- * its write never completed. If both copies are invalid, the cause is unknown. They then count as
- * torn only if the slots that a torn write cannot have touched show no serious damage (two invalid
- * copies, zeros or garbage).
+ * the slot's write never completed. If both copies are invalid, the cause is unknown, so the slots
+ * that a torn write cannot have touched are checked. If one of them has serious damage (two invalid
+ * copies, zeros or garbage), the slot at the end counts as corrupt. Otherwise it counts as torn.
  *
  * A crash may also tear an erasure, which overwrites deleted entries. An erasure does not touch the
  * slot at the journal's end, so it never explains the loss of that slot.

@@ -157,7 +157,10 @@ export class Lookup {
     }
   }
 
-  /** Sets `segment.nonDataBytes` to the total size of the segment's entries without records. */
+  /**
+   * Sets `segment.nonDataBytes` to the space taken by those entries of the segment that hold no
+   * records.
+   */
   measureNonData(segment: SealedSegment): Promise<void> {
     const { segments } = this.#contents;
     return this.#reader.lookUp(async () => {

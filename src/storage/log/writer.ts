@@ -262,8 +262,9 @@ export class LogWriter {
   }
 
   async #carryOutCut({ from, dropped, kept, keptBytes }: SuffixCut): Promise<void> {
-    // Erase the journal's copies of the truncated entries now. A later deletion erases only the
-    // indexes that it deletes, so it could miss a truncated copy of a deleted value.
+    // Erase the journal's copies of the truncated entries now, because these entries may hold
+    // values that are deleted later. Such a deletion erases only its own indexes, so it could miss
+    // the copies.
     this.#journal?.erase(from, Infinity);
     await this.#indexEntries.idle();
     for (const [at, segment] of dropped.entries()) {

@@ -142,7 +142,8 @@ function finding(
  * log is corrupt, the user need not replace the whole disk.
  */
 export function inNamedLog(found: VerifyFinding): VerifyFinding {
-  // Keep the advice for a lost journal, because all logs of the node share the journal.
+  // If the journal is lost, the advice stays unchanged, because all logs of the node share the
+  // journal.
   if (found.means === JOURNAL_LOST) return found;
   if (found.next === FILE_FROM_PEERS) return { ...found, next: NAMED_FILE_FROM_PEERS };
   if (found.next === WITHOUT_CHECKPOINT.none) return { ...found, next: NAMED_CHECKPOINT };

@@ -93,7 +93,10 @@ function headerOf(checkpoint: Checkpoint): Uint8Array {
   return bytes;
 }
 
-/** Decodes a whole file, and verifies every byte and the length. The state is a view of `bytes`. */
+/**
+ * Decodes a whole checkpoint file, and verifies its checksum and its length. The returned `state`
+ * is a view of `bytes`, not a copy.
+ */
 export function decodeCheckpoint(bytes: Uint8Array): CheckpointFile {
   return decodeWithSum(bytes, sumOf(bytes.subarray(0, -CHECKPOINT_SUM_BYTES)));
 }

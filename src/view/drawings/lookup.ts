@@ -22,7 +22,10 @@ export interface LookupDrawing {
   /** The bytes of `file` that the node has read. */
   readonly read: ByteRange | undefined;
   readonly isRecordFound: boolean;
-  /** A sentence for the user that explains the result of the current step, or its reason. */
+  /**
+   * A sentence for the user. It explains the result of the current step's comparison, or why the
+   * step reads more bytes than the batch has.
+   */
   readonly conclusion: string | undefined;
 }
 

@@ -177,7 +177,8 @@ export function stateText({
   if (process !== "up") return "is down";
   if (view.reason === COPY_CLOSED) return "has closed its corrupt copy of this log";
   const follows = membership === "learner" ? "learns from" : "follows";
-  // Only nodes of another Raft implementation have `commands`. They do not report their leader.
+  // Only the nodes of another Raft implementation have `commands`, and those nodes do not report
+  // their leader.
   const withoutLeader = view.commands === undefined ? "knows no leader" : "is a follower";
   const words = {
     leader: `leads term ${term}${ready === false ? ", and accepts no appends yet" : ""}`,

@@ -45,7 +45,7 @@ export function LessonPanel({ viewer }: { readonly viewer: Viewer }) {
   );
 }
 
-/** The buttons of a lesson that stand above the nodes. */
+/** A lesson's buttons, which the page shows above the nodes. */
 export function LessonButtons({ viewer }: { readonly viewer: Viewer }) {
   const toggle = (): void => {
     viewer.showsAllControls = !viewer.showsAllControls;

@@ -48,8 +48,8 @@ export function drawMessage(pen: Pen, flight: Flight): Spot | undefined {
 type Place = readonly [x: number, y: number, radius: number];
 
 /**
- * Draws the label "late" or "repeated" above a message. Beside the message, it could cover a node's
- * title.
+ * Draws the label "late" or "repeated" above a message. A label at the side of the message could
+ * cover a node's title.
  */
 function drawMark(pen: Pen, mark: string, x: number, y: number): void {
   const style = { size: 11, weight: 700, align: "center", fill: pen.theme.on } as const;

@@ -147,7 +147,7 @@ export function shownOffset(offset: number | undefined): ComponentChildren {
 
 export { shortNames } from "../numbers.ts";
 
-/** Shows what a message has between backticks, such as a command, as code. */
+/** Renders a text, and formats each part between backticks as code. */
 export function withCode(text: string): ComponentChildren {
   return text.split(/`([^`]+)`/).map((part, at) => (at % 2 ? <code key={at}>{part}</code> : part));
 }

@@ -48,8 +48,8 @@ export function drawDeleted(
   const { bad, panel } = pen.theme;
   const [y, height] = [cellY - 5, layout.cellHeight + 10];
   const spots = segmentsOf(before)
-    // Segments in the area at the left, where snapshots are drawn, are skipped, because they would
-    // cover the snapshot's label.
+    // Skip the segments that end before the first drawn entry. They would lie over the snapshot at
+    // the left, and hide its label.
     .filter((segment) => isReplaced(segment, view) && segment.lastIndex >= axis.first)
     .map(({ file, firstIndex, lastIndex }): Spot => {
       const x = axis.x(Math.max(firstIndex, axis.first));
@@ -64,7 +64,8 @@ export function drawDeleted(
   const last = spots.at(-1);
   const style = { size: 11.5, fill: bad, align: "right" } as const;
   const right = last === undefined ? 0 : last.x + last.width - 4;
-  // A compacted segment has its own label above the snapshot.
+  // Omit the label "deleted" if it would overlap the label of a compacted segment, which is drawn
+  // above the snapshot.
   const isTaken =
     view.segments?.[0]?.state === "compacted" &&
     right - pen.widthOf("deleted", style) < layout.logLeft + layout.snapshotWidth + 4;

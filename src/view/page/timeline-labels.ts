@@ -14,7 +14,8 @@ export function labelOf(item: StoryItem): string {
 
 /**
  * Places the labels of marks in one line, from 0 to `room`. A label is shown whole or not at all.
- * It begins at its mark if it can, and otherwise moves to the left. Later marks come first.
+ * It begins at its mark if it can, and otherwise moves to the left. If two labels compete for
+ * space, the one further right wins.
  * @param marks from left to right, each with the width of its label
  */
 export function placeLabels<Mark extends { readonly x: number; readonly width: number }>(

@@ -163,7 +163,8 @@ export class Timeline {
     });
     for (const { x, node, fill } of marks) pen.circle(x, y(node), 4).fill(fill);
     for (const { left, width, label, fill } of placeLabels(marks, pen.width - 4)) {
-      // The line of the current moment would strike the words through.
+      // Draw a box behind the label, so that the line that marks the current time does not cross
+      // its text.
       pen.box(left - 2, 17, width + 4, 14, 0).fill(theme.panel);
       pen.text(label, left, 24, { ...style, fill });
     }

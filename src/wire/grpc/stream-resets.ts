@@ -15,7 +15,8 @@ import { closeClient } from "./grpc-internals.ts";
 const FORGIVEN_PER_SECOND = 30;
 /**
  * A client begins no new call on a connection once its recent stream resets plus its open calls
- * reach this number. That keeps it below the 1000 resets that Node's server allows.
+ * reach this number. The client thus stays below the 1000 resets that the HTTP/2 server of Node.js
+ * allows.
  */
 const CLIENT_RESETS = 800;
 /**
@@ -65,8 +66,8 @@ export class RenewingConnection {
 
   /** Returns the client for the next call. */
   client(): Client {
-    // An older connection is reused once its count of recent resets has fallen, so that
-    // long-running calls cannot make connections pile up.
+    // Prefer the oldest connection whose count of recent resets is low enough again. Long-running
+    // calls keep old connections open, so these would pile up if they were never reused.
     for (const one of this.#clients) {
       if (one.hasRoom || this.#isClosed) return one.client;
       if (one.openCalls > 0) continue;
@@ -128,16 +129,18 @@ export function drainBeforeResetLimit(session: Http2Session, scheduler: Schedule
     if (isDraining || session.destroyed || resets.count < limit) return;
     isDraining = true;
     session.goaway(constants.NGHTTP2_NO_ERROR);
-    // A Node.js client answers GOAWAY by closing the session. A closed session cannot send pings to
-    // detect a dead peer, so it is destroyed after a while.
+    // A Node.js client reacts to GOAWAY by closing the session, but its open calls continue. A
+    // closed session cannot send pings to detect a dead peer. It is therefore destroyed after
+    // `DRAIN_MS`, so that it cannot linger for ever.
     const cancel = scheduler.after(DRAIN_MS, () => {
       if (session.closed) session.destroy();
     });
     session.once("close", cancel);
   };
   session.on("stream", (stream: ServerHttp2Stream) => {
-    // Prefer to send GOAWAY just after a call has arrived. A call that is on its way when GOAWAY is
-    // sent gets refused, and a client that makes one call at a time has none on its way now.
+    // Prefer to send GOAWAY just after a call has arrived. A call that is in transit when GOAWAY is
+    // sent gets refused. At this moment, a client that makes one call at a time has no call in
+    // transit.
     drainAt(GOAWAY_AT_NEXT_CALL_RESETS);
     stream.once("close", () => {
       if (stream.rstCode !== constants.NGHTTP2_CANCEL) return;

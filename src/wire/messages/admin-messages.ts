@@ -45,19 +45,29 @@ export interface WireLogSettings {
   readonly remoteStorageEnable?: boolean | undefined;
   readonly localRetentionMs?: number | undefined;
   readonly localRetentionBytes?: number | undefined;
-  /** A node that knows this setting always sets it in its answers. An older node ignores it. */
+  /**
+   * A node that supports this setting always includes it in its answers. An older node ignores the
+   * setting.
+   */
   readonly keyIndex?: boolean | undefined;
-  /** A node that knows this setting always sets it in its answers. An older node ignores it. */
+  /**
+   * A node that supports this setting always includes it in its answers. An older node ignores the
+   * setting.
+   */
   readonly retentionKeepUnprocessed?: boolean | undefined;
   /** An older node ignores this setting, and leaves it unset in its answers. */
   readonly maxCompactionLagMs?: number | undefined;
   /**
-   * The type is "CreateTime" or "LogAppendTime". A node that knows this setting and the next one
-   * always sets it in its answers. An older node ignores both.
+   * Either "CreateTime" or "LogAppendTime". An older node ignores this setting and
+   * `maxMessageBytes`. A node that knows both always includes `messageTimestampType` in its
+   * answers.
    */
   readonly messageTimestampType?: string | undefined;
   readonly maxMessageBytes?: number | undefined;
-  /** A node that knows this setting always sets it in its answers. An older node ignores it. */
+  /**
+   * A node that supports this setting always includes it in its answers. An older node ignores the
+   * setting.
+   */
   readonly compactionKeepLastRecord?: boolean | undefined;
 }
 
@@ -93,7 +103,10 @@ export interface TriggerSnapshotResponse {
   readonly index: number;
   /** The offset after the last record in the snapshot. The log can be trimmed up to there. */
   readonly offset: number;
-  /** Unset if the leader is too old to report it. */
+  /**
+   * What the snapshot has freed on the leader's disk. Null if the leader runs an older release that
+   * does not report this.
+   */
   readonly cleanup: WireSnapshotCleanup | null;
 }
 
@@ -109,7 +122,7 @@ export interface WireSnapshotCleanup {
    * the log is empty or uses remote storage.
    */
   readonly snapshot: string;
-  /** The segments that were deleted during the call. */
+  /** The number of segments that were deleted during the call. */
   readonly deletedSegments: number;
   readonly deletedBytes: number;
   /** The size of the compacted log afterwards. */
@@ -286,8 +299,8 @@ export interface WireSegmentOutlook {
   readonly object: string;
   /**
    * The total size of the segment's entries that have records, or the segment's whole size if that
-   * is not known yet. It is set from the oldest segment on that has a record which a consumer has
-   * not processed.
+   * total is not known yet. It is set only for the segment with the oldest record that a consumer
+   * has not processed, and for all later segments.
    */
   readonly unprocessedBytes?: number | undefined;
 }
@@ -390,24 +403,35 @@ export interface CreateLogRequest {
 
 export interface CreateLogResponse {
   readonly id: string;
-  /** An older node leaves this unset. It has created only one partition. */
+  /**
+   * The number of partitions. An older node leaves this unset, and always creates only one
+   * partition.
+   */
   readonly partitions?: number | undefined;
   /** An older node leaves this unset. It has ignored the setting key_index. */
   readonly knowsKeyIndex?: boolean | undefined;
-  /** An older node leaves this unset. It has ignored the setting retention_keep_unprocessed. */
+  /**
+   * An older node leaves this unset, which means that the node has ignored the setting
+   * retention_keep_unprocessed.
+   */
   readonly knowsKeepUnprocessed?: boolean | undefined;
   /** An older node leaves this unset. It has ignored the setting max_compaction_lag_ms. */
   readonly knowsMaxCompactionLag?: boolean | undefined;
   /** An older node leaves this unset, and ignores message_timestamp_type and max_message_bytes. */
   readonly knowsTopicSettings?: boolean | undefined;
-  /** An older node leaves this unset. It has ignored the setting compaction_keep_last_record. */
+  /**
+   * An older node leaves this unset, which shows that it has ignored the setting
+   * compaction_keep_last_record.
+   */
   readonly knowsKeepLastRecord?: boolean | undefined;
 }
 
 export interface AddPartitionsRequest {
   /** The id of partition 0, from ResolveLog. The new partitions get its settings. */
   readonly id: string;
-  /** The number of partitions that the log has afterwards. It must be higher than it is now. */
+  /**
+   * The number of partitions that the topic will have. It must be higher than the current number.
+   */
   readonly partitions: number;
   /** 16 random hex digits, or empty. A request that is sent again with the same token succeeds. */
   readonly token: string;

@@ -136,7 +136,7 @@ export interface ProducerOpened {
   /**
    * True if the producer need not wait for the answer to a conditional append before it sends more
    * appends. If the condition is false or invalid, the later appends may still be written, and may
-   * be answered first. Otherwise the order is kept.
+   * be answered first. If the condition holds, the order is kept.
    */
   readonly pipelinesConditions: boolean;
 }
@@ -170,7 +170,8 @@ export type DelayLimitRequest = object;
 
 export interface DelayLimitResponse {
   /**
-   * Retention may delete a job that has waited this long. Unset if the age of a job has no limit.
+   * Retention may delete a job that has waited this long. Unset if retention does not delete jobs
+   * because of their age.
    */
   readonly keptMs?: number | undefined;
   /**
@@ -307,7 +308,10 @@ export interface WireGroupActivity {
 
 export interface WireGroupMember {
   readonly name: string;
-  /** The state is "active", "waiting" or "silent", and in a Kafka group "subscribed". */
+  /**
+   * One of "active", "waiting" and "silent". A member of a Kafka group always has the state
+   * "subscribed".
+   */
   readonly state: string;
 }
 
@@ -477,8 +481,9 @@ export interface WorkResponse {
   readonly taken: readonly JobId[];
   readonly jobs: readonly Job[];
   /**
-   * Says what the queue cannot store because disks are nearly full. It is sent when that changes,
-   * and is empty once nothing waits any more. The worker keeps its jobs, and they lose no attempt.
+   * Says what the queue is waiting to store, because disks are nearly full. The text is sent
+   * whenever it changes, and is empty when the wait is over. Meanwhile the worker keeps its jobs,
+   * and the wait does not count as a failed attempt.
    */
   readonly waitsForSpace?: string | undefined;
 }
@@ -509,7 +514,9 @@ export interface QueuesRequest {
   readonly queue?: string | undefined;
   /** The page begins at this offset. */
   readonly jobsFrom?: number | undefined;
-  /** The most jobs of the page, up to 16 384, which is the default. */
+  /**
+   * The maximum number of jobs on the page. The default is 16 384, which is also the highest value.
+   */
   readonly maxJobs?: number | undefined;
   /**
    * Lists only the jobs that are "waiting", "running" or "parked", those that are "delayed", or
@@ -644,7 +651,7 @@ export interface RetryJobsRequest {
   readonly parked: boolean;
   /** If true, all delayed jobs run now, including those that have never run. */
   readonly delayed?: boolean | undefined;
-  /** If true, the delayed jobs that have already had an attempt run now. */
+  /** If true, every delayed job that has already run at least once is retried now. */
   readonly failed?: boolean | undefined;
 }
 
@@ -909,11 +916,17 @@ export interface WireLookupStep {
   readonly text: string;
   /** The bytes that the step read from a file, or 0 if it worked in memory. */
   readonly readBytes: number;
-  /** The name of the file that the step reads or compares with the target. */
+  /**
+   * The name of the file that the step reads, or of the segment file that it compares with the
+   * offset or timestamp being looked up.
+   */
   readonly file?: string | undefined;
-  /** The first byte that the step reads. */
+  /** The byte position in `file` at which the step begins to read. */
   readonly position?: number | undefined;
-  /** The index of the entry that the step compares with the target, or has found. */
+  /**
+   * The index of the entry that the step has found, or that it compares with the requested offset
+   * or timestamp.
+   */
   readonly index?: number | undefined;
   /** If the step is a comparison, what it compares: "offset" or "timestamp". */
   readonly compared?: string | undefined;
@@ -1051,7 +1064,7 @@ export interface WireNodeView {
   readonly batches: readonly WireBatchRun[];
 }
 
-/** Consecutive entries that have the same number of records each, which may be none. */
+/** Consecutive entries that all have the same number of records. That number may be 0. */
 export interface WireBatchRun {
   readonly firstIndex: number;
   readonly lastIndex: number;

@@ -93,11 +93,15 @@ export interface WireMeeting {
   /** The sender's catalogue: how many named logs were created, and the ids of those that exist. */
   readonly logsCreated: number;
   readonly logIds: readonly string[];
-  /** Set in a request that only measures links. Its answer has a report. */
+  /**
+   * Set if the request's only purpose is to measure network links. The answer then has a
+   * `linkReport`.
+   */
   readonly linkProbe: WireLinkProbe | null;
   readonly linkReport: WireLinkReport | null;
   /**
-   * Set in a request that only asks the leader to create a topic, which a Kafka client has used.
+   * The name of a missing topic that a Kafka client has tried to use. If it is set, the request
+   * only asks the leader to create that topic.
    */
   readonly wantedTopic?: string | undefined;
   readonly wantedPartitions?: number | undefined;
@@ -118,7 +122,10 @@ export interface WireLinkProbe {
 export interface WireLinkReport {
   /** The voters to which the sender has measured a fast link. */
   readonly fastPeers: readonly string[];
-  /** True if the sender or one of those voters has lately had a slow link as a leader. */
+  /**
+   * True if the sender or one of its `fastPeers` has recently had a slow link while it was a
+   * leader.
+   */
   readonly wasSlow: boolean;
 }
 

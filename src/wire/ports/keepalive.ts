@@ -30,9 +30,9 @@ const DATA_BYTES = 512;
  */
 const QUEUE_BYTES = 16 << 10;
 /**
- * A link also counts as slow if this many periodic checks see bytes move while one ping stays
- * unanswered. A lack of CPU at the peer cannot explain that, because the peer would then have
- * answered the ping as soon as it sent anything.
+ * A link also counts as slow if one ping stays unanswered during this many ticks in which other
+ * bytes move. The cause cannot be a peer that is short of processor time, because such a peer would
+ * answer the ping as soon as it sends anything.
  */
 const TRICKLE_TICKS = 4;
 /**
@@ -188,8 +188,8 @@ class Keepalive {
     const isUsed = this.#times.withoutCalls || taken > 0 || handle.hasRef();
     const isDue = isUsed && this.#sincePingMs >= this.#times.everyMs;
     if (!hasData && !isDue) return;
-    // Bytes that were written but that the socket has not yet accepted also count as ahead of this
-    // ping.
+    // The second argument is the number of bytes that may delay the ping's answer. It includes
+    // bytes that were written but that the socket has not yet accepted.
     this.#sendPing(session, read + bytesWritten - this.#takenAtPing);
     this.#takenAtPing = this.#taken;
   }

@@ -22,8 +22,8 @@ export function zigzag(value: number): number {
 }
 
 /**
- * Reads a zigzag-encoded varint. A value beyond 2^52 may be rounded. That is harmless, because it
- * is too large for a `createTime`, or for the difference of two, with or without rounding.
+ * Reads a zigzag-encoded varint. A value beyond 2^52 may be rounded. That is harmless, because no
+ * valid `createTime` is that large, and neither is the difference between two of them.
  */
 export function readSigned(reader: ProtoReader): number {
   const { at: first, bytes } = reader;

@@ -138,7 +138,7 @@ function invalid(message: string, hint: string): LogError {
   return new LogError("INVALID_ARGUMENT", message, { hint });
 }
 
-/** Returns whether the bytes begin as a JSON array of objects does. */
+/** Returns whether the bytes look like the start of a JSON array of objects. */
 export function beginsArrayOfObjects(bytes: Buffer): boolean {
   return /^\s*\[\s*\{/.test(bytes.toString("utf8", 0, 256));
 }

@@ -239,8 +239,8 @@ export class ProposalQueue {
   }
 
   /**
-   * Returns the time after which retention may delete a delayed job that has not run, or undefined
-   * if there is no such limit. A follower can answer this call too.
+   * Returns the age at which retention may delete the record of a delayed job that has not run.
+   * Returns undefined if there is no such limit. A follower can answer this call too.
    */
   async delayLimitMs(): Promise<number | undefined> {
     await this.#gate.pass();
@@ -442,8 +442,9 @@ export class ProposalQueue {
     };
     const taken = this.#queue.takeGathered(isEncrypted ? ENCRYPTED_AT_ONCE : undefined);
     for (const [at, append] of taken.entries()) {
-      // On full disks, the Raft core accepts a group of entries only if each of them helps to free
-      // space (`makesRoom`). So those entries are never grouped with others.
+      // When disks are full, the Raft core accepts a group of entries only if all of them help to
+      // free space (`makesRoom`). So an entry that frees space is never grouped with one that does
+      // not.
       if (group.length > 0 && append.makesRoom !== group[0]?.makesRoom) proposeGroup();
       const asksKey = this.#open && append.expect?.lastKeyOffset !== undefined;
       const loading = asksKey ? this.#admission.load(taken, at) : undefined;

@@ -187,8 +187,8 @@ export interface RestoredState {
   /** The encryption keys of `state`, followed by those that later entries introduce. */
   readonly keys: readonly KeyInForce[];
   /**
-   * The highest offset up to which an entry after `committed` deletes the log's oldest records, or
-   * 0 if no entry does.
+   * Entries after `committed` may trim the log, which deletes all records below an offset. This is
+   * the highest such offset, or 0 if none of these entries trims the log.
    */
   readonly trimmedTo: number;
   /** The configuration in effect at `committed`, followed by those in all later entries. */

@@ -89,7 +89,9 @@ export interface CursorOpening {
   readonly first?: number | undefined;
   /** If true and the record at `first` is deleted, a new group begins at the oldest record. */
   readonly firstMayRise?: boolean | undefined;
-  /** The position at which the producer or group continues, whether it is new or not. */
+  /**
+   * If set, the producer or group continues at this position, even if it already has another one.
+   */
   readonly next?: number | undefined;
   /** The log that a group reads. If omitted, the group reads this log. */
   readonly source?: SourceId | undefined;
@@ -108,8 +110,8 @@ export interface GroupMember {
   readonly leaseMs: number;
   /**
    * The epoch in which this member was the group's active reader before it reconnected, or 0 if it
-   * was not. Such a member becomes active again, unless another member has been active meanwhile.
-   * In that case `ended` is called with `PRODUCER_FENCED`.
+   * was not active. A formerly active member becomes active again. But if another member has been
+   * active meanwhile, `ended` is called with `PRODUCER_FENCED` instead.
    */
   readonly epoch: number;
   /** The offset at which the group begins if it is new. */

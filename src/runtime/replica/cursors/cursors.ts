@@ -87,8 +87,8 @@ export class Cursors implements CursorsApi {
     const held = kind === "group" && needsHold(position, offset) ? [{ source, offset }] : [];
     return this.#consumers.whileHeld(held, ([start = 0]) => {
       if (next !== undefined) checkKept(name, next, start);
-      // Another member has created the group while this call was waiting. This older call fails, so
-      // that it does not fence that member.
+      // If another member has created the group while this call was waiting, this call fails.
+      // Otherwise this older call would fence that member.
       else if (this.#proposals.stampedCursors.find(kind, hash) !== position)
         throw new LogError("UNAVAILABLE", `the group ${name} was created meanwhile`, {
           hint: "join again",
@@ -231,7 +231,8 @@ export class Cursors implements CursorsApi {
 
   /**
    * Returns the members of a consumer group, and whether any is alive. A Kafka group has one
-   * `Cursor` for each partition, so only the members that subscribe to its topic are listed.
+   * `Cursor` for each partition. For such a cursor, only the members that subscribe to the
+   * partition's topic are listed.
    */
   #membersOf(group: Cursor): { members: readonly GroupMemberInfo[]; isPresent: boolean } {
     const groupName = this.#nameOf(group) ?? "";

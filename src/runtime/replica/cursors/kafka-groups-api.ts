@@ -20,7 +20,7 @@ export interface KafkaPosition {
 export type CommitRefusal = "stopped" | "full" | "metadataFull";
 
 export interface CommitOptions {
-  /** The metadata to store with each offset. It is dropped before cluster version 9. */
+  /** The metadata to store with each offset. It is not stored if the cluster version is below 9. */
   readonly metadata?: ReadonlyMap<LogId, string>;
   /**
    * A commit may have to wait until retention is told to keep the records at its offsets. This
@@ -62,7 +62,8 @@ export interface KafkaGroupsApi {
    */
   roomFor(group: string): (source: LogId) => boolean;
   /**
-   * Stores the group's members in the log, so that a new coordinator cannot load an outdated list.
+   * Stores the group's current members in the log, if they have changed. A later coordinator begins
+   * with the stored members.
    */
   storeMembers(group: string): Promise<void>;
   /** Returns the stored members of all groups, with which a new coordinator begins. */

@@ -73,8 +73,8 @@ export class KafkaGroups implements KafkaGroupsApi {
     await this.#proposals.changeCursors(() => []);
     const { cursors } = this.#context.state;
     const groups = new Map<string, KafkaPosition[]>();
-    // Each of a group's committed offsets stores the group's name, possibly encrypted. The newest
-    // one is decrypted, because it uses the newest encryption key.
+    // Each of a group's committed offsets stores the group's name, possibly encrypted. The name is
+    // read from the newest commit, because that commit uses the newest encryption key.
     for (const [hash, newest] of new Map(cursorsOf(cursors).map((one) => [one.hash, one]))) {
       const name = plainName(this.#context, newest);
       if (name !== undefined) groups.set(name, cursors.withHash(hash).map(positionOf));
@@ -99,9 +99,9 @@ export class KafkaGroups implements KafkaGroupsApi {
     };
     const held = this.#positionsToHold(group, offsets);
     if (held.length === 0) return commit(offsets);
-    // `held` has the offsets that are new or move backward. They can be committed only after
-    // retention in their topics was told to keep the records from there on. The other offsets are
-    // committed first, so that an unavailable topic cannot block them.
+    // `held` has the offsets that are new or move backward. Before such an offset is committed, its
+    // topic must stop deleting the records from that offset on. The other offsets are committed
+    // first, so that an unavailable topic cannot block them.
     const others = new Map(offsets);
     for (const { source } of held) others.delete(source);
     const refusals = others.size > 0 ? await commit(others) : [];

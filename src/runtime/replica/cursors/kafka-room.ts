@@ -31,8 +31,8 @@ export class PositionRoom {
   }
 
   /**
-   * The used share of the limit that applies to new groups. It can exceed 1, because existing
-   * groups have a higher limit.
+   * The current usage divided by the limit at which new groups are refused. It can exceed 1,
+   * because existing groups have a higher limit.
    */
   get useRatio(): number {
     return this.#usedShare / (this.#isLarge ? NEW_GROUPS_SHARE : 1);

@@ -26,7 +26,11 @@ export class UnreadTimes {
     this.#lookups = new Lookups(context);
   }
 
-  /** Returns the timestamp for a group that reads `offset` next, if `refresh` has found it. */
+  /**
+   * Returns the timestamp of the oldest unread record of the group `id`, which reads `offset` next.
+   * Undefined if `refresh` has not found it. For up to `FRESH_MS` after a lookup, the result may be
+   * that of an offset which the group has since left.
+   */
   timestampOf(id: number, offset: number): number | undefined {
     const found = this.#found.get(id);
     if (found === undefined) return undefined;

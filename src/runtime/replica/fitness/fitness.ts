@@ -29,8 +29,8 @@ const SLOW_DISK_MS = 600_000;
  */
 const STEP_DOWN_WITHIN_MS = 3000;
 /**
- * The pause between two handover attempts doubles, up to this time, because each attempt makes
- * appends wait.
+ * The longest pause between two attempts to hand over the leadership. The pause doubles after each
+ * attempt, because appends must wait while an attempt runs.
  */
 const MAX_PAUSE_MS = 30_000;
 
@@ -55,8 +55,8 @@ export class Fitness implements FitnessApi {
   readonly #disk = new SlowDiskWatch();
   readonly #index = new IndexWatch();
   /**
-   * The other logs that this log needs, such as those that its queues read, but that this node
-   * cannot read. A log is removed once it is readable.
+   * The other logs that this log needs but that this node cannot read. One example is a log from
+   * which a queue reads its jobs. A log leaves this set once it is readable.
    */
   readonly #missedSources = new Set<LogId>();
   /** For each current fault, the number of checks in a row that have found it. */

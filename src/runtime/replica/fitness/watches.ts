@@ -7,7 +7,7 @@ import type { RaftStatus } from "../../../raft/status.ts";
 const LATE_MS = 50;
 /** A disk is slow when all entries have been late for this long. */
 const SLOW_MS = 10_000;
-/** Fewer late syncs than this do not prove that the disk is slow. */
+/** A disk counts as slow only after at least this many late syncs. */
 const LATE_SYNCS_MIN = 10;
 
 /**
@@ -65,7 +65,8 @@ export function hasStalled(before: RaftStatus | undefined, now: RaftStatus): boo
 
 /**
  * Distinguishes a key index that is stuck or being built from one that only lags behind a busy log.
- * The second kind is no reason for a handover, because the index of the next leader would lag too.
+ * Such a lag is no reason to transfer the leadership, because the next leader's index would lag
+ * too.
  */
 export class IndexWatch {
   #position = 0;
@@ -73,9 +74,10 @@ export class IndexWatch {
   #keepsUp = true;
 
   /**
-   * Returns whether the key index keeps up with the log. The result becomes true when the index
-   * reaches the `highWatermark` (the log's committed end) of the previous call. It becomes false
-   * when the index is short of that offset, and was empty at the previous call or has not advanced.
+   * Returns whether the key index keeps up with the log. The index's goal is the `highWatermark`
+   * (the log's committed end) of the previous call. If the index has reached that goal, the result
+   * is true. If not, the result is false when the index has not advanced since the previous call,
+   * or was empty then. Otherwise the previous result stands.
    * @param position the offset that the index has reached, or undefined if the log has no index
    */
   keepsUp(position: number | undefined, highWatermark: number): boolean {

@@ -24,9 +24,10 @@ const REPLAY_MS = 30_000;
 
 /**
  * Finds the consumers of this log: the queues and groups that read it. Any log may store their
- * state, so this class looks at all replicas on this node. To notice a replica that lags, this log
- * records how far each of those logs must be applied. It does so before a consumer is created or
- * moved back (docs/internals/log-maintenance.md#unprocessed-records).
+ * state, so this class looks at all replicas on this node. A replica that lags could hide a
+ * consumer. So before a consumer is created or moved back, this log records the index up to which
+ * the log that stores the consumer must be applied
+ * (docs/internals/log-maintenance.md#unprocessed-records).
  */
 export class ConsumerWatch {
   readonly #context: ReplicaContext;
@@ -58,9 +59,9 @@ export class ConsumerWatch {
   }
 
   /**
-   * Returns the entry, if one is needed, that updates the list of the logs that store this log's
-   * queues and groups. If one of those logs has asked this log to stop retention (a *hold*), the
-   * entry also confirms that request.
+   * Returns the entry, if one is needed, that updates this log's list of consumer logs. Those are
+   * the logs that store the queues and groups which read this log. If a consumer log has asked this
+   * log to stop retention (a *hold*), the entry also confirms that request.
    */
   review(): readonly HoldControl[] {
     const { clock, state } = this.#context;
@@ -137,10 +138,10 @@ export class ConsumerWatch {
   }
 
   /**
-   * Whether this node may not know all Kafka groups that read this partition. A group reads all
-   * partitions of a topic, but does not announce itself to those that are added later. The default
-   * log stores the groups, so this node knows the older groups once its replica of the default log
-   * lists this partition.
+   * Whether this node may be unaware of a Kafka group that reads this partition. A group reads all
+   * partitions of its topic, but does not register with partitions that are added later. Groups and
+   * partitions are both recorded in the default log. So once this node's copy of that log lists
+   * this partition, it also has every group that is older than the partition.
    */
   #mayMissGroups(): boolean {
     const { logRef, state } = this.#context;

@@ -35,8 +35,8 @@ export type WantedHold = Omit<Hold, "index">;
 
 interface Listener extends Pick<Neighbour, "holdTaken"> {
   /**
-   * Reports that this leader needs the log `id`, so that it hands over the leadership if it cannot
-   * read that log.
+   * Reports that this node needs to read the log `id`. If the node cannot read that log, it hands
+   * the leadership of this log to another node.
    */
   needsSource(id: LogId): void;
 }
@@ -141,8 +141,9 @@ export class StoredConsumers implements Neighbour {
 
   /**
    * Runs `change`, which sets a Kafka group's positions, while retention is stopped at `positions`.
-   * A group's first position in a topic makes it a consumer of all partitions, so retention is then
-   * stopped in all of them, even in partitions that are added during the wait.
+   * A group's first position in a topic makes it a consumer of all partitions. In that case,
+   * retention is stopped in all of them, even in partitions that are added while this call waits
+   * for retention to stop.
    * @param own returns the positions that the group has now
    */
   whileTopicsHeld<T>(
@@ -219,8 +220,9 @@ export class StoredConsumers implements Neighbour {
   }
 
   /**
-   * Called after entries were applied. If they ask a log to stop retention, it notifies this node's
-   * replica of that log. If that replica is the leader, it can then confirm the request at once.
+   * Called after entries were applied. If they ask a log to stop retention, this method notifies
+   * this node's replica of that log. If that replica is the leader, it can then confirm the request
+   * at once.
    */
   applied(): void {
     const { taken } = this.state.holds;
@@ -234,8 +236,8 @@ export class StoredConsumers implements Neighbour {
   }
 
   /**
-   * Catches up with another log, because a stale replica may not show yet that the log has
-   * `retention.keep.unprocessed`.
+   * Waits until this node's replica of the log `source` is up to date. A stale replica may not show
+   * yet that `retention.keep.unprocessed` is set.
    */
   async #learnSettings(source: LogId): Promise<void> {
     const { defaultLog, neighbour, unexpected } = this.#context;
@@ -248,8 +250,9 @@ export class StoredConsumers implements Neighbour {
   }
 
   /**
-   * Commits a request to stop retention in the consumed log, and waits until that log's leader
-   * confirms it. Returns that log's start offset.
+   * Commits a request that retention keep the records of the log `hold.source` from `hold.offset`
+   * on. Waits until that log's leader confirms the request, and returns that log's start offset.
+   * Returns 0 if that log does not have `retention.keep.unprocessed`.
    */
   async #take(hold: WantedHold): Promise<number> {
     const { clock, logRef, neighbour, scheduler, stopped } = this.#context;

@@ -19,8 +19,9 @@ export interface MaintenanceApi {
    */
   triggerSnapshot(): Promise<LogIndex>;
   /**
-   * Triggers a snapshot, and reports what it has freed on this node. It waits for the compaction
-   * and the deletions until `waitMs` after the call.
+   * Triggers a snapshot, and reports what it has freed on this node. Before it reports, it waits
+   * for compaction and for the deletion of segments. That wait ends at the latest `waitMs` after
+   * the call.
    */
   snapshotAndClean(waitMs: number): Promise<SnapshotReport>;
   /**

@@ -5,7 +5,10 @@ import type { ReplicaContext } from "../replica-context.ts";
 import type { Cleaner } from "./cleaner.ts";
 import { hasRecords } from "./retention.ts";
 
-/** A record that may supersede an older value of its key which is still in this node's files. */
+/**
+ * A record that this node has not compacted yet. Older values of its key may still be in this
+ * node's files.
+ */
 interface Unpurged {
   readonly offset: number;
   /** The record was written at this time of the monotonic clock, or earlier. */
@@ -97,8 +100,9 @@ export class PurgeDeadline {
   }
 
   /**
-   * Whether the records that the last forced compaction (purge) covers are still younger than
-   * `min.compaction.lag.ms`, because the timestamps of new entries are not advancing.
+   * Whether timestamps have stopped advancing, and so keep old records from being compacted. The
+   * records that the last forced compaction (purge) was meant to cover then still count as younger
+   * than `min.compaction.lag.ms`.
    */
   #isTimeStuck(): boolean {
     const { log, state } = this.#context;

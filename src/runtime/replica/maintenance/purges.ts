@@ -19,9 +19,10 @@ const RESERVED_MS = 6000;
 type State = Pick<LogState, "highWatermark" | "period" | "purge">;
 
 /**
- * Orders purges on the leader. A purge is a snapshot of all records, up to which every node must
- * compact, however little that frees (docs/internals/log-maintenance.md#purges). The schedule
- * follows from the replicated state, so a new leader continues that of the old one.
+ * On the leader, schedules purges. A purge is a snapshot of all records that forces every node to
+ * compact its log up to that snapshot, even if this frees little space
+ * (docs/internals/log-maintenance.md#purges). The schedule follows from the replicated state, so a
+ * new leader continues the old leader's schedule.
  */
 export class Purges {
   readonly #context: ReplicaContext;
@@ -45,7 +46,10 @@ export class Purges {
     this.#rolls = rolls;
   }
 
-  /** Whether a purge (forced compaction) could now remove records that the last one has left. */
+  /**
+   * Whether a purge (forced compaction) could now remove records that the previous purge did not
+   * remove.
+   */
   get isUseful(): boolean {
     const { log, state, time } = this.#context;
     const { settings } = this.#proposals;

@@ -179,10 +179,10 @@ function beyondLimits(input: RetentionInput): RetentionDecision["expired"] {
 }
 
 /**
- * Returns how many of the segments that exceed the size or age limit may be deleted now. A segment
- * with records that a queue or group has not processed is kept. Without
- * `retention.keep.unprocessed` even such a segment is deleted, if it is too old or if the log's
- * records alone (without the other entries) exceed `retention.bytes`.
+ * Returns how many of the segments that exceed the size or age limit may be deleted now. With
+ * `retention.keep.unprocessed`, a segment is kept if a queue or group has not processed all its
+ * records. Without that setting, such a segment is kept only if it is not too old, and the log's
+ * records alone (not counting other entries) fit into `retention.bytes`.
  */
 function countReleased(input: RetentionInput, beyond: RetentionDecision["expired"]): number {
   const unprocessed = beyond.length > 0 ? input.unprocessed() : undefined;

@@ -17,8 +17,8 @@ export interface CleanupInput extends RetentionStatusInput {
 type Files = Pick<RetentionStatusInput, "segments" | "compacted">;
 
 /**
- * Compares a node's files before and after the snapshot at `index`. The sizes are measured, because
- * only a compaction can find out how many records are superseded.
+ * Compares a node's files before and after the snapshot at `index`. The freed space is measured and
+ * not predicted, because only a compaction can find out how many records are superseded.
  */
 export function cleanupOf(index: LogIndex, before: Files, now: CleanupInput): SnapshotCleanup {
   const firstIndex = now.segments[0]?.firstIndex ?? index + 1;

@@ -272,8 +272,8 @@ export class MemberChanges implements MembersApi {
   }
 
   /**
-   * Does the periodic work. Returns true if this node leads although another voter is the preferred
-   * leader, so that the next check must come soon.
+   * Does the periodic work. Returns true if the next check must come soon. That is the case while
+   * this node leads although another voter is the preferred leader.
    */
   check(): boolean {
     // Look for pending changes, because a member may have announced another client address.
@@ -365,8 +365,8 @@ export class MemberChanges implements MembersApi {
 
   #preferLeader(preferred: readonly NodeId[], { commitIndex, handicap, peers }: RaftStatus): void {
     const { budgets, clock, nodeId, options } = this.#context;
-    // A node whose event loop is delayed postpones the handover to the preferred leader, because it
-    // costs an election and is not urgent.
+    // A node whose event loop is delayed postpones the handover to the preferred leader. That
+    // handover costs an election and is not urgent.
     if (runsLate(budgets.processor.lostShare)) return;
     const nowMs = clock.nowMs();
     const own = preferred.indexOf(nodeId);

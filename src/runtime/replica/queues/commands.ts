@@ -116,8 +116,9 @@ function* drop(queue: Queue, command: Drop, { name, roundJobs }: CommandLimits):
 }
 
 /**
- * Yields the `named` jobs and those that `select` accepts, in pages that each fit one log entry.
- * Jobs that enter the queue after the first page are left out, so that the command ends.
+ * Yields the `named` jobs and those that `select` accepts, in pages that each fit into one log
+ * entry. Jobs that enter the queue after the first page are left out. Otherwise a busy queue could
+ * keep producing pages for ever.
  */
 function* pagesOf(
   queue: Queue,

@@ -176,8 +176,9 @@ export class Dealer {
     if (state.appliedIndex < this.#awaitedIndex) return this.#wakeAfter(REFUSED_PAUSE_MS);
     if (state.queues.get(this.#queue.id) === undefined) return this.end(deletedQueue(this.#name));
     const nowMs = clock.nowMs();
-    // Give the workers that got jobs from an earlier leader time to reconnect. Their time starts
-    // here, because this leader knows these workers only once it has applied all earlier entries.
+    // Give the workers that got jobs from an earlier leader time to reconnect. Their leases start
+    // only now, because this leader had to apply all earlier entries to learn which workers have
+    // jobs.
     if (!this.#hasBegun) this.pool.awaitHolders(nowMs);
     this.#hasBegun = true;
     const leaseLookMs = this.pool.checkLeases(nowMs);
@@ -298,8 +299,8 @@ export class Dealer {
     } catch (thrown) {
       const error = LogError.from(thrown);
       this.#context.unexpected(error);
-      // Ignore this error. It means that the log with the jobs is still being recovered, and the
-      // read is retried until that log is open.
+      // Ignore UNAVAILABLE. It means that the log with the jobs is still being recovered. The read
+      // is retried until that log is open.
       if (error.code === "UNAVAILABLE") return;
       this.pool.stopAll(error);
       this.#stopReading();

@@ -1,4 +1,7 @@
-/** A job and the time at which it may run. It is stale if the job's attempt number has changed. */
+/**
+ * A job and the time at which it may run. This entry is stale once the job's attempt number differs
+ * from `attempt`.
+ */
 export interface Due {
   readonly dueMs: number;
   readonly offset: number;

@@ -38,7 +38,10 @@ export class JobAssigner {
   /** The earliest time at which one of the jobs that had to wait may be given to a worker. */
   nextLookMs = Number.POSITIVE_INFINITY;
   readonly #loads: readonly Load[];
-  /** The workers that are briefly congested or disconnected. A retry may wait for one of them. */
+  /**
+   * The workers that are briefly congested or disconnected. A job that is being retried may wait
+   * for one of these workers.
+   */
   readonly #brieflyUnavailable: readonly Candidate[];
   readonly #health: WorkerHealth;
   readonly #nowMs: number;
@@ -143,8 +146,9 @@ export class JobAssigner {
   }
 
   /**
-   * Makes room for a job that is suspected of crashing workers, and so must run beside few other
-   * jobs. One worker gets no new jobs until it runs few enough, while the other workers continue.
+   * Makes room for a job that is suspected of crashing workers. Such a job may only go to a worker
+   * that runs few other jobs. So one worker gets no new jobs until enough of its jobs have
+   * finished. The other workers continue as usual.
    */
   #drainWorkerFor(job: OpenJob, loads: readonly Load[]): void {
     const load = leastBusy(loads, (one) => !one.isThrottled && this.#mayReduceCapacity(one, job));
@@ -155,8 +159,8 @@ export class JobAssigner {
 
   /**
    * A worker runs fewer jobs at once while it has a job that is suspected of crashing workers.
-   * Returns whether `job` may reduce this worker's capacity in that way. Up to half of the workers
-   * (and always one) may be reduced to less than half of their capacity.
+   * Returns whether `job` may reduce this worker's capacity in that way. One worker may always drop
+   * below half of its capacity. Several may do so only if they are at most half of the workers.
    */
   #mayReduceCapacity(load: Load, job: OpenJob): boolean {
     if (!isBelowHalfCapacity(load, capacityAfter(job, load)) || isBelowHalfCapacity(load))

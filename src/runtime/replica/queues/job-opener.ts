@@ -60,8 +60,8 @@ export class JobOpener {
     const keys = { secret: schedule.keys.newSecret, keyHashes: this.#keyHashes };
     return {
       open,
-      // If every record that was read has become a job, also skip the offsets after the last one,
-      // whose records compaction has removed.
+      // If every record that was read has become a job, continue where the read ended. This skips
+      // any offsets after the last job whose records were removed by compaction.
       next: this.#record === undefined ? this.#records.readTo : (open.at(-1) ?? queue.next - 1) + 1,
       ...(hasKeys && open.length > 0 && keys),
       ...(this.#runAt.some((runAt) => runAt !== 0) && { runAt: this.#runAt }),

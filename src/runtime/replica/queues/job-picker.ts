@@ -55,8 +55,9 @@ export class JobPicker {
   pick(opener: JobOpener): void {
     const { schedule } = this.#input;
     while (!this.#assigner.isFull) if (!this.#dealFrom("dead")) break;
-    // Assign the jobs that are suspected of crashing workers first. Each must run beside few other
-    // jobs, so it would find no worker once ordinary jobs have filled them all.
+    // First assign the jobs that are suspected of crashing workers. Such a job may only go to a
+    // worker that runs few other jobs, and there would be no such worker once the ordinary jobs are
+    // assigned.
     while (this.#mayStart) if (!this.#dealFrom("suspect")) break;
     while (this.#mayStart) {
       if (schedule.dealtSinceNewJob >= OPEN_JOBS_PER_NEW_JOB && this.#dealNew(opener)) continue;

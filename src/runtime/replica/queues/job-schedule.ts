@@ -23,9 +23,9 @@ export interface Moment {
  */
 const STALE_ENTRIES = 4096;
 /**
- * One call of `follow` adds up to `maxJobs` jobs to the heaps of waiting jobs, and this many times
- * more to the index by key. That index is more urgent, because the queue takes no new job until the
- * index has all unfinished jobs.
+ * One call of `follow` adds up to `maxJobs` jobs to the heaps of waiting jobs. It adds up to
+ * `maxJobs` times this factor to the index of jobs by key. That index is more urgent, because the
+ * queue takes no new job until the index has all unfinished jobs.
  */
 const KEYED_PER_SCHEDULED = 32;
 

@@ -100,8 +100,9 @@ export class JoinedWorker {
   }
 
   /**
-   * Whether the job outcomes that the leader has not answered take less than half of
-   * `#maxOutcomeBytes`. At that limit, the leader stops reading the worker's stream.
+   * Whether the unanswered outcomes of this worker's jobs take less than half of
+   * `#maxOutcomeBytes`. The leader stops reading the worker's stream when they reach the full
+   * `#maxOutcomeBytes`.
    */
   get hasFewOutcomes(): boolean {
     return 2 * this.#outcomeBytes < this.#maxOutcomeBytes;

@@ -1,17 +1,18 @@
 import type { Queue } from "../../../statemachine/queues.ts";
 
 /**
- * If the leader is late in assigning jobs, it may make up for the job starts that it missed, but
- * only for those of a short time. That time is `CATCH_UP_MS`, or the fraction `CATCH_UP_SHARE` of
- * the rate limit's period if that is shorter.
+ * If the leader is late in assigning jobs, it may make up for the job starts that it missed within
+ * a short, recent period. That period is `CATCH_UP_MS`, or the fraction `CATCH_UP_SHARE` of the
+ * rate limit's period if that is shorter.
  */
 const CATCH_UP_MS = 100;
 const CATCH_UP_SHARE = 1 / 20;
 
 /**
  * Enforces a queue's pause and rate limit while the leader plans one log entry that assigns jobs.
- * Jobs start at even intervals. A late leader may start the missed jobs at once (see
- * `CATCH_UP_MS`), so the interval is a little longer than the rate limit alone would require.
+ * Jobs start at even intervals. If the leader is late, it may start the missed jobs at once (see
+ * `CATCH_UP_MS`). The interval is made a little longer, so that even such a burst stays within the
+ * rate limit.
  */
 export class Pace {
   readonly #logMs: number;

@@ -43,7 +43,8 @@ export interface WantedQueue {
   readonly source: LogId | undefined;
   readonly byKey: boolean;
   /**
-   * The most unfinished jobs that the queue may track at once. If undefined, any limit is accepted.
+   * The most unfinished jobs that the queue may track at once. If undefined, an existing queue
+   * keeps its limit, and a new queue gets the default.
    */
   readonly window: number | undefined;
   /** The offset at which a new queue begins. If undefined, it begins at the oldest record. */

@@ -13,7 +13,10 @@ export interface ReadLoopPorts {
   ended(): void;
   /** Called when all reads have failed for a long time. */
   stalled(error: LogError): void;
-  /** Called for each failed read, so that a bug is reported at once. */
+  /**
+   * Called at once when a read fails, in case the cause is a bug. It is not called if the records
+   * were trimmed or the loop is closed.
+   */
   unexpected(error: LogError): void;
 }
 
@@ -28,8 +31,8 @@ export class ReadLoop {
    */
   #cancelReport: Cancel | undefined;
   /**
-   * Whether the reads have kept failing for `STALLED_MS`, but none was running when that time
-   * ended. The next failure is then reported.
+   * True if the reads have kept failing for `STALLED_MS`, but this is not reported yet, because no
+   * read was running when the timer fired. It is reported if the next read fails too.
    */
   #isOverdue = false;
 

@@ -23,12 +23,11 @@ export interface RoundInput extends Moment {
   readonly space: Pick<SpaceWait, "holdsBack">;
   /** The records of the jobs. Undefined while no worker is connected. */
   readonly records: KnownRecords | undefined;
-  /**
-   * The most unfinished jobs that the queue may track, given its own limit and the node's limit.
-   */
+  /** How many unfinished jobs the queue may track, given its own limit and the node's limit. */
   readonly maxOpenJobs: number;
   /**
-   * The leader stops adding job outcomes to one batch of entries when they reach this many bytes.
+   * The leader stops adding job outcomes to a batch of entries once the outcomes in it total this
+   * many bytes.
    */
   readonly roundBytes: number;
   /**

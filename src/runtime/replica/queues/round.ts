@@ -45,7 +45,7 @@ const MAX_UNSTORED_RESULTS = 1000;
 export interface Round {
   readonly results: readonly AppendBatch[];
   /**
-   * The entry that records the changes to the queue's jobs. Undefined if there are only results.
+   * The entry that records the changes to the queue's jobs. Undefined if this round changes no job.
    */
   readonly deal: Deal | undefined;
   /** The job outcomes, as reported by workers, that these entries record. */
@@ -159,8 +159,9 @@ class RoundPlanner {
 
   #bury(job: OpenJob, { letterOffset = 0 }: Outcome, { holder }: JoinedWorker): void {
     this.#closeAs("deadLetters", job);
-    // Remember how far the worker's dead-letter log was written. Take that log from the worker's
-    // current options, because the worker may have changed it when it reconnected.
+    // Remember the end offset of the dead-letter log to which the worker has written the job. Look
+    // that log up in the worker's current options, because a worker may choose another dead-letter
+    // log when it reconnects.
     const log = holder.deadLetters;
     if (log !== undefined)
       this.#letterEnds.set(log, Math.max(this.#letterEnds.get(log) ?? 0, letterOffset + 1));

@@ -16,9 +16,9 @@ const RANGE_BYTES = 64 << 10;
  */
 const MAX_RANGES = 4096;
 /**
- * The number of jobs that retention may delete before they run is cached, because counting walks
- * over all unfinished jobs. The cache time in ms is the number of unfinished jobs divided by this
- * value.
+ * Sets how long the count of expiring jobs is cached: 1 ms for every this many unfinished jobs. A
+ * job is expiring if retention may delete it before it runs. The count is cached because computing
+ * it visits every unfinished job.
  */
 const JOBS_PER_MS = 20;
 

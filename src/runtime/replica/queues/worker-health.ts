@@ -15,7 +15,8 @@ const MANY_SUCCESSES = 10;
 /** A failing worker gets one job per this interval, to test whether it has recovered. */
 const PROBE_EVERY_MS = 1000;
 /**
- * A worker that has run a job for this long is not the kind of broken worker that fails at once.
+ * A broken worker usually fails its jobs at once. So a worker that has run a job for this long, and
+ * has had no failure, is assumed to work.
  */
 const QUICK_FAILURE_MS = 500;
 /** The leader remembers on which worker a job has failed, for at most this many jobs. */
@@ -38,19 +39,16 @@ interface Streak {
 }
 
 /**
- * Distinguishes a broken worker from bad jobs, by comparing the results of the workers. This state
- * is only in the leader's memory, so a new leader starts without it.
- *
- * | state             | a worker enters it when                      | effect                  |
- * |-------------------|----------------------------------------------|-------------------------|
- * | unproven          | it joins this leader                         | last attempts avoid it  |
- * | healthy           | it finishes a job, in any state              | none                    |
- * | failed repeatedly | it fails 3 different jobs in a row           | all retries avoid it    |
- * | failing           | other workers finish 3 jobs that it failed   | it gets one job/second  |
- * | failing           | it fails over 20 in a row, others finish 10  | it gets one job/second  |
- * | reported failing  | it is failing, also while another succeeds   | the status names it     |
- *
- * If all workers are failing, none is limited to one job per second.
+ * Distinguishes a broken worker from bad jobs, by comparing the results of the workers. Only the
+ * leader's memory holds these results, so a new leader starts without them. A worker can be:
+ * - unproven, when it has just joined this leader. The last attempt of a job avoids it.
+ * - healthy, as soon as it finishes a job, whatever its state was before.
+ * - failed repeatedly, after it has failed 3 different jobs in a row. All retries avoid it.
+ * - failing, after other workers have finished 3 jobs that it failed, or have finished 10 jobs
+ *   while it failed more than 20 in a row. It gets only one job per second, unless all workers are
+ *   failing.
+ * - reported failing, if it is failing and has failed at a time when another worker succeeded. The
+ *   status names it.
  */
 export class WorkerHealth {
   readonly #streaks = new Map<number, Streak>();
@@ -60,7 +58,10 @@ export class WorkerHealth {
    */
   #failedIn = new Map<number, Streak>();
   #failedEarlierIn = new Map<number, Streak>();
-  /** The number of jobs that have succeeded since a worker last began a series of failures. */
+  /**
+   * The number of jobs that have succeeded, on any worker, since the newest series of failures
+   * (`Streak`) began.
+   */
   #successes = 0;
   /** The workers that have finished a job under this leader. */
   readonly #workersWithSuccess = new Set<number>();

@@ -171,7 +171,8 @@ export class WorkerPool {
   }
 
   #reach(moment: "job.dealt" | "job.finished", { attempt, dead, offset }: JobId): void {
-    // Skip a job without attempts left. Its worker only copies it to the dead-letter log.
+    // A job that has no attempts left triggers no failpoint, because its worker only copies it to
+    // the dead-letter log.
     if (!dead) this.#context.reach?.(moment, { queue: this.#name, offset, attempt });
   }
 

@@ -8,8 +8,8 @@ import type { ReplicaContext } from "../replica-context.ts";
  */
 const PATIENCE_MS = 300;
 /**
- * How long the result of a log read for a group's or queue's status is reused, even if the group or
- * queue has advanced meanwhile.
+ * The status of a group or queue needs data that is read from the log. The result of such a read is
+ * reused for this long, even if the group or queue has advanced meanwhile.
  */
 export const FRESH_MS = 1000;
 /**

@@ -150,8 +150,9 @@ export class RecordSource {
     if (prefix === undefined || offset >= log.logStartOffset) return log.locate(offset, trail);
     const { logStartOffset } = log;
     const found = await this.#intactPrefix(() => prefix.locate(offset, trail));
-    // If the compacted files have no record at or after `offset`, continue where the segments began
-    // before the search. A compaction may have moved those records meanwhile, so start over.
+    // If the compacted files have no record at or after `offset`, continue at the offset where the
+    // segments began before the search. Use `locate` again, because a compaction may meanwhile have
+    // moved the records at that offset into the compacted files.
     return found ?? this.locate(logStartOffset, trail);
   }
 

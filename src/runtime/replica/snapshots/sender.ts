@@ -170,9 +170,10 @@ export class SnapshotSender {
   }
 
   /**
-   * Returns the size of the entries after the snapshot if the log is compacted by key, and
-   * otherwise 0. The leader keeps entries for a follower as long as they are smaller than the next
-   * snapshot would be. Compacting these entries could add this many bytes to that snapshot.
+   * Estimates by how many bytes the next snapshot could be larger than this one. In a log that is
+   * compacted by key, that is the size of the entries after this snapshot. In other logs it is 0.
+   * The leader needs the estimate, because it keeps entries for a follower only while they take
+   * less space than the next snapshot would.
    */
   #bytesToCompact({ last }: SnapshotContent): number {
     const { log, state } = this.#context;

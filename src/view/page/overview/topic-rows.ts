@@ -1,5 +1,6 @@
-// This file merges the overview's rows for the partitions of a topic. The merged row takes its
-// position, health and link from the least healthy partition, which is listed first.
+// This file merges the overview's rows for the partitions of a topic. The rows arrive with the
+// least healthy partition first. The merged row takes that first row's health, hyperlink and place
+// in the list.
 import { type GroupRow, largest, type LogRow, type Row } from "../../../common/overview.ts";
 import { gatherBy, type Some, topicOf } from "../../../common/topics.ts";
 

@@ -4,7 +4,7 @@ import { messageOf } from "../answers.ts";
 
 /**
  * A search in a range of the log. It makes one request for each step, and can stop between steps.
- * If the query has `before`, the search runs backwards from the newest record.
+ * If the query has `before`, the search runs backwards, from newer records to older ones.
  */
 export class Search {
   readonly query: Query;

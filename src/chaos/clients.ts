@@ -46,7 +46,8 @@ export interface Load {
    */
   readonly idles?: boolean;
   /**
-   * After the faults, the clients keep working until this function returns true. @throws LogError
+   * After the faults have ended, the clients keep working until this function returns true.
+   * @throws LogError
    */
   readonly isDone?: (context: LoadContext) => Promise<boolean>;
 }

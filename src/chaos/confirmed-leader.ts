@@ -21,8 +21,8 @@ interface LeaderSearch extends Pick<Identity, "tls"> {
 }
 
 /**
- * Waits until a majority confirms a leader of the log, and returns its name. Each node is asked in
- * a loop of its own, so that a node that is cut off delays no other.
+ * Waits until a majority confirms a leader of the log, and returns the leader's node id. Each node
+ * is polled separately, so that an unreachable node does not delay the others.
  * @throws LogError NO_QUORUM, LOG_NOT_FOUND, PERMISSION_DENIED
  */
 export async function confirmedLeader(

@@ -58,9 +58,9 @@ export class FailpointJournal extends ArmedFailpoints {
   /** The failpoints that this process has armed, by the id of their `arm` line in the file. */
   readonly #own = new Map<string, OwnFailpoint>();
   /**
-   * The failpoints that have fired. Each is keyed by the id of the `pass` line in the journal file
-   * that triggered it. An entry is deleted when the parent process reports that it will pause the
-   * node.
+   * The failpoints that have fired, each by the id of the `pass` line that made it fire. If a
+   * failpoint's action is `pause`, the node blocks while the failpoint is in this map. It is
+   * removed when the parent process reports that it will pause the node.
    */
   readonly #fired = new Map<string, FailpointRule>();
   #polling: NodeJS.Timeout | undefined;
@@ -72,9 +72,10 @@ export class FailpointJournal extends ArmedFailpoints {
   }
 
   /**
-   * Arms a failpoint on all nodes at once. If its action is `pause`, the node blocks only until
-   * `fire` has returned, so `fire` must send it SIGSTOP. The node cannot send itself that signal,
-   * because a CPU throttle, which alternates SIGSTOP and SIGCONT, would wake it again.
+   * Arms a failpoint on all nodes at once. For the action `pause`, `fire` must pause the node's
+   * process with SIGSTOP, because the node itself blocks only until `fire` has returned. The node
+   * cannot send itself that signal: a CPU throttle would wake it again with SIGCONT, and only the
+   * parent process can end the throttle.
    */
   override arm(counter: FailpointCounter, fire: (moment: Moment) => void): void {
     const id = randomUUID();

@@ -51,8 +51,8 @@ export function loadReportOf(record: RunRecord): LoadReport | null {
 }
 
 function wakeUpsIn({ appends, reads }: RunRecord): number {
-  // Of the reads, only linearizable ones count as activity. A tail that waits for new records does
-  // not keep the log's leader from stopping its heartbeats.
+  // A leader stops its heartbeats while its log is idle. Only appends and linearizable reads wake
+  // it. Other reads do not, and neither does a tail that waits for new records.
   const calls = [...appends, ...reads.filter(({ consistency }) => consistency === "linearizable")];
   calls.sort((a, b) => a.invokedMs - b.invokedMs);
   let wakeUps = 0;

@@ -18,7 +18,7 @@ const ROUND_MS = 100;
 const LINES_PER_ROUND = 30;
 
 /**
- * Records in a file each time that a real node accepts, syncs or commits records. The node's own
+ * Writes an event to a file whenever a real node accepts, syncs or commits records. The node's own
  * output does not report these events. Unless the node is busy, each event is written immediately,
  * so that it is not lost if the node is killed right afterwards.
  */

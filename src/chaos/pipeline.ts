@@ -23,8 +23,8 @@ export const QUEUE = "queue";
  */
 const PATIENCE_MS = 3000;
 /**
- * The lease of a group member or queue worker. It is shorter than most faults last, so that the
- * faults make leases expire.
+ * The length of the lease of a group member or queue worker. Most injected faults last longer than
+ * this, so they make leases expire.
  */
 const LEASE_MS = 1000;
 /** Each writer, group member and worker is stopped after at most this time, and started again. */

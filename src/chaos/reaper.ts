@@ -31,9 +31,8 @@ export class Reaper {
       detached: true,
       stdio: ["pipe", "ignore", "ignore"],
     });
-    // Errors of the shell are ignored, because the shell is only a safety net. When the parent
-    // process dies, each node's stdin closes, and the node then exits by itself unless it is
-    // paused.
+    // Ignore errors of the shell, because it is rarely needed. When this process dies, each node
+    // sees its stdin close and exits by itself. Only a paused node must be killed by the shell.
     this.#shell.on("error", () => {});
     this.#shell.stdin?.on("error", () => {});
     this.#shell.unref();

@@ -40,8 +40,9 @@ export interface ChaosReport {
   /** How the user's command ended. Null in a run without a command. */
   readonly command: CommandReport | null;
   /**
-   * The results of the named logs. The report's own counts of appends and reads are for one log
-   * only. That is the default log, or `chaos-main` if a user's command occupied the default log.
+   * The results of the named logs. The top-level counts of appends and reads cover only the default
+   * log. If a user's program was tested on the default log, they cover the log `chaos-main`
+   * instead.
    */
   readonly logs: readonly LogReport[];
   /** The violations found in all logs. */

@@ -683,8 +683,9 @@ async function changeSettings(
 ): Promise<LogSettings> {
   checkIsGiven("the change", changes, "give the new settings, such as { keyIndex: true }");
   const { meansTopic, name } = context.binding;
-  // All partitions of a topic share their settings, so a change to one partition, such as
-  // `orders@0`, is refused. The client must check this, because it sends `orders@0` as `orders`.
+  // All partitions of a topic share their settings, so a change to one partition is refused. Only
+  // the client can check this for partition 0, because it sends the name `orders@0` as `orders`,
+  // which the node takes for the whole topic.
   if (!meansTopic && name !== DEFAULT_LOG_NAME && !namesOnePartition(name))
     throw noOwnSettings(exactName(name));
   const request = toWireChanges(changes);
@@ -706,8 +707,9 @@ async function changeSettings(
 
 /**
  * Turns `retention.keep.unprocessed` on in a separate request, before any other change. A leader of
- * an older release ignores that setting, which this function detects. If the same request also
- * lowered a retention limit, such a leader would already have deleted unprocessed records.
+ * an older release ignores that setting, and this function then throws. In a combined request, such
+ * a leader could apply a lower retention limit, and delete unprocessed records before the client
+ * notices.
  */
 async function keepUnprocessed(context: ClientContext, options?: CallOptions): Promise<void> {
   const request = toWireChanges({ retentionKeepUnprocessed: true });
@@ -821,8 +823,9 @@ async function atMember<Answer>(
       const nodes = await bestStatus(context, signal, fetch);
       const { leader, members } = clusterStatus(nodes);
       if (leader === null && member === undefined) throwIfLost(nodes);
-      // The leader's address comes from the list of members. A node that has just started may still
-      // report the cluster's initial members, without the leader. Another node is then asked.
+      // The leader's address is looked up in the list of members. A node that has just started may
+      // still report the cluster's initial list, which may not include the leader. In that case,
+      // ask another node.
       isListed = leader === null || members.some(({ id }) => id === leader);
       if (!isListed && context.policy.enabled) {
         context.endpoints.avoid(retries.address);

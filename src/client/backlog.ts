@@ -109,8 +109,8 @@ export class Backlog {
     const room = this.#rate(nowMs) * WAITING_SHARE;
     const isOver =
       nowMs - this.#overloadedAtMs > patienceMs || nowMs - this.#answeredMs > OUTAGE_MS;
-    // The client also stops refusing if a call would be too slow even with an empty backlog,
-    // because shedding load cannot help then.
+    // Stop refusing calls if the overload is over. Also stop if this call would time out even
+    // though nothing is queued, because shedding load cannot help then.
     if (isOver || (queued === 0 && room * patienceMs < work)) {
       this.#patienceMs = undefined;
       this.#signalMs = Number.POSITIVE_INFINITY;

@@ -14,8 +14,8 @@ interface Origin {
 }
 
 /**
- * Appends copies of the jobs that a worker has given up to the queue's dead-letter log. It keeps
- * working if that log is deleted and created again.
+ * Writes to a queue's dead-letter log, which receives a copy of each job that has failed for good.
+ * This class keeps working if that log is deleted and created again.
  */
 export class DeadLetters {
   readonly #origin: Origin;

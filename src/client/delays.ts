@@ -106,8 +106,8 @@ export class DelayLimit {
   }
 
   /**
-   * Whether the cached retention already shows that the log keeps a job until `runAtMs`, so that
-   * the caller can skip {@link check}. Also true for a job without a delay.
+   * Whether the cached retention settings show that the log will keep a job until `runAtMs`. If so,
+   * the caller can skip {@link check}. Also returns true for a job without a delay.
    */
   allows(runAtMs: number): boolean {
     const { clock } = this.#context;
@@ -120,10 +120,11 @@ export class DelayLimit {
   }
 
   /**
-   * Checks that retention would not delete a job before it starts at `runAtMs`. The retention is
-   * always fetched again, because the user may just have changed it.
+   * Checks that retention would not delete a job before it starts at `runAtMs`. The retention time
+   * is always fetched again, because the user may just have changed it.
    * @param isWaiting returns whether the caller still waits; a failed request is retried only then
-   * @throws LogError INVALID_ARGUMENT if the job would run at once, or be deleted before its time
+   * @throws LogError INVALID_ARGUMENT if the cluster is too old to delay jobs, or if the job would
+   *   be deleted before its time
    */
   async check(runAtMs: number, isWaiting: () => boolean): Promise<void> {
     const { binding, clock, closing, policy } = this.#context;

@@ -13,8 +13,8 @@ interface Search {
 /**
  * Yields a producer's committed appends from the offset `from` up to the offset `barrier`. Any
  * append that the producer sent before it reconnected is either below `barrier` or never written.
- * The generator ends only when the node has committed up to `barrier`, so an append that it has not
- * yielded was certainly not written.
+ * The generator ends only when the node has committed up to `barrier`. So if such an append has not
+ * been yielded by then, it was certainly not written.
  * @throws LogError OFFSET_TRIMMED if a part of that range is trimmed or compacted
  */
 export async function* committedAppends(

@@ -82,7 +82,8 @@ export async function inAllPartitions<Result extends object>(
   callWith: (partition: ClientContext, options: CallOptions | undefined) => Promise<Result>,
 ): Promise<OfTopic<Result>> {
   if (!context.binding.meansTopic) return callWith(context, options);
-  // The lookup of the partitions and the calls in them share the caller's timeout.
+  // The caller's timeout covers both steps together: looking up the partitions, and making the call
+  // in each partition.
   using scope = openScope(context, options);
   const within = { ...options, signal: scope.signal };
   const call = (partition: ClientContext): Promise<Result> => callWith(partition, within);

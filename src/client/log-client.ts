@@ -128,7 +128,8 @@ function firstContext(
 }
 
 /**
- * Checks the name and id of a log, and returns the name without `@0`.
+ * Checks the name and id of a log. Returns the name without the suffix `@0`, which selects
+ * partition 0.
  * @throws LogError INVALID_ARGUMENT
  */
 function checkLog(given: string, id: string | undefined): string {

@@ -220,10 +220,10 @@ export class ProducerSession {
       else this.#resend(stream, this.#unwritten());
       this.#sender.stream = stream;
       this.#sender.schedule();
-      // Close the stream when it becomes idle. After a stream breaks, the producer searches the log
-      // for appends whose acknowledgements were lost. After a long idle time, that search would
-      // have to read everything that other producers wrote meanwhile. If retries are disabled,
-      // there is no search, so the stream stays open.
+      // Close the stream when it becomes idle. If it stayed open and broke much later, the producer
+      // would have to search the log for appends whose acknowledgements were lost. That search
+      // would read everything that other producers wrote during the idle time. A producer without
+      // retries never searches, so its stream stays open.
       if (this.#context.policy.enabled)
         this.#closeWhenIdle(stream, scope.signal).catch(() => undefined);
       return await stream.ended;

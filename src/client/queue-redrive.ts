@@ -72,7 +72,10 @@ export type AskNames = (log: ClientContext, options: CallOptions) => Promise<Nam
 
 /** The largest clock skew that is assumed between the leaders of two logs. */
 const MAX_CLOCK_SKEW_MS = 120_000;
-/** Added to a wait for another node's clock, because clocks run at slightly different rates. */
+/**
+ * Extra time that a redrive waits for the leader's clock to pass the dead letters' timestamps. It
+ * is needed because the client's and the leader's clocks run at slightly different rates.
+ */
 const MARGIN_MS = 1000;
 const LETTERS_AT_ONCE = 1000;
 
@@ -196,11 +199,11 @@ export class Redrive {
   }
 
   /**
-   * Waits until the timestamps of these dead letters are in the past for the leader of the log with
-   * the jobs. Returns a time that the leader's clock has reached. When the letters are sent again
-   * as jobs, the leader stores its time as `usedTimestamp`. The wait makes that time later than the
-   * timestamp of every sent letter. A later `redriveQueue` thus knows that a letter newer than
-   * `usedTimestamp` was never sent.
+   * Waits until the clock of the source log's leader has passed the timestamps of these dead
+   * letters. Returns a time that this clock has reached.
+   * When the letters are resent as jobs, that leader stores its current time as `usedTimestamp`.
+   * After this wait, `usedTimestamp` is later than every resent letter. So a later `redriveQueue`
+   * knows that a letter newer than `usedTimestamp` was never resent.
    */
   async #waitUntilAfter(letters: readonly LogRecord[], sourceMs: number): Promise<number> {
     const { closing, scheduler } = this.#source;

@@ -151,10 +151,10 @@ interface RetryLimits {
 }
 
 /**
- * For this long after a failure, the client assumes that the nodes are electing a leader.
- * Meanwhile, each pause between retries is at most `ELECTION_PAUSE_SHARE` of the time since the
- * failure, because exponential backoff would sleep long past the end of the election. One election
- * takes a few tenths of a second, but the elections of many logs take seconds.
+ * For this long after a failure, the client assumes that the nodes are electing a leader. Meanwhile
+ * it keeps the pauses between retries short (see `ELECTION_PAUSE_MS`), because exponential backoff
+ * would sleep long past the end of the election. One election takes a few tenths of a second, but
+ * the elections of many logs take seconds.
  */
 const ELECTION_MS = 5000;
 const ELECTION_PAUSE_SHARE = 0.1;
@@ -241,9 +241,10 @@ export class Retries {
 
   /**
    * Handles a failed attempt, and waits until it is time for the next one.
-   * @param address the node that has failed, or undefined if the loop does not choose its node
+   * @param address the node on which the attempt failed, or undefined if the caller does not choose
+   *   the node itself
    * @throws LogError the failure that best explains the problem, if there is to be no further
-   * attempt
+   *   attempt
    */
   async after(address: string | undefined, thrown: unknown, signal: AbortSignal): Promise<void> {
     if (signal.aborted) throw this.#interrupted(address, signal);
@@ -391,8 +392,8 @@ export class Retries {
    */
   #interrupted(address: string | undefined, signal: AbortSignal): LogError {
     const end = LogError.from(signal.reason);
-    // After a timeout, the client avoids the node that did not answer. Otherwise the next call
-    // would go to the same node, and a short timeout would end it before it could try another.
+    // After a timeout, the client avoids the node that did not answer. Otherwise a next call with a
+    // short timeout would spend all its time on that node again, and never try another.
     if (address !== undefined && end.code === "TIMEOUT") this.#avoid(address, end);
     return gaveUp(end, this.#last, this.#elapsedMs);
   }

@@ -97,8 +97,9 @@ interface Attempt {
   /** True once the node has advanced the tail, or has reported that it has no more records. */
   isServed: boolean;
   /**
-   * True if the client's own checks have rejected an answer. That error is thrown to the caller and
-   * not retried, because no node knows of the problem or would ever report it.
+   * True if the client's own checks have rejected an answer. The error is then thrown to the
+   * caller. A retry could hide the problem, because no node knows of it and so none would report
+   * it.
    */
   hasBadAnswer: boolean;
 }
@@ -274,8 +275,9 @@ export class TailIterator<V> implements Tail<V> {
     const { clock, policy, readWindow } = this.#context;
     const retries = new Retries(this.#context, "member", { patienceMs: policy.maxElapsedMs });
     const sinceMs = clock.nowMs();
-    // With `hasSignal: true`, the client would treat the abort signal as a possible timeout when it
-    // decides whether a read can wait. But a tail's signal usually only stops the tail.
+    // Under overload, the client refuses reads that would time out while they wait, and it assumes
+    // that an abort signal is a timeout. `hasSignal: false` turns that assumption off, because a
+    // tail's signal usually only stops the tail.
     const limit = { timeoutMs: this.#options.timeoutMs ?? Infinity, hasSignal: false };
     await this.#lookUp({ signal });
     while (!this.#done) {

@@ -43,7 +43,10 @@ export class Worker<V> {
    */
   readonly #maxOutageMs: number;
   #outage: Outage | undefined;
-  /** This worker's jobs, by offset. A job stays until the leader closes it or takes it back. */
+  /**
+   * This worker's jobs, by offset. A job stays here until the leader has recorded its outcome or
+   * has taken it back.
+   */
   readonly #held = new Map<number, HeldJob>();
   /** The jobs that have arrived and not started. */
   readonly #arrived: HeldJob[] = [];
@@ -63,7 +66,7 @@ export class Worker<V> {
   #cancelAbandoned: Cancel | undefined;
   #joined = { queueId: 0, workerId: 0 };
   #hasOldLeader = false;
-  /** The features for which the worker has already warned that an older leader ignores them. */
+  /** An older leader ignores some features. These are the ones that the worker has warned about. */
   readonly #ignoredFeatures = new Set<string>();
   /** Why the last stream ended, unless the worker has joined again since. */
   #lastFailure: LogError | undefined;
@@ -123,9 +126,9 @@ export class Worker<V> {
   }
 
   /**
-   * Ends the stream if the request that opened it named the old dead-letter log, so that the worker
-   * opens a new stream. This happens only after the leader has answered that request. Otherwise the
-   * old request could reach the leader after the new one.
+   * Ends the stream if the worker has switched to a new dead-letter log since it opened the stream.
+   * The worker then opens a new stream. This is done only after the leader has answered the old
+   * stream's opening request, because that request could otherwise arrive after the new one.
    */
   #leaveOutdatedStream(): void {
     const stream = this.#stream;

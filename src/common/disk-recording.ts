@@ -1,6 +1,7 @@
 /**
  * A step-by-step recording of what a log implementation, such as a student's, did to the files of
- * one directory. The web page replays it. It has only calls and bytes, so it suits any file format.
+ * one directory. The web page replays the recording. Its steps describe only calls and raw bytes,
+ * so the log may use any file format.
  */
 export interface DiskRecording {
   readonly steps: readonly DiskStep[];

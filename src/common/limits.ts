@@ -174,8 +174,8 @@ export const DEFAULT_QUEUE_WINDOW = 250_000;
 export const SMALL_QUEUE_WINDOW = 1024;
 /**
  * The most jobs that can be assigned to one worker, listed on one page, or named in one request.
- * Until the cluster is upgraded to version 9, it also limits the total of unfinished jobs in a
- * log's queues.
+ * Before cluster version 9, this constant also limits the total of unfinished jobs in a log's
+ * queues.
  */
 export const MAX_OPEN_JOBS = 16_384;
 /**

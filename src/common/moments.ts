@@ -108,7 +108,8 @@ export class FailpointCounter {
   readonly rule: FailpointRule;
   #matched = 0;
   /**
-   * How often the rule's moment was reached on other nodes or in other logs than the rule names.
+   * Counts the times that the rule's moment was reached, but on a node or in a log that the rule
+   * does not select.
    */
   readonly #elsewhere = new Map<string, number>();
 

@@ -26,8 +26,8 @@ export const NODE_LIMITS = {
    */
   outcomeBytes: 1 << 20,
   /**
-   * The bytes of job results that a queue's leader proposes at once, so that Raft entries stay
-   * small.
+   * The limit on the bytes of job results that a queue's leader proposes at once. It keeps Raft
+   * entries small.
    */
   roundBytes: MAX_APPEND_ENTRIES_BYTES / 2,
   /**
@@ -58,8 +58,8 @@ export const NODE_LIMITS = {
    */
   syncs: 4,
   /**
-   * The segment files that may be open for reading. The same limit applies separately to compacted
-   * files and key index files.
+   * The most segment files that may be open for reading at a time. The same limit applies
+   * separately to compacted files and key index files.
    */
   readFiles: 32,
 
@@ -78,8 +78,8 @@ export const NODE_LIMITS = {
   /** The cache of blocks from the files that index records by key, for all logs together. */
   cachedKeyBytes: 32 << 20,
   /**
-   * The memory for keeping each log's record keys in sorted order. If a log's keys do not fit, a
-   * request to list keys searches the log instead.
+   * The memory for keeping record keys in sorted order, for all logs together. If a log's keys do
+   * not fit, a request to list keys searches the log instead.
    */
   orderedKeyBytes: 64 << 20,
   /**
@@ -93,9 +93,9 @@ export const NODE_LIMITS = {
   keyReads: 8,
 
   /**
-   * The memory for the requests and answers of all Kafka connections. It is large enough for
-   * `pendingBytes` of unanswered appends, plus `MAX_PORT_REQUEST_BYTES` of partly received
-   * requests, which is the limit on the node's other ports.
+   * The memory for the requests and answers of all Kafka connections. It is large enough for the
+   * sum of two limits that apply to the node's other ports: `pendingBytes` for unanswered appends,
+   * and `MAX_PORT_REQUEST_BYTES` for partly received requests.
    */
   kafkaMemoryBytes: 128 << 20,
   /** The most unanswered requests of one Kafka connection. A slow node allows fewer. */

@@ -1,6 +1,6 @@
 /**
- * Identifies one partition of a topic. A log named without `@` is partition 0 of the topic of that
- * name.
+ * Identifies one partition of a topic. For example, the log `orders@2` is partition 2 of the topic
+ * `orders`, and the log `orders` is partition 0.
  */
 export interface PartitionRef {
   readonly topic: string;

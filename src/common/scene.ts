@@ -219,7 +219,7 @@ export interface NodePicture {
   readonly saved: string;
 }
 
-/** Consecutive entries that have the same number of records each, which may be none. */
+/** A run of consecutive entries in which each entry has `recordCount` records, possibly zero. */
 export interface BatchRun {
   readonly firstIndex: number;
   readonly lastIndex: number;

@@ -163,8 +163,9 @@ export class Failpoints {
     result.promise.catch(() => undefined);
     let cancelTimer: Cancel | undefined;
     const giveUp = (code: LogError["code"], when: string): void => {
-      // If a node's process has reached the failpoint just before, `disarm` still fires it. The
-      // failpoint has then left `#pending`, and its promise must not be rejected.
+      // A node may have reached the failpoint a moment ago. In that case `disarm` runs the callback
+      // that was passed to `arm`, which removes `giveUp` from `#pending`. The failpoint has then
+      // fired, so its promise must not be rejected.
       cluster.armed.disarm(counter);
       if (!this.#pending.delete(giveUp)) return;
       cancelTimer?.();

@@ -607,8 +607,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
 
   /**
    * Returns the producer for a log, and creates it on first use.
-   * @param given the log's name as the test wrote it. The client needs that form, because it warns
-   * about using only partition 0 for `orders`, but not for `orders@0`.
+   * @param given the log's name as the test wrote it. The client needs that form for a warning: it
+   *   warns that `orders` reaches only partition 0, but accepts `orders@0` silently.
    */
   #producerOf(log: string, given = log): Producer {
     // A name lets the leader recognize duplicates even after the log is trimmed or compacted.

@@ -55,8 +55,8 @@ export interface Exploration<Cluster extends ExploredCluster> {
 
 interface Run {
   /**
-   * The names of the crashes that were possible in this run. Crashes at the same point in the code,
-   * such as `at append.committed`, are in the same list.
+   * The names of the crashes that were possible in this run, grouped by their place in the code,
+   * such as `at append.committed`.
    */
   readonly passed: ReadonlyMap<string, readonly string[]>;
   readonly hasCrashed: boolean;

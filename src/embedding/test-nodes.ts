@@ -262,8 +262,8 @@ export class TestNodes implements NamedNodes {
   }
 
   /**
-   * Records that the test kills, stops or pauses a running node. Random faults then leave the node
-   * alone, until the test restarts or resumes it.
+   * Notes in the test's timeline that a running node is killed, stopped or paused. Random faults
+   * then leave the node alone, until the test restarts or resumes it.
    */
   #hold(verb: "kill" | "stop" | "pause", node: string, log: string | undefined): SimHost {
     const host = this.#running(node, log);

@@ -26,13 +26,14 @@ const KINDS: Readonly<Record<string, RegExp>> = {
 const { setTimeout, clearTimeout } = globalThis;
 
 // The Node.js resources, such as sockets, that were active when the simulation last resumed. All
-// clusters share this list, because they share the event loop. With separate lists, one cluster
-// would report the I/O of a test that uses another cluster.
+// simulated clusters share this list, because they share the event loop. With separate lists, one
+// cluster would warn about real I/O that belongs to another cluster's test.
 let activeBefore: readonly string[] | undefined;
 
 /**
- * Detects real I/O by the user's simulated programs and handlers. The event loop does not run
- * between simulated steps, and simulated nodes do no real I/O, so any new resource is the user's.
+ * Detects real I/O by the user's simulated programs and handlers. It looks for Node.js resources,
+ * such as sockets, that appear while the simulation runs. Only the user's code can have created
+ * them, because simulated nodes do no real I/O and the event loop does not run between steps.
  */
 export class RealIoWatch {
   /** The first kind of real I/O that was seen. */

@@ -31,8 +31,8 @@ export interface RecordedCluster {
 }
 
 /**
- * The most failed calls that are remembered, so that a program that retries in a loop cannot fill
- * the memory. The oldest are dropped first.
+ * The recorder remembers at most this many failed calls, and drops the oldest first. Without a
+ * limit, a program that retries in a loop could fill the memory.
  */
 const MAX_FAILURES = 10_000;
 

@@ -19,8 +19,9 @@ export function recorderOfSimulation(simulation: Simulation): TestRecorder {
 
 function eventsOf(happened: SimulationEvent): readonly RunEvent[] {
   if (!("world" in happened)) return UNUSED.has(happened.event) ? [] : [runEventOf(happened)];
-  // Only the starts and crashes of the test's programs are taken from the simulation's own events.
-  // The other faults reach the recorder directly, from the test or the fault injector.
+  // `happened` is an event of the simulator, not of a node. Keep it only if one of the test's
+  // programs starts or crashes. Other faults are already reported to the `TestRecorder` by the test
+  // or the fault injector.
   const { time: timeMs, world, facts } = happened;
   const program = `The program ${facts?.["name"]}`;
   if (world === "program started")

@@ -1,9 +1,9 @@
 import type { NodeApi } from "../runtime/node-api.ts";
 
 /**
- * Returns the version to which the cluster has been upgraded, as far as this node knows. The log's
- * status shows the version that is saved on disk, which lags behind the applied upgrade entry, so
- * the higher of the two is used.
+ * Returns the version to which the cluster has been upgraded, as far as this node knows. That is
+ * the higher of two versions: the one that the default log has applied, and the one that is saved
+ * on disk. The saved one, which the log's status shows, lags behind after an upgrade.
  */
 export function knownClusterVersion({ defaultLog }: NodeApi): number {
   const applied = defaultLog.recoveredReplica?.clusterVersion() ?? 0;

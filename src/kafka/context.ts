@@ -60,8 +60,8 @@ export interface KafkaSession {
   /** Aborts when the connection has closed. */
   readonly signal: AbortSignal;
   /**
-   * The client's last read of each partition, by the partition's name. After a log is deleted and
-   * created again, an entry may still describe the old log.
+   * The client's last read of each partition, by the partition's name. If a log is deleted and
+   * created again, the value under its name may still describe the old log.
    */
   readonly lastReads: Map<string, LastRead>;
   /**

@@ -31,9 +31,9 @@ export interface DescribedSetting extends SourcedValue {
 const UNSET: Partial<Record<SettingName, string>> = {
   segmentMs: LONG_MAX,
   maxCompactionLagMs: LONG_MAX,
-  // If `max.message.bytes` is unset, Balsa reports the largest batch size that it always accepts. A
-  // larger batch of small records is accepted too, because Balsa then limits only the size of each
-  // record.
+  // If `max.message.bytes` is unset, Balsa limits only the size of each record, not that of a
+  // batch. The reported value is a batch size that is always accepted. A larger batch is accepted
+  // too, if its records are small enough.
   maxMessageBytes: String(MAX_KAFKA_MESSAGE_BYTES),
 };
 

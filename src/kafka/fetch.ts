@@ -152,7 +152,7 @@ class PartitionFetch {
     } catch (thrown) {
       this.#fail(thrown);
     }
-    // If this read has found only a gap in the offsets, such as compaction leaves, read on. The
+    // Compaction leaves gaps in the offsets. If this read has found only such a gap, read on. The
     // response would otherwise hold only an empty batch, and the client kafkajs gets stuck on that.
     if (this.#bytes === before && this.#next > from && this.isBehind) await this.read(room);
   }

@@ -54,9 +54,9 @@ function onFlushCall(listener: () => void): Cancel {
 }
 
 /**
- * Writes messages directly to file descriptor 2. Warnings and `process.stderr` would not do,
- * because a worker's output passes through the main thread, which ignores it while the process
- * exits.
+ * Writes messages directly to file descriptor 2. This code runs in a worker thread, where process
+ * warnings and `process.stderr` are unreliable. They pass through the main thread, which ignores
+ * them while the process exits.
  */
 class Stderr {
   #written: Promise<unknown> = Promise.resolve();

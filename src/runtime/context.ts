@@ -175,9 +175,9 @@ export interface LogPolicy {
   /** Runs a transfer of the leadership to a preferred leader. It may delay or skip the transfer. */
   handOver(transfer: () => Promise<unknown>): void;
   /**
-   * Runs a leadership transfer away from a leader with a problem, such as low disk space. The node
-   * limits how many of its logs change their leader at once, and this transfer waits for its turn
-   * with the same priority as an election.
+   * Calls `transfer` to hand over the leadership when this leader has a problem, such as low disk
+   * space. The node limits how many of its logs change their leader at once, so the transfer waits
+   * for its turn. It has the same priority as an election.
    */
   handOverUnfit(transfer: () => Promise<unknown>): void;
 }

@@ -164,8 +164,8 @@ export interface CatalogueApi {
    */
   want(name: string, partitions: number): Promise<string | undefined>;
   /**
-   * Adds partitions with these settings to the log with this id. Only the leader of the default log
-   * accepts this call.
+   * Adds partitions to the topic whose partition 0 is the log `id`. The new partitions get
+   * `settings`. Only the leader of the default log accepts this call.
    * @throws LogError LOG_NOT_FOUND, INVALID_ARGUMENT
    */
   extend(id: LogId, settings: LogSettings, options: Extension): Promise<void>;

@@ -301,8 +301,8 @@ export class LogNode implements NodeApi {
 
   #whyStuck({ leaderId, stoppedBy }: Leadership): string | undefined {
     if (stoppedBy !== undefined || leaderId !== undefined) return stoppedBy?.message;
-    // This node knows no leader of the log. That counts as this node's own fault only if it cannot
-    // reach some voter, because the other nodes may then have a leader and be able to read the log.
+    // This node knows no leader of the log. If it cannot reach some voter, the other nodes may have
+    // a leader and be able to read the log. Only in that case is a problem of this node reported.
     const unreached = this.#context.members.voters.find((one) => this.#isCutOffFrom(one));
     return unreached && `this node knows no leader of it, and does not reach ${unreached}`;
   }

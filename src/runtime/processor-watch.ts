@@ -9,8 +9,8 @@ const USUAL_DELAY_MS = 25;
 const DELAY_MS_PER_TIMEOUT = 50;
 const MAX_PATIENCE = 4;
 /**
- * An event-loop delay counts as at most this long when timeouts are stretched, so that they return
- * to normal soon after a long pause.
+ * Timeouts are stretched according to the recent event-loop delay. That delay is capped at this
+ * value, so that the timeouts return to normal soon after a long pause.
  */
 const MAX_REMEMBERED_MS = 400;
 const DELAY_HALF_LIFE_MS = 1500;
@@ -55,8 +55,8 @@ export interface ProcessorLoad {
 }
 
 /**
- * Measures how late the node handles its events, by how late a timer fires. The node needs that so
- * that it does not mistake its own slowness for a fault of its peers
+ * Measures the delay of the node's event loop by checking how late a timer fires. The node uses
+ * this delay to tell its own slowness from a fault of its peers
  * (docs/internals/raft.md#a-slow-processor). No safety rule depends on these measurements.
  */
 export class ProcessorWatch implements ProcessorLoad {
@@ -96,9 +96,9 @@ export class ProcessorWatch implements ProcessorLoad {
   }
 
   /**
-   * Returns the total *excused* time before `atMs`, which does not count towards timeouts for
-   * peers. It consists of the node's own delays, including one still going on, and the time by
-   * which `patience` has stretched the timeouts.
+   * Returns how much of the time before `atMs` is *excused*. Excused time does not count when this
+   * node decides whether a peer has timed out. It has two parts: this node's own delays, including
+   * a current one, and the extra time that `patience` has added to the timeouts.
    */
   excusedUntil(atMs: number): number {
     const probe = this.#probes.findLast((one) => one.atMs <= atMs);
@@ -118,7 +118,10 @@ export class ProcessorWatch implements ProcessorLoad {
     return this.excusedUntil(this.#clock.nowMs()) - this.excusedUntil(fromMs);
   }
 
-  /** Returns what is left of a timeout that began at `fromMs`, not counting this node's delays. */
+  /**
+   * Returns what is left of a timeout that began at `fromMs`. Time that this node has lost to its
+   * own event-loop delays does not count as elapsed.
+   */
   leftOf(timeoutMs: number, fromMs: number): number {
     return fromMs + timeoutMs + this.excusedSince(fromMs) - this.#clock.nowMs();
   }

@@ -15,10 +15,10 @@ const MAX_WAIT_MS = 500;
  */
 export class StartingLogs {
   /**
-   * The last time at which any starting log elected its preferred leader. In a log that has no
-   * leader yet, this node delays its own campaign to give the preferred leader a head start. That
-   * delay restarts at this time, because the preferred leader runs only a few elections at once and
-   * may not have reached that log yet.
+   * The last time at which any starting log elected its preferred leader. If a log has no leader
+   * yet, this node waits before it campaigns, to give the preferred leader a head start. The
+   * preferred leader runs only a few elections at once, and may not have reached that log yet. So
+   * the wait starts over whenever this time is updated.
    */
   preferredWonMs = Number.NEGATIVE_INFINITY;
   readonly #logs = new Set<LogId>();

@@ -19,7 +19,8 @@ import type * as admin from "../wire/messages/admin-messages.ts";
 
 /**
  * Returns this node's replica of the log, or undefined until the log is recovered from disk.
- * @throws LogError if this node has closed the log, so that the log does not appear to be empty
+ * @throws LogError if this node has closed the log. Returning undefined would make such a log look
+ *   empty.
  */
 function replicaOf(log: LogApi): ReplicaApi | undefined {
   return log.status().closed === undefined ? log.recoveredReplica : log.replica();

@@ -272,7 +272,8 @@ class AppendStream {
     try {
       proposals.append({ payload: batch, recordCount, producer, expect, span }, settle);
     } catch (thrown) {
-      // The outcome is unknown, because the replica may never answer this append and yet write it.
+      // An exception here is a bug. The replica may write the append anyway and never answer, so
+      // the outcome is reported as unknown.
       log.unexpected(thrown);
       settle(copyError(visibleError(thrown), { outcome: "unknown" }));
     }

@@ -20,8 +20,9 @@ export class FollowerWatch {
   /** Whether this node has lost its leader since the previous check. */
   #hasLostLeader = false;
   /**
-   * The Raft term at the previous `#check`, if the node had lost its leader shortly before that
-   * check. Otherwise undefined.
+   * Set if this node lost its leader between the last two calls of `#check`. It is the Raft term at
+   * the later call. If the node loses its leader again in that term, its link is probably
+   * congested.
    */
   #termOfLeaderLoss: number | undefined;
 

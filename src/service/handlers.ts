@@ -200,8 +200,8 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
 }
 
 /**
- * Returns the error with which a call ends, and logs it if it is unexpected. The error gets the
- * log's name here, because clients in other languages show errors unchanged.
+ * Returns the error with which a call ends, and logs it if it is unexpected. The node adds the
+ * log's name to the error, because clients in other languages do not add it themselves.
  */
 function failure({ log }: ServiceContext, thrown: unknown): unknown {
   log.unexpected(thrown);

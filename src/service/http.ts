@@ -40,9 +40,10 @@ export interface HttpService {
 }
 
 /**
- * The backlog of the listening socket: how many connections may wait to be accepted. Under
- * overload, clients in a long backlog would time out while they wait. Refusing their requests would
- * not empty it fast enough, because a refusal costs almost as much as an answer.
+ * The backlog of the listening socket: how many connections may wait to be accepted. It is short,
+ * because under overload the clients in a long backlog would time out while they wait. The node
+ * could not drain a long backlog quickly by refusing requests, because a refusal costs almost as
+ * much as an answer.
  */
 const MAX_WAITING_CONNECTIONS = 64;
 
@@ -122,7 +123,10 @@ export async function startHttp(
   };
 }
 
-/** `Arrivals` delays a request at most until this many further connections have been accepted. */
+/**
+ * {@link Arrivals} delays a request while new connections keep coming in. The delay ends after at
+ * most this many connections.
+ */
 const MAX_AWAITED_ARRIVALS = 16;
 
 /**

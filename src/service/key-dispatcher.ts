@@ -143,8 +143,8 @@ class KeyDispatcher {
         await this.#dispatchNext(signal);
       } catch (thrown) {
         this.#unexpected(thrown);
-        // The dispatcher could not read the new records. So wake all tails to read the records
-        // themselves, which gives each tail the error for its own client.
+        // The dispatcher could not read the new records, so wake all tails to read them on their
+        // own. Each tail that also fails then reports the error to its client.
         this.#dispatchToAll(this.#reader.highWatermark);
       }
       this.#advanced();
@@ -156,9 +156,9 @@ class KeyDispatcher {
     const frames = [...iterateFrames(bytesOfRun(answer.run))];
     const { baseOffset = this.position, recordCount = 0 } = frames.at(-1)?.header ?? {};
     const end = answer.nextOffset ?? ((baseOffset + recordCount) as Offset);
-    // Compaction may have dropped a tombstone from the records just read, and there is no telling
-    // which key it had. So every tail must read these offsets itself. That read warns the tail's
-    // client that a deletion may be missing.
+    // Compaction may have removed a tombstone from the range just read, and nobody knows which key
+    // it had. So every tail must read this range itself, whatever its key filter is. Each tail then
+    // warns its client that a deletion may be missing.
     if (this.position < (answer.compactedTo ?? 0)) return this.#dispatchToAll(end);
     for (const [tails, range] of this.#matches(frames))
       for (const tail of tails) tail.concerns(range);
@@ -223,9 +223,12 @@ export class KeySubscription implements Disposable {
   sent = 0 as Offset;
   readonly #dispatcher: KeyDispatcher;
   readonly #signal: AbortSignal;
-  /** The tail can skip the records from `sent` up to this offset, because none has its keys. */
+  /**
+   * The tail can skip the records from `sent` up to this offset, because none of them matches its
+   * key filter.
+   */
   #next = 0 as Offset;
-  /** The tail can skip the records from this offset up to the dispatcher's position. */
+  /** No record from this offset up to the dispatcher's position matches the tail's key filter. */
   #quietFrom: Offset;
   #sleep: Deferred<void> | undefined;
 

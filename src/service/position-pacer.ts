@@ -2,13 +2,13 @@ import type { Cancel, Scheduler } from "../common/ports.ts";
 
 const TICK_MS = 50;
 /**
- * How many idle tails (streaming reads) each tick of the timer wakes, unless very many are waiting.
- * Each woken tail sends one short message, so a tick takes well under a millisecond.
+ * Each tick of the timer wakes this many idle tails (streaming reads), or more if very many are
+ * waiting. Each woken tail sends one short message, so a tick takes well under a millisecond.
  */
 const TAILS_PER_TICK = 10;
 /**
- * The longest time that a tail waits to be woken. If many tails wait, each tick wakes more of them
- * to stay within this time.
+ * The longest time that an idle tail waits for its turn to send its position to its client. If many
+ * tails wait, each tick wakes more of them to stay within this time.
  */
 export const MAX_POSITION_DELAY_MS = 10_000;
 

@@ -130,9 +130,9 @@ export async function* tailMessages(
         context.metrics.fetched(Math.max(0, position - from), answer.run.byteLength);
     }
   } catch (thrown) {
-    // Before failing, tell the client how far the tail has skipped records of other keys. Otherwise
-    // the client would resume at its old offset, perhaps on a node that has already deleted that
-    // offset.
+    // A tail with a key filter may have skipped many records since its last message. Send its
+    // current position before failing. Otherwise the client would resume at its old offset, perhaps
+    // on a node that has already deleted that offset.
     if (subscription !== undefined && subscription.position > position)
       yield positionMessage(replica.reader, subscription.position);
     throw thrown;

@@ -121,7 +121,10 @@ function storedError(text: string): string {
 const encoder = new TextEncoder();
 const scratch = new Uint8Array(MAX_JOB_ERROR_BYTES);
 
-/** Returns the start of the first non-empty line, to be shown as a client's name. */
+/**
+ * Returns the first non-empty line of `text`, cut to `MAX_JOB_ERROR_BYTES`. It is used to clean up
+ * the names that workers and group members send.
+ */
 export function firstLine(text: string): string {
   const [line = ""] = text.trimStart().split(/[\r\n]/, 1);
   return Buffer.from(scratch.subarray(0, encoder.encodeInto(line, scratch).written)).toString();

@@ -137,8 +137,8 @@ export function drawLimits(random: Random): DrawnLimits {
     outcomeBytes: oneOf(256, 1024, 8192),
     roundBytes: oneOf(512, 2048, 16_384),
     jobRecordBytes: oneOf(2048, 8192, 65_536),
-    // A small limit here would test nothing, because each queue may have 1024 unfinished jobs even
-    // when the limit is reached.
+    // This limit is not drawn at random. A small value would have no effect, because a node always
+    // allows each queue 1024 unfinished jobs, whatever the limit is.
     openJobs: 1_000_000,
     unappliedBytes: oneOf(256, 4096, 65_536),
     elections: oneOf(1, 3),

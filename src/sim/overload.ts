@@ -13,7 +13,7 @@ import type { OverloadRecord } from "./observations/overload-record.ts";
 
 const LOG_COUNTS = [20, 30, 40, 60] as const;
 const CALLS_PER_SECOND = [2, 3, 6] as const;
-/** The percentage of its CPU limit that the steady load takes on the busiest node. */
+/** Under the steady load, the busiest node uses this percentage of its CPU limit. */
 const UTILIZATION = { min: 40, max: 55 } as const;
 
 /**

@@ -3,7 +3,8 @@
 import { isPlainObject, type JsonFields } from "../common/json-fields.ts";
 
 /**
- * Text that a client has supplied. It is encrypted if the log was encrypted when it was written.
+ * Text that a client has supplied. The text is encrypted if the log had encryption turned on at the
+ * time of writing.
  */
 export interface StoredText {
   readonly encrypted: boolean;

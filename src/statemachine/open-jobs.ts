@@ -11,7 +11,7 @@ import { type Row, RowPages } from "./row-pages.ts";
 
 /**
  * An *open* job is one that the queue tracks: it is waiting, running, or parked (set aside for an
- * operator). The queue stores nothing about a job that it has finished, or *closed*.
+ * operator). A finished job is called *closed*, and the queue stores nothing about it.
  */
 export interface OpenJob extends Release {
   /**

@@ -19,9 +19,9 @@ export interface PurgeMark {
    */
   readonly coveredMs: number;
   /**
-   * The {@link TimePeriod} in which `timestamp` and `coveredMs` are measured, given as the index of
-   * its first entry, or 0 for the first period. A new period begins whenever the log's timestamps
-   * jump to follow a corrected clock.
+   * Identifies the {@link TimePeriod} to which `timestamp` and `coveredMs` belong. The value is the
+   * index of the period's first entry, or 0 for the log's first period. A new period begins
+   * whenever the log's timestamps jump because a clock was corrected.
    */
   readonly period: LogIndex;
 }
@@ -37,8 +37,8 @@ export function nextPurge(
 ): PurgeMark {
   const isRepeated = before !== undefined && before.nextOffset === nextOffset;
   const coveredMs = isRepeated ? writtenMs(newest, before.period, before.coveredMs) : timestamp;
-  // Checkpoints are JSON with sorted keys, and this object is written to them without sorting. So
-  // its fields must stay in alphabetical order.
+  // A checkpoint is JSON whose keys must be sorted, but the code that writes it does not sort the
+  // keys of this object. So keep these fields in alphabetical order.
   return { coveredMs, index, nextOffset, period: newest?.index ?? LogIndex(0), timestamp };
 }
 

@@ -80,8 +80,8 @@ export interface LetterLog {
 }
 
 /**
- * The part of a {@link Deal} entry with which the queue starts to track (*opens*) further records
- * of its source log as jobs.
+ * The part of a {@link Deal} entry that *opens* new jobs: the queue takes the next records of its
+ * source log, and starts to track them as jobs.
  */
 export interface Opening {
   /**
@@ -144,9 +144,9 @@ interface Creation {
   readonly next: number;
   /**
    * If set, the queue's `window` (the most jobs that it tracks at once) does not count against the
-   * limit that all queues of the log share. Leaders set it from cluster version 9 on. It cannot be
-   * derived from that version when the entry is applied, because a restore from a backup does not
-   * know the version.
+   * limit that all queues of the log share. Leaders set this flag from cluster version 9 on. The
+   * entry must carry the flag, because a restore from a backup applies the entry without knowing
+   * the cluster version.
    */
   readonly unreserved?: true;
 }

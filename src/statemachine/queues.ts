@@ -28,8 +28,8 @@ import {
 
 /**
  * A queue remembers up to this many of its dead-letter logs, which receive jobs that have failed
- * for good. A backup copies those logs after the queue's own log, so that it has every job that the
- * queue counts as moved there.
+ * for good. A backup copies the queue's own log first, and those logs afterwards. If the backup
+ * shows a job as moved to a dead-letter log, it therefore also has the job in that log.
  */
 const REMEMBERED_DEAD_LETTER_LOGS = 8;
 

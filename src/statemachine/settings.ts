@@ -99,9 +99,9 @@ export const WITHOUT_TOPIC_SETTINGS = {
 } as const;
 
 /**
- * The values of the settings that a `control: settings` entry omits. These are not the defaults for
- * new logs. Those come from the node's configuration, and differ in `segmentMs` and
- * `messageTimestampType`.
+ * The value that each setting has if a `control: settings` entry omits it. A new log gets its
+ * defaults from the node's configuration instead. The configuration's defaults differ from these
+ * values in `segmentMs` and `messageTimestampType`.
  */
 export const DEFAULT_LOG_SETTINGS: LogSettings = {
   segmentBytes: 64 << 20,
@@ -244,8 +244,8 @@ export function settingsProblem(settings: LogSettings, clusterVersion: number): 
 
 /**
  * Finds settings whose values are valid alone but not together.
- * @param clusterVersion defaults to the oldest version, because a configuration must be valid in
- *   every version
+ * @param clusterVersion the version whose rules apply. The default is the oldest, because the
+ *   settings in a node's configuration file must be valid in every version.
  */
 export function badCombination(
   settings: LogSettings,

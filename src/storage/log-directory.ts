@@ -152,8 +152,8 @@ async function openLog(
     await hardState.update({ ...manifest, ...(await storedJournal.guessUse(place)) });
   }
   const left = await storedJournal.groupsOf(place, hardState.current);
-  // All logs share one journal, so only the default log reports its corruption. Otherwise the
-  // warning would be repeated for each log.
+  // All logs share one journal, so only the default log warns if the journal is corrupt. Otherwise
+  // the warning would be repeated for each log.
   if (place.logId === DEFAULT_LOG.id && left !== undefined) notes.push(...corruptionNotes(left));
   // The entries from the journal need room, and the disk may have filled up since the crash.
   if (left !== undefined && left.groups.length > 0) await space.releaseIfLow();

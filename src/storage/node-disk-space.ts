@@ -5,8 +5,8 @@ import { promisify } from "node:util";
 import type { FreeSpace, Inodes } from "./disk/file-system.ts";
 
 /**
- * A `bsize` from `statfs` up to this value is the block size. A larger one may be the preferred I/O
- * size.
+ * The `bsize` that `statfs` reports is trusted as the block size only up to this value. A larger
+ * `bsize` may be the preferred I/O size instead.
  */
 const USUAL_BLOCK_BYTES = 4096;
 const DF_TIMEOUT_MS = 5000;
@@ -32,9 +32,9 @@ export async function diskSizeOf(directory: string): Promise<DiskSize> {
 }
 
 /**
- * Returns the free and total inodes, or undefined if the file system does not limit them. Such file
- * systems report a total of 0, or more free inodes than the total. Some FUSE file systems always
- * report 0 free inodes.
+ * Returns the free and total inodes, or undefined if the file system does not limit them. A file
+ * system without a limit reports a total of 0, or more free inodes than the total. A FUSE file
+ * system may instead report 0 free inodes, so that also counts as no limit.
  */
 function inodesOf({ ffree, files, type }: StatsFs): Inodes | undefined {
   const hasLimit = files > 0 && ffree >= 0 && ffree <= files && (ffree > 0 || type !== FUSE);
@@ -61,7 +61,8 @@ async function askDf(directory: string, { blocks, bsize }: StatsFs): Promise<num
   const { stdout } = await promisify(execFile)("df", ["-Pk", "--", directory], options);
   const [, kibibytes] = /\s(\d+)\s+\d+\s+-?\d+\s+\d+%/.exec(stdout) ?? [];
   // Some file systems change their size all the time, so `df` and `statfs` may have seen different
-  // sizes. Rounding to a power of two removes that error.
+  // totals, and the quotient may be inexact. Block sizes are powers of two, so it is rounded to
+  // one.
   const bytes = 2 ** Math.round(Math.log2((1024 * Number(kibibytes)) / blocks));
   return bytes > 0 && bytes < bsize ? bytes : bsize;
 }

@@ -259,9 +259,9 @@ export interface RestPlan {
   /** The followers that do not answer. */
   readonly silent: readonly NodeId[];
   /**
-   * Whether an unresponsive follower (one in `silent`) may have this log open. If not, a message
-   * from the follower's node does not trigger `wake`, because the follower still could not answer
-   * for this log.
+   * Whether the node of a follower in `silent` may have opened this log. A node that answers the
+   * transport normally triggers `wake`. It does not while this returns false, because a node cannot
+   * answer for a log that it has not opened.
    */
   mayAnswer(peer: NodeId): boolean;
   readonly pulseEveryMs: number;

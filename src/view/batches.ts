@@ -19,9 +19,9 @@ export function batchAt(
 }
 
 /**
- * Merges `newest` into `known`, replacing any overlap. A run is a sequence of entries with equal
- * record counts. If there is a gap between the two lists, or their offsets do not match, only
- * `newest` is returned, because the log may have changed in between.
+ * Merges two lists of {@link BatchRun}s. Where they overlap, `newest` replaces `known`. If there is
+ * a gap between the two lists, or their offsets do not match, only `newest` is returned, because
+ * the log may have changed in between.
  */
 export function withNewest(
   known: readonly BatchRun[] = [],

@@ -26,7 +26,10 @@ export interface RolePeriod {
   readonly term: number;
 }
 
-/** These events imply that a snapshot has replaced the node's entries up to their `lastIndex`. */
+/**
+ * Each of these events implies that the node has replaced its entries with a snapshot, up to the
+ * event's `lastIndex`.
+ */
 const REPLACING: ReadonlySet<string> = new Set([
   "segment.deleted",
   "snapshot.sending",

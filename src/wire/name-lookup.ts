@@ -6,8 +6,9 @@ const THREADS = Math.ceil((Number(process.env["UV_THREADPOOL_SIZE"]) || 4) / 2);
 const running = new Semaphore(THREADS);
 
 /**
- * Returns the IP addresses of a name. A lookup that Node has accepted cannot be cancelled, and
- * keeps the process from ending. So lookups wait for their turn here, where `signal` can end them.
+ * Returns the IP addresses of a name. A lookup in Node's own queue cannot be cancelled, and keeps
+ * the process from ending. So Node gets only as many lookups as it can run at once. The others wait
+ * in this function, where `signal` can cancel them.
  */
 export async function lookUp(host: string, signal: AbortSignal): Promise<LookupAddress[]> {
   await running.acquire(signal);

@@ -27,8 +27,8 @@ export function lostBeginning(logStartOffset: number, wayOut: string): LogError 
 }
 
 /**
- * Makes one request of a backward search for a key's newest `count` records below the offset
- * `before`. One request may search only a part of the log.
+ * Sends one request that searches backward from the offset `before` for a key's newest `count`
+ * records. A request may cover only a part of the log, so a search may need several steps.
  */
 type SearchStep = (
   count: number,

@@ -35,9 +35,9 @@ export async function isOnlyMember(path: string, journals: Journals): Promise<bo
   });
   const { membership } = state?.configuration ?? {};
   if (membership !== undefined) return membersOf(membership).size === 1;
-  // The current membership is unreadable, so the initial one is used. But the cluster may have
-  // grown since. A node stores an id for the disk of each other member that it meets (`marks`), so
-  // it counts as the only member only if it has stored none.
+  // The current membership is unreadable, so use the initial one. But the cluster may have grown
+  // since. A node stores the disk id of every other member that it meets, in `marks`. So this node
+  // counts as the only member only if `marks` is empty.
   const names = (await nodeFileSystem.list(path)) ?? [];
   const disks = winnerOf(await lookAtPair(nodeFileSystem, path, KNOWN_DISKS_FORMAT, names));
   return cluster.voters.length === 1 && (disks?.value.marks.size ?? 0) === 0;

@@ -54,7 +54,8 @@ export function replacedUpTo(
 
 /**
  * Returns a note that a node still keeps some entries that its newest snapshot covers. The note
- * explains that the node sends a lagging follower those entries, after an older snapshot if needed.
+ * also says what a lagging follower gets: either just those entries, or an older snapshot and then
+ * those entries.
  */
 export function stillKeptText(nodeId: string, covered: number, replaced: number): string {
   const sent =

@@ -67,9 +67,9 @@ export function changesAge(given: Partial<LogSettings>): boolean {
 }
 
 /**
- * Returns `wanted`, with the limits for the local disk (`local.retention.*`) lowered to the wanted
- * limits for the whole log (`retention.*`), because the nodes refuse a local limit that is higher.
- * A local limit that `wanted` sets itself is not changed.
+ * Returns `wanted`, plus lower limits for the local disk (`local.retention.*`) where needed. The
+ * nodes refuse a local limit that exceeds the limit for the whole log (`retention.*`), so the local
+ * limit is lowered to match. A local limit that `wanted` sets itself is not changed.
  */
 export function withImpliedLimits(
   current: LogSettings,

@@ -448,7 +448,9 @@ export class NodeActions {
 
   /**
    * Finds the leader of the default log from what the nodes have printed. If no node's output
-   * claims leadership, but there are signs of a leader, the nodes are asked for their status.
+   * claims leadership, the leader may be a node whose output is redirected. The nodes are then
+   * asked for their status, provided that one of them is a follower or has redirected output and
+   * accepts clients.
    */
   async #defaultLeader(): Promise<Leader | undefined> {
     const leading = this.#nodes.filter((node) => canLead(node) && roleOf(node) === "leader");

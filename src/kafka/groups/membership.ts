@@ -94,8 +94,9 @@ export const joinGroup: Handler<typeof JOIN_GROUP> = async (context, request, ca
     const { verdict, joined } = await coordinator.ask(join, call.session.signal);
     requireAccepted(verdict);
     const answer = { ...usual, ...none, ...joined };
-    // A member with a `group.instance.id` gets a new member id when it restarts. That id is stored
-    // before it is sent, or else the next coordinator would know only the old id and reject it.
+    // A member with a `group.instance.id` gets a new member id when it restarts. The new id is
+    // stored before it is sent. Otherwise the next coordinator would know only the old id, and
+    // would reject the member.
     if (profile.instanceId !== null) await coordinator.storeBeforeAnswer(group, answer.memberId);
     if (joined?.formerId === undefined || joined.leader !== joined.memberId) return answer;
     // The member that leads the group has restarted without a rebalance, so it must not compute new

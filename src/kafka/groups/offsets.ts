@@ -100,8 +100,8 @@ async function commit(
     if (offset > MAX_RECEIVED_NUMBER) return { index, error: "OFFSET_OUT_OF_RANGE" };
     if (text.length > MAX_COMMIT_METADATA) return { index, error: "OFFSET_METADATA_TOO_LARGE" };
     if (isMember || !refersToDeletedTopic(call, topics, topic)) rememberTopic(call, topics, topic);
-    // The client means an earlier topic of this name, which was deleted, so its commit is refused.
-    // Only offset 0 is accepted, because it skips no record of the new topic.
+    // The client is committing for a deleted topic that had the same name. Refuse the offset,
+    // because it could skip records of the new topic. Offset 0 skips none, so it is accepted.
     else if (offset !== 0) return { index, ...EARLIER_TOPIC };
     // Some clients reset a group by committing a negative offset.
     offsets.set(log.id, offset < 0 ? undefined : offset);
@@ -200,9 +200,9 @@ async function fetchOffsets(
     if (id === undefined) return error === "UNKNOWN_TOPIC_OR_PARTITION" ? none : { ...none, error };
     if (asked !== null) rememberTopic(call, topics, topic);
     const position = positions.get(id);
-    // If the group has no offset for this partition, and there is no room to store one, this
-    // OffsetFetch already fails. If only the later commits failed, the user would not notice,
-    // because clients hide the errors of automatic commits.
+    // If the group has no offset for this partition, and there is no room to store one, fail this
+    // OffsetFetch. Failing the later commits would not be enough: clients hide the errors of
+    // automatic commits, so the user would not notice.
     if (position === undefined) return fits(id) ? none : { ...none, ...REFUSALS.full };
     const { metadata = "", next, stopped } = position;
     return stopped ? { ...none, ...REFUSALS.stopped } : { ...none, offset: next, metadata };

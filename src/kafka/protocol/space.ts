@@ -1,4 +1,4 @@
-/** The layouts of Kafka's requests and responses that show disk usage and delete records. */
+/** The layouts of Kafka's DescribeLogDirs and DeleteRecords requests, and of their responses. */
 import type { Api } from "./api.ts";
 import {
   array,

@@ -266,8 +266,8 @@ export class CatalogueChanges implements CatalogueApi {
 
 /**
  * Whether a call of `create` can share the Raft entry that creates the `planned` logs. It cannot if
- * the call's result depends on whether that entry commits, for example if the call asks for the
- * name of a planned log, or if there would be too many logs.
+ * the call's result depends on whether that entry commits. For example, the call may want to create
+ * a log with the same name as a planned one, or the planned logs may use up the limit on logs.
  */
 function canShareEntry(
   planned: readonly NewLog[],

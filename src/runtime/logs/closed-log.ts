@@ -183,8 +183,9 @@ export class ClosedLog implements LogApi {
 }
 
 /**
- * Whether this node can safely become a non-voter. It can if it has no vote anyway, or if the other
- * voters form a majority without it, because they can then make it a voter again.
+ * Whether this node can safely become a non-voter. It can if it has no vote anyway. It also can if
+ * the other voters form a majority without it, because such a majority can later make it a voter
+ * again.
  */
 export function maySpareVote({ context, nodeId, validation }: LocalLog): boolean {
   const { voters } = context.members;

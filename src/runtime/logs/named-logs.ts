@@ -341,9 +341,9 @@ export class NamedLogs {
   #failed(log: LocalLog, thrown: unknown): void {
     const isOpen = this.#open.has(log.id);
     if (isOpen && this.#closeIfCorrupt(log, thrown)) return;
-    // An error of an open log halts the node. Errors of a log that was deleted, or shut down as
-    // corrupt, are ignored, because work in progress is expected to find the files closed or gone.
-    // The exception is a disk failure in a corrupt log, which also halts the node.
+    // If the log is open, the error halts the node. If the log was deleted, or shut down as
+    // corrupt, the error is ignored, because work in progress is expected to find the files closed
+    // or gone. But a disk failure halts the node even if the log was shut down as corrupt.
     const isOfDisk = thrown instanceof IoError && corruptionIn(thrown) === undefined;
     if (isOpen || (isOfDisk && this.#closed.has(log.id)))
       this.#host.fail(asFatal(thrown, log.name));

@@ -16,9 +16,8 @@ import type { Tracer } from "../tracer.ts";
 const PADDING_BYTES = 256 << 10;
 const FAST_MS = 250;
 /**
- * A round trip to a majority counts as slow if it takes this long. Some requests ask the peers to
- * test their own network links before they answer. That test takes up to `FAST_MS`, and counts as
- * part of the round trip.
+ * A round trip to a majority counts as slow if it takes this long. The value leaves room for peers
+ * that are asked to test their own network links before they answer, which takes up to `FAST_MS`.
  */
 const SLOW_MS = 500;
 /**
@@ -39,9 +38,9 @@ const PAUSE_MS_MIN = 2000;
 const PAUSE_MS_MAX = 60_000;
 const CALM_MS = 10_000;
 /**
- * How long this node's network link counts as slow after it was found to be slow. A new test would
- * not help, because the link is idle once this node has stopped leading, and then looks fast. The
- * time doubles whenever the link is found slow again.
+ * How long this node's network link counts as slow after it was found to be slow. Measuring it
+ * again sooner would not help: once this node has stopped leading, the link is idle and looks fast.
+ * The duration doubles whenever the link is found slow again.
  */
 const SLOW_DURATION_MS_MIN = 600_000;
 const SLOW_DURATION_MS_MAX = 16 * SLOW_DURATION_MS_MIN;
@@ -113,10 +112,11 @@ export class LinkWatch {
   }
 
   /**
-   * The voters that had fast links to each other in the last test, but have not answered this node
-   * since that test began. They are presumed to be alive, with their answers delayed by this node's
-   * slow link. A voter that answers link tests is never listed, even if it is silent in one log.
-   * The link does not explain that silence: the voter's copy of the log may be corrupt.
+   * The voters that had fast links to each other in the last link test, but have not answered this
+   * node since that test began. They are presumed to be alive, with their answers delayed by this
+   * node's slow link. A voter that answers link tests is never listed, even if it sends no Raft
+   * messages for some log. Such silence is not due to the link: the voter's copy of that log may be
+   * corrupt.
    */
   get unheard(): readonly NodeId[] {
     const { peers, sinceMs } = this.#fast;

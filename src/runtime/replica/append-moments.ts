@@ -50,8 +50,9 @@ export class AppendMoments {
   }
 
   /**
-   * Forgets the uncommitted entries, because a former leader does not answer their clients, even if
-   * the next leader commits them.
+   * Forgets the uncommitted entries, so that they never trigger `append.committed` on this node.
+   * That failpoint comes just before the answer to the client, and a former leader does not confirm
+   * these appends.
    */
   steppedDown(): void {
     this.#uncommitted = [];

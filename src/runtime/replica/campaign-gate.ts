@@ -12,8 +12,9 @@ import type { Leadership } from "./leadership.ts";
  */
 const UNSETTLED_MS = 5000;
 /**
- * When a log starts, its other voters wait this many election timeouts, so that the node that
- * should normally lead it (the *preferred leader*) can campaign first.
+ * The *preferred leader* of a log is the node that should normally lead it. When the log starts,
+ * the other voters wait this many election timeouts, so that the preferred leader can campaign
+ * first.
  */
 const HEAD_START_TIMEOUTS = 2;
 
@@ -65,9 +66,9 @@ export class CampaignGate {
    */
   waitMs(): number {
     const { budgets, clock, leader, options } = this.#context;
-    // The election timeout has expired, so if a leader is still known, it has gone silent. Campaign
-    // at once. Until this node campaigns, the Raft core keeps reporting the silent node as the
-    // leader.
+    // If a leader is still known although the election timeout has expired, that leader has gone
+    // silent. Campaign at once, because the Raft core would otherwise keep reporting the silent
+    // node as the leader.
     if (leader.leaderId !== undefined) return 0;
     if (!this.#hasSettledMajority)
       return budgets.processor.leftOf(UNSETTLED_MS, (this.#waitingSinceMs ??= clock.nowMs()));

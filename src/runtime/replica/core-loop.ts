@@ -103,8 +103,8 @@ export class CoreLoop implements Core {
 
   /**
    * Updates the core's view of time before an event. If the log was idle and had stopped its
-   * heartbeats, the core learns when each peer's node was last heard from. Otherwise it learns by
-   * how much this node's event loop has been delayed.
+   * heartbeats, this tells the core when each peer's node was last heard from. Otherwise it tells
+   * the core how long this node's event loop has been delayed.
    */
   #catchUp(nowMs: number): void {
     const excusedMs = this.#context.budgets.processor.excusedUntil(nowMs);

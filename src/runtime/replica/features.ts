@@ -48,8 +48,9 @@ export function requireFeature(context: FeatureContext, feature: keyof typeof FE
 }
 
 /**
- * Throws a retryable error if `clusterVersion` includes `feature`. Call it when one log lacks the
- * feature. If the cluster as a whole has it, an upgrade is under way and has yet to reach that log.
+ * Call this when a log's own version lacks `feature`. If the cluster's version has the feature, an
+ * upgrade is under way and has not reached that log yet. This function then throws a retryable
+ * error.
  * @throws LogError UNAVAILABLE
  */
 export function refuseDuringUpgrade(

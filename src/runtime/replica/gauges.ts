@@ -104,7 +104,10 @@ export interface ReplicaStatistics {
   readonly peers: readonly { readonly peer: NodeId; readonly matchIndex: LogIndex }[];
   /** Undefined unless the log has `key.index`. */
   readonly keyIndex: KeyIndexStatistics | undefined;
-  /** The consumer groups, each identified by its producer id. There may be many thousands. */
+  /**
+   * Returns the consumer groups, of which there may be many thousands. A group's `id` is the
+   * producer id that the log has given to the group.
+   */
   readonly groups: () => readonly ReadingGroup[];
   /** The consumer groups that read another log. */
   readonly sourcedGroups: () => readonly (Group & { readonly isStopped: boolean })[];

@@ -38,8 +38,8 @@ export class LeaderDuties {
 
   /**
    * Raises the cluster version to the newest that this program knows, and returns the resulting
-   * version. An upgrade is refused until every member has shown that it knows that version. It
-   * cannot be undone.
+   * version. The upgrade is refused until every member has shown that it knows that version. An
+   * upgrade cannot be undone.
    */
   async upgrade(): Promise<number> {
     const { leader, state, validation } = this.#context;

@@ -138,8 +138,8 @@ export class Replica implements ReplicaApi {
     this.messages = new PeerMessages(context);
     const pins = new TransferPins((worthBytes) => {
       const { segmentBytes } = withLongerSegments(this.proposals.settings, this.state);
-      // Keep fewer old segments for a follower that is catching up if the disk is nearly full,
-      // because room for appends matters more.
+      // The leader keeps old segments for a follower that is catching up. If the leader's disk is
+      // nearly full, it keeps fewer of them, because room for appends matters more.
       const extraBytes = context.budgets.lowDisk.isLow ? 0 : worthBytes;
       return MAX_HELD_BACK_SEGMENTS * segmentBytes + extraBytes;
     });
@@ -331,9 +331,9 @@ export class Replica implements ReplicaApi {
 
   /** The reason why this node cannot store the entries that the others have committed, if any. */
   get standstill(): string | undefined {
-    // A reported reason makes this node refuse reads. So report one only if the leader has
-    // committed entries that this node has not applied. If all disks are full, nothing is
-    // committed, and the nodes must keep serving so that a client can trim the log.
+    // Returning a reason makes this node refuse reads, so return one only if the node is behind the
+    // leader's commit index. If the disks of all nodes are full, nothing new is committed and no
+    // node falls behind. The nodes then keep serving, so that a client can trim the log.
     if (this.messages.leaderCommit <= this.state.appliedIndex) return undefined;
     return this.#isDiskFull ? "its disk is too full to take entries" : this.core.diskStall;
   }

@@ -64,8 +64,8 @@ export class Rest {
    * Whether a message may be a late answer to a heartbeat. The leader of an idle log stops its
    * heartbeats, and normally resumes them on any message. It must not resume them for a late
    * answer. Otherwise the new heartbeats would also be answered late, and the cycle would never
-   * end. If a follower's message is ignored by mistake, a later one wakes the leader, at the latest
-   * a pre-vote.
+   * end. Mistaking another message for a late answer is harmless: the follower's later messages
+   * wake the leader, at the latest when the follower asks for a pre-vote.
    */
   isLateAnswer(from: NodeId, message: Message, term: number): boolean {
     if (!this.isResting || message.type !== "AppendEntriesResult") return false;

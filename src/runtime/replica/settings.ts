@@ -65,8 +65,8 @@ export class Settings implements SettingsApi {
   }
 
   /**
-   * On the leader, copies the topic's settings if they differ. If that fails, the next call
-   * retries.
+   * On the leader of a partition, copies the topic's settings from partition 0 if this partition's
+   * settings differ from them. If the copy fails, the next call tries again.
    */
   followTopic(): void {
     if (this.#isCopying || !this.#proposals.open || !this.differFromTopic) return;

@@ -56,8 +56,9 @@ export class SlowFollowers {
   /** Notes that the transfer of a snapshot up to `index` begins. */
   offered(to: NodeId, index: LogIndex): void {
     const follower = this.#of(to);
-    // Only a newer snapshot shows that the follower has not caught up. The same snapshot may be
-    // offered again while the follower still installs it.
+    // The follower has received a snapshot before. If it is now offered a newer one, it has failed
+    // to catch up. A second offer of the same snapshot means nothing, because the follower may
+    // still be installing it.
     if (follower.snapshot !== undefined && index > follower.snapshot.index)
       follower.needsAnother = true;
   }
@@ -140,8 +141,8 @@ export class SlowFollowers {
     if (matchIndex < follower.matchIndex) follower.round = undefined;
     follower.matchIndex = matchIndex;
     if (this.#isStalled(follower)) follower.snapshot?.pin.release();
-    // A follower reports its own nearly full disk, so it need not be reported as slow too. The
-    // timing of its catch-up starts over when it has room again.
+    // Do not report a follower as slow while its disk is nearly full, because the follower reports
+    // that problem itself. Start timing its catch-up again when the disk has room.
     if (diskLow) Object.assign(follower, { round: undefined, lacksRoom: false });
     const { round } = follower;
     if (round !== undefined && (matchIndex < round.lastIndex || state === "snapshot")) {

@@ -11,8 +11,8 @@ const RECENT_TEXTS = 256;
 type Context = Pick<ReplicaContext, "encryption" | "random" | "state">;
 
 /**
- * Returns a text in the form in which the log stores it: encrypted if the log is encrypted. The
- * text belongs to a named producer or a consumer group.
+ * Returns `text` in the form in which the log stores it: encrypted if the log is encrypted.
+ * @param text data of a named producer or a consumer group, such as its name or its member list
  * @param hash the hash of that producer's or group's name
  */
 export function storedText(

@@ -61,10 +61,10 @@ function nameOfOlder({ id, name }: NamedLog): string {
 }
 
 /**
- * Makes up an id for a lost partition. A log id begins with a sequence number. This id gets an
- * unused number, if possible below that of `next`. The number must be above `created`, the highest
- * number that the rescued default log has given out. A log with a number up to `created` counts as
- * deleted if the cluster's list of logs lacks it.
+ * Makes up an id for a lost partition. A log id begins with a sequence number, and this function
+ * picks an unused one, if possible below that of `next`. It must be above `created`, the highest
+ * number that the rescued default log has given out. Otherwise the nodes would treat the partition
+ * as deleted while it is missing from the cluster's list of logs.
  */
 function takeIdBefore(next: LogId, taken: Set<number>, created: number): LogId {
   let sequence = sequenceOf(next);

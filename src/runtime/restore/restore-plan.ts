@@ -69,8 +69,9 @@ export function namedLogsOf(backups: readonly Backup[]): readonly NamedLog[] {
 }
 
 /**
- * Returns the cluster version of the new cluster. It is at least the version that the names of the
- * logs require, because a backup from a lagging node may state too low a version.
+ * Returns the cluster version of the restored cluster. A backup from a lagging node may state too
+ * low a version. So the result is raised if that version does not allow so many logs, or logs with
+ * such names.
  */
 export function clusterVersionOf(backups: readonly Backup[]): number {
   const versions = backups.map((backup) => {
@@ -251,8 +252,9 @@ class Planner {
   }
 
   /**
-   * Returns the logs of `topics`, but of only one topic per name. If several topics have had the
-   * same name, it keeps the newest one that existed at the point to which the cluster is restored.
+   * Keeps one topic for each name, and returns the logs of the kept topics. If several topics have
+   * had the same name, the one that contains the log `chosen` is kept. Otherwise the newest one
+   * that existed at the restore time is kept.
    */
   #withOwnNames(
     topics: readonly (readonly PlannedLog[])[],

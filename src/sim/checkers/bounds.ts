@@ -107,7 +107,10 @@ function checkHalts({ faults, trace }: RunRecord, found: Findings): void {
   }
 }
 
-/** A failed call explains only a halt for an I/O error, and a full disk only one for ENOSPC. */
+/**
+ * Whether the injected fault explains why a node has halted. A full disk explains only a halt with
+ * ENOSPC. A failed read, write or sync explains only a halt with an I/O error.
+ */
 function isHaltFor(fault: string, kind: unknown, reason: unknown): boolean {
   if (NO_SPACE.has(fault)) return String(reason).includes("ENOSPC");
   return kind === "io" || !IO_ERRORS.has(fault);

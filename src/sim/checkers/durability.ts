@@ -29,9 +29,9 @@ export const durability = defineCheck({
 /** The fault that restores an old copy of a disk. */
 const FORGETTING = "old-backup";
 /**
- * Faults that destroy parts of a node's journal, the file in which its logs share one sync. After
- * such a fault, a node may refuse to start. If it does start, it must have every entry that it had
- * synced.
+ * Faults that destroy parts of a node's journal, the write-ahead file that all its logs share.
+ * After such a fault, a node may refuse to start. If it does start, it must have every entry that
+ * it had synced.
  */
 const LOST_SLOTS: ReadonlySet<string> = new Set(["lost-journal-slot", "journal-extent"]);
 

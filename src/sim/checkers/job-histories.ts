@@ -29,7 +29,7 @@ export interface JobRelease extends Release {
   readonly turn: Turn | undefined;
   /**
    * True if the queue parked the job (set it aside for an operator) as soon as it read the job's
-   * record, because the start time was not usable.
+   * record, because the record asks for an invalid start time.
    */
   readonly isOpening?: true;
 }

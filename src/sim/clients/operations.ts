@@ -14,8 +14,8 @@ import type { Simulation } from "../cluster/simulation.ts";
 import type { DrawnBatch } from "./batch.ts";
 
 /**
- * The time that a consumer is allowed per unread record. In runs with the smallest size limits,
- * each record costs a round trip or a read from remote storage.
+ * How long a consumer may take to read each record of its backlog. In runs with the smallest size
+ * limits, each record costs a round trip or a read from remote storage.
  */
 const BACKLOG_MS_PER_RECORD = 50;
 

@@ -130,8 +130,9 @@ export class QueueWork {
     const deletes = values.map((name) => name.endsWith("!"));
     const letters = { values, keys: values.map(keyOf), deletes, inputs: [] };
     const append = operations.beginAppend("dead letters", letters);
-    // A dead letter is the copy of a job that has failed for good. It is not known when the worker
-    // sent it, so the append counts as invoked when the worker got the job.
+    // A dead letter is the copy of a job that has failed for good. The simulator cannot see when
+    // the worker began to append it. So the time at which the worker got the job counts as the
+    // start of the append.
     append.invokedMs = this.#dealtMs.get(first.deadJob.offset) ?? append.invokedMs;
     operations.acknowledge(append, first.offset);
   }

@@ -29,7 +29,8 @@ export type SteadyProgram = (run: SteadyRun) => Promise<void>;
 
 export const STEADY_PAUSE_MS_MAX = 2000;
 /**
- * The name of a writing client. The program `consume` appends a result for this client's records.
+ * The name of a simulated client that appends records. The program {@link consume} recognizes those
+ * records by this name, and appends results only for them.
  */
 export const STEADY_WRITER = "steady-writer";
 

@@ -106,8 +106,8 @@ export class TroubledQueue {
   }
 
   /**
-   * Starts the workers and other clients. A leadership transfer by the operator is added to
-   * `faults`.
+   * Starts the workers and the other clients. One client acts as an operator. If it transfers the
+   * leadership, it records that transfer in `faults`.
    */
   begin(trouble: QueueTrouble | undefined, faults: Fault[]): void {
     this.#startWorkers(trouble);

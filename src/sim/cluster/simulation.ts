@@ -88,7 +88,10 @@ export class Simulation {
   readonly encryption: SimulatedEncryption | undefined;
   /** Wraps every crash policy, so that an observer sees the fate of unsynced writes. */
   wrapPolicy: (policy: CrashPolicy) => CrashPolicy = (policy) => policy;
-  /** The hook for failpoints. Only processes that start after it is set call it. */
+  /**
+   * The hook for failpoints. A simulated process calls this hook only if the hook was set before
+   * the process started.
+   */
   atMoment: ((host: SimHost, moment: Moment) => void) | undefined;
   readonly #hosts: SimHost[];
   readonly #randoms = new Map<NodeId, Random>();

@@ -133,8 +133,8 @@ function answerInstead(injection: FaultInjection, other: Simulation, addresses: 
   const { random, simulation } = injection;
   const host = other.members[0] as SimHost;
   const served = (name: string, clusterId: string | undefined): void => {
-    // A client that knows `other` as its own cluster may ask it for its members, so that call does
-    // not count as sent to the wrong cluster.
+    // A client may believe that `other` is its own cluster. It is then right to ask `other` for the
+    // list of members, so that call does not count as misdirected.
     if (name === "Members" && clusterId === other.clusterId) return;
     // Clients ask for the status to find out which cluster answers.
     if (name !== "Status")

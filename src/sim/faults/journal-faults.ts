@@ -46,17 +46,18 @@ function crashExpendableHost(injection: FaultInjection): SimHost | undefined {
   const { simulation } = injection;
   const host = simulation.running.find((one) => mayEndForGood(simulation, one));
   if (host === undefined || hasLostDisk(simulation)) return undefined;
-  // Use a power loss, because a kill would leave unsynced writes in the journal file. The caller is
-  // about to corrupt synced data, and an unsynced write may be the only evidence that this data was
-  // synced. If a later power loss dropped that write, the corruption would look like a torn write.
+  // The caller is about to corrupt synced data in the journal file. A kill would leave unsynced
+  // writes in that file, and one of them may be the only evidence that the data was synced. If a
+  // later power loss dropped that write, the corruption would look like a torn write. So the power
+  // is cut now, which leaves no unsynced writes.
   injection.endProcess(host, "power loss");
   injection.restartSoon(host);
   return host;
 }
 
 /**
- * `corruptExtent` begins to overwrite the journal file at most this many slots (fixed-size blocks)
- * before the newest write.
+ * `corruptExtent` overwrites a range of the journal file. That range starts at most this many slots
+ * (fixed-size blocks) before the newest journal record.
  */
 const MAX_OLDER_SLOTS = 4;
 

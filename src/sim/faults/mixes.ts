@@ -67,7 +67,10 @@ export interface Mix {
   readonly features?: readonly Feature[];
   /** The features of which each seed draws its own combination. */
   readonly drawn?: readonly Feature[];
-  /** Of the runs without other named logs, this fraction has a topic with partitions. */
+  /**
+   * The probability that a run has a topic with several partitions. It does not apply to runs with
+   * the feature `logs`, which never have such a topic.
+   */
   readonly partitionsShare?: number;
 }
 

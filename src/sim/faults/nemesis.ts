@@ -203,9 +203,9 @@ export class Nemesis {
   }
 
   /**
-   * Returns the candidates for the fault that follows the random faults. They are either the faults
-   * that need a queue with many waiting jobs, or all the others. The group is chosen before the
-   * fault begins, because the two groups need different clients to be started.
+   * Returns the candidates for the final fault, which is injected after the random faults have
+   * ended. The candidates are either the faults that need a queue with many waiting jobs, or all
+   * other faults. This choice is made early, because it decides which clients must be started.
    */
   #chooseLast(kinds: readonly FaultKind[]): readonly FaultKind[] {
     const hasBacklog = seededRandom(this.#options.seed ^ 0x0bac_1085).next() < BACKLOG_SHARE;

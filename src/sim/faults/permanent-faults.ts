@@ -100,9 +100,9 @@ function hangDisk(injection: FaultInjection, host: SimHost): void {
 
 const REFILL_EVERY_MS = 20;
 /**
- * The free space that `fillDisk` leaves, as a fraction of the threshold for low disk space. Above
- * half of that threshold, a node still allows queues and consumer groups to record their progress.
- * `withAllowance` leaves room for that, and `withoutAllowance` does not.
+ * The free space that `fillDisk` leaves, as a fraction of the threshold for low disk space. Queues
+ * and consumer groups can record their progress only while the free space is above half of that
+ * threshold. So they can with `withAllowance`, and cannot with `withoutAllowance`.
  */
 const FREE = { withAllowance: 0.75, withoutAllowance: 0.5 };
 
@@ -195,8 +195,8 @@ function stallReaders(injection: FaultInjection): void {
 }
 
 /**
- * The network delays while producers flood a log with appends. A slow network means fewer commits,
- * so the run takes less real time to simulate.
+ * The range of message delays for the time in which producers flood a log with appends. A slow
+ * network means fewer commits, so the run takes less real time to simulate.
  */
 const FLOODED_LINKS = { delayMsMin: 100, delayMsMax: 150 } as const;
 

@@ -71,9 +71,9 @@ export class GroupClient {
    */
   #settledMs = -Infinity;
   /**
-   * When and to which node the last accepted heartbeat was sent. A deposed coordinator may still
-   * accept heartbeats. So the heartbeat counts for `#settledMs` only after the same node has also
-   * acknowledged an offset commit.
+   * When and to which node the last accepted heartbeat was sent. That time becomes `#settledMs`
+   * only after the same node has also acknowledged an offset commit. The commit proves that the
+   * node was still the coordinator, whereas a deposed coordinator may still accept heartbeats.
    */
   #heard: { readonly sentMs: number; readonly by: SimHost | undefined } | undefined;
   /** The coordinator that answered the last SyncGroup request. */
@@ -233,9 +233,9 @@ export class GroupClient {
   #dismissed(): void {
     const { name, topic } = this.#client;
     const { log, nowMs } = topic.operations;
-    // Removal from the group before the session timeout is recorded as a violation, with two
-    // exceptions. A static member (one with an instance id) may be replaced by a delayed join of
-    // its earlier instance. And a named log may have been deleted and recreated.
+    // If a member is removed from the group before its session has timed out, record a violation.
+    // There are two exceptions. A static member (one with an instance id) may be replaced by a
+    // delayed join of its earlier instance. And a named log may have been deleted and recreated.
     const isProtected = this.#claim.instanceId === null && isDefaultLog(log);
     if (isProtected && nowMs < this.#settledMs + 0.9 * SESSION_MS)
       topic.record.earlyDismissals.push({ client: name, timeMs: nowMs });

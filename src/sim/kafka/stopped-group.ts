@@ -15,8 +15,9 @@ export class StoppedGroup {
   readonly #name: string;
 
   /**
-   * @param owner The topic of the default log. If retention deletes records that this group has not
-   * read, the violation is noted in `owner.record`.
+   * @param name The topic for which the group commits its offset.
+   * @param owner A different topic, that of the default log. It only gives access to the
+   *   simulation, and collects the violations in its list `unreadTrims`.
    */
   constructor(name: string, owner: KafkaTopic) {
     this.#name = name;

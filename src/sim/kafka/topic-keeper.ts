@@ -23,7 +23,8 @@ const LAST_PARTITIONS = 3;
 const PAUSE_MS_MAX = 6000;
 
 /**
- * Creates a topic with partitions, by a request or by first use, and adds a partition later. It
+ * A simulated client that creates a topic with several partitions, and later adds one more. It
+ * either asks for the topic explicitly, or looks it up so that it is created automatically. It
  * checks that no node reports fewer partitions than an earlier answer did. If the topic has
  * `retention.keep.unprocessed`, a {@link StoppedGroup} commits an offset before the partition is
  * added.

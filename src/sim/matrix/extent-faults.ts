@@ -27,14 +27,14 @@ export interface ExtentFault extends Extent {
  */
 const FILE_GRID = { parts: 4, lengths: [1, 2, 4] };
 /**
- * Like `FILE_GRID`, for the journal file. One write covers at most 2 of its 16 parts. Each
- * overwritten range covers more, so that it cannot look like a torn write.
+ * Like `FILE_GRID`, for the journal file. A torn write can damage at most 2 of the file's 16 parts.
+ * Each range here covers at least 3 parts, so that recovery cannot mistake it for a torn write.
  */
 const JOURNAL_GRID = { parts: 16, lengths: [3, 4, 9, 15, 16] };
 
 /**
- * Returns the ranges to overwrite in one file. Some faults also hit the file's index, or its second
- * copy.
+ * Returns the faults that overwrite ranges of one file. Some of them also overwrite a related file:
+ * the index of a segment, or the second copy of a file that is stored twice.
  */
 export function extentsOf(
   file: string,

@@ -146,9 +146,9 @@ export class RetentionWatch implements Watcher {
   /**
    * Returns the offset of the default log's oldest record, from `start` on, that a consumer has not
    * processed. It reads the consumers' positions from the most up-to-date replica of each log.
-   *
-   * Returns undefined unless `host` is the leader. A follower may apply a deletion after the leader
-   * has crashed, and the replicas that still run may then all have outdated positions.
+   * Returns undefined if `host` is not the leader. When a follower deletes records, the leader that
+   * ordered the deletion may already have crashed, and it may have been the only node that had
+   * applied the latest positions.
    */
   #oldestUnprocessed(host: SimHost, start: number): number | undefined {
     const { proposals, state: own } = host.node?.find(DEFAULT_LOG.id)?.recoveredReplica ?? {};
@@ -171,9 +171,9 @@ export class RetentionWatch implements Watcher {
   }
 
   /**
-   * Whether the leader keeps the oldest records because consumers have not processed them. Only the
-   * leader is asked, because a follower judges by its own clock and may see the same records as
-   * expired. Seed 63100161 of the fault mix `everything` shows this.
+   * Whether the leader keeps the oldest records because consumers have not processed them. A
+   * follower then has to keep them too, although its own status may call them expired, because it
+   * judges by its own clock. Seed 63100161 of the fault mix `everything` shows this.
    */
   #awaitsConsumers(): boolean {
     const replica = this.#simulation.running.find(isLeader)?.node?.defaultLog.recoveredReplica;

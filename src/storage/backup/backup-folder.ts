@@ -47,8 +47,8 @@ const VERSION_WITH_LOGS = 2;
 const VERSION_INCOMPLETE = 3;
 /**
  * The format version of a backup that has partitions, log names that only Kafka's rules allow, or
- * more than 100 logs. An older release refuses this version as unknown. Without it, that release
- * would call the backup corrupt, or restore only some of its logs.
+ * more than 100 logs. An older release refuses this version as unknown. If such a backup had a
+ * lower version, an older release would call it corrupt, or restore only some of its logs.
  */
 const VERSION_WITH_TOPICS = 4;
 

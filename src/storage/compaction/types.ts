@@ -50,9 +50,10 @@ export interface CompactionOrder {
    */
   readonly isPurge?: boolean;
   /**
-   * A snapshot that ordered an earlier compaction, which this node may have missed. A tombstone
-   * expires some time after its first compaction. Tombstones before this snapshot count as
-   * compacted at the snapshot's time or earlier, even if this node missed that compaction.
+   * The latest purge (a mandatory compaction), which this node may have missed. A tombstone may be
+   * dropped `deleteRetentionMs` after its first compaction. The tombstones below the purge's
+   * `nextOffset` count as compacted by the purge's `timestamp`, so missing the purge does not make
+   * this node keep them longer.
    */
   readonly cover?: Cover | undefined;
   /** The id of the key that encrypts the new files. If omitted, they are not encrypted. */

@@ -50,9 +50,9 @@ export const LOG_LIST_FORMAT: RecordFormat<LogList> = {
   version: 3,
   versionOf({ logs, savesGroups }) {
     if (logs.size > MAX_SHORT_LIST) return 3;
-    // A list with `savesGroups` gets version 2, which older releases refuse to read. Such a release
-    // would ignore the entries that were copied from the journal into a log's directory, and so
-    // lose them.
+    // `savesGroups` means that entries were copied from the journal into a closed log's directory.
+    // Older releases would ignore those copies and lose the entries. So such a list gets version 2,
+    // which older releases refuse to read.
     return savesGroups === true ? 2 : 1;
   },
   // This size leaves room for twice as many logs as a cluster may have.

@@ -86,9 +86,9 @@ export interface SlotHeader {
    */
   readonly nextSlots: number;
   /**
-   * The slots that are about to be overwritten, to remove deleted entries from the disk. It is set
-   * only in an empty journal record that is written just before, so that recovery knows that these
-   * slots may be torn.
+   * The slots that are about to be overwritten, to remove deleted entries from the disk. An empty
+   * journal record with this field is written before the overwriting begins. It tells recovery that
+   * a crash may have torn these slots.
    */
   readonly erases?: SlotRange | undefined;
 }

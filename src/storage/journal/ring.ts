@@ -15,10 +15,10 @@ import {
 
 const BLANKS_BYTES = 1 << 20;
 /**
- * Each journal record stores a size limit for the next record. This is the minimum of that limit.
- * Recovery may mistake corruption within the limit for a torn write, so a lower minimum would
- * detect more corruption. But more writes would then need an extra record and sync, just to raise
- * the limit.
+ * Each journal record announces how many slots the next record may take, and never announces fewer
+ * than this. Recovery may mistake corruption in the announced slots for a torn write, so a lower
+ * value would detect more corruption. But more writes would then exceed the announced size, and
+ * need an extra record and sync just to raise it.
  */
 const MIN_ANNOUNCED_SLOTS = 4;
 /**
@@ -109,8 +109,8 @@ export class JournalRing {
   }
 
   /**
-   * Whether there is room for the two journal records that are written before and after deleted
-   * entries are overwritten.
+   * Whether there is room for the two journal records that an erasure of deleted entries needs. One
+   * announces the erasure, and the other marks its end.
    */
   hasRoomToErase(oldest: number): boolean {
     return this.#freeSlots(oldest) >= ERASURE_RECORDS;
@@ -143,13 +143,15 @@ export class JournalRing {
     const { id, slots } = this;
     const { to } = range;
     assert(to <= oldest, "only released slots are erased");
-    // Two journal records are written, one before and one after the range is overwritten. The slots
-    // that they reuse are left out of the range. Otherwise a crash could tear the slot just after
-    // the newest record, and recovery could conclude that corruption has destroyed newer records.
+    // An erasure writes two journal records, one before and one after it overwrites the range. The
+    // ring wraps around, so their slots may lie in the range. Such slots are not erased. A crash
+    // while erasing one could tear the slot just after the newest record, and recovery could then
+    // conclude that corruption has destroyed newer records.
     const from = Math.max(range.from, this.#next + ERASURE_RECORDS - slots);
     await this.#writeRecord([], oldest, waitingBytes, { from, to });
-    // Each erased slot becomes an empty record, and not a blank slot. If corruption destroyed all
-    // newer slots, recovery would mistake a blank slot for the end of the journal.
+    // Fill the erased slots with empty records, because a blank slot marks the end of the journal.
+    // If erased slots were blank and corruption destroyed all newer slots, recovery would take them
+    // for the end, and would not notice the loss.
     const empty = { id, slots, recordBytes: 0, part: 0, nextSlots: 1 };
     for (let sequence = from; sequence < to; sequence++) {
       const slot = this.#encoded.subarray((sequence - from) * SLOT_BYTES);

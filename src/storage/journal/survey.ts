@@ -22,7 +22,10 @@ const ZEROS = Buffer.alloc(JOURNAL_COPY_BYTES);
  */
 type Found = SlotHeader | "blank" | "corrupt" | "zeros" | "garbage";
 
-/** The result of checking both copies of every slot in the journal. It holds no log entries. */
+/**
+ * The result of checking both copies of every slot in the journal. The result says where the
+ * journal ends and what is damaged, but does not include the log entries.
+ */
 export interface Survey {
   /** The newest slot that has an intact copy. */
   readonly newest: SlotHeader;

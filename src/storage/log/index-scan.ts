@@ -98,7 +98,8 @@ async function checkSlots(
     knownCommit,
     isIntact,
     load: (at) => window.load(at),
-    // The slot is checked again, because this part of the file may have been reread since the scan.
+    // Check the slot again. The window may have reread this part of the file since the scan, and
+    // the second read may have returned corrupt bytes.
     indexEntry: (at) => (isIntact(at) && window.isIntact(at) ? window.indexEntry(at) : undefined),
   };
 }

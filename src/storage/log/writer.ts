@@ -96,7 +96,7 @@ export class LogWriter {
     return done.promise;
   }
 
-  /** Records that the entries up to `last` are deleted, so that the journal erases its copies. */
+  /** Tells the journal to erase its copies of the entries up to `last`, which were deleted. */
   deletedUpTo(last: LogIndex): void {
     this.#journal?.erase(0, last);
   }
@@ -262,9 +262,9 @@ export class LogWriter {
   }
 
   async #carryOutCut({ from, dropped, kept, keptBytes }: SuffixCut): Promise<void> {
-    // Erase the journal's copies of the truncated entries now, because these entries may hold
-    // values that are deleted later. Such a deletion erases only its own indexes, so it could miss
-    // the copies.
+    // Erase the journal's copies of the truncated entries now. They may hold values that are
+    // written again at other indexes and deleted later. That deletion would erase only the indexes
+    // that it covers, so these copies could survive it.
     this.#journal?.erase(from, Infinity);
     await this.#indexEntries.idle();
     for (const [at, segment] of dropped.entries()) {

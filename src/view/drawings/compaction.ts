@@ -1,4 +1,5 @@
-// This file compares the files before and after a compaction, to say which records it has dropped.
+// This module finds the records that a compaction has dropped, by comparing the log's files before
+// and after.
 import type { FileLayout } from "../../common/file-layout.ts";
 import type { EventRecord } from "../../common/scene.ts";
 import { offsetRangeText } from "../numbers.ts";

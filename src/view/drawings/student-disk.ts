@@ -201,8 +201,8 @@ function byteOf({ hex }: FilePicture, byte: number): string | undefined {
 }
 
 /**
- * Returns the bars that show the files after a power cut. It adds remarks about the damage to
- * `bars`, and adds a bar for each file that was lost.
+ * Returns the bars that show the files after a power cut. They are the given `bars`, with remarks
+ * that describe each file's damage, plus one bar for each file that was lost.
  */
 function leftBy(before: DirectoryPicture, bars: readonly Bar[], after: DirectoryPicture): Bar[] {
   const origins = after.files.map((file) => originOf(file, before, after));

@@ -1,4 +1,5 @@
-// This file draws a write that the power cut short, and what the node's next start did about it.
+// This file draws a write that was torn by a power loss, and how the node dealt with it at its next
+// start.
 import type { FileLayout } from "../../common/file-layout.ts";
 import type { SceneHistory } from "../history.ts";
 import { indexText } from "../numbers.ts";

@@ -337,9 +337,9 @@ export class Viewer {
   table<Name extends Query["table"]>(query: Query & { table: Name }): Answer<Tables[Name]> {
     const view = this.history.at(query.node, this.nowMs) ?? {};
     const { process, appliedIndex, firstIndex, segments = [] } = view;
-    // For a live cluster, the table of consumer groups is also refreshed as time passes. A group's
-    // members, the age of its oldest unread record and the log that it reads can all change without
-    // a new entry in this log.
+    // For a live cluster, the table of consumer groups is also refreshed as time passes, because a
+    // group can change without a new entry in this log. Members come and go, unread records get
+    // older, and the group may read another log that grows.
     const timeMs = query.table === "groups" && this.head?.isLive === true ? this.nowMs : 0;
     const stamp = [process, appliedIndex, firstIndex, JSON.stringify(segments[0]), timeMs].join();
     return this.#ask(query.table, query, stamp);

@@ -99,8 +99,8 @@ export function rowOf(record: LogRecord, finder?: TextFinder): RecordPicture {
 }
 
 /**
- * Returns an excerpt that begins shortly before the search match. The beginning is cut off even if
- * the text is short, because the table has little room for it.
+ * Returns an excerpt that begins shortly before the search match. Earlier text is cut off even in a
+ * short value, because the match might otherwise not fit into the narrow table column.
  */
 function excerpt(bytes: Uint8Array, finder: TextFinder | undefined): string {
   let from = Math.max(0, (finder?.indexIn(bytes) ?? 0) - LEAD_BYTES);

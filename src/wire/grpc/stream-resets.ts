@@ -9,8 +9,9 @@ import { systemClock } from "../../common/system-ports.ts";
 import { closeClient } from "./grpc-internals.ts";
 
 /**
- * How many stream resets are subtracted from a connection's count each second. Node subtracts 33,
- * but only at each full second, so this rate is lower to avoid underestimating Node's count.
+ * Balsa's count of a connection's stream resets falls by this much per second. Node.js lowers its
+ * own count by 33, but only at each full second. Balsa uses a lower rate, so that its count does
+ * not fall below that of Node.js.
  */
 const FORGIVEN_PER_SECOND = 30;
 /**
@@ -31,7 +32,10 @@ const GOAWAY_AT_ONCE_RESETS = 950;
 /** How long open calls may continue after GOAWAY, if the client has closed its session. */
 const DRAIN_MS = 3000;
 
-/** Estimates how many resets Node's server still counts against a connection's limit. */
+/**
+ * Node's HTTP/2 server limits the stream resets of a connection, and forgives them over time. This
+ * class estimates how many resets still count against that limit.
+ */
 class RecentResets {
   #count = 0;
   #countedMs = 0;
@@ -66,8 +70,8 @@ export class RenewingConnection {
 
   /** Returns the client for the next call. */
   client(): Client {
-    // Prefer the oldest connection whose count of recent resets is low enough again. Long-running
-    // calls keep old connections open, so these would pile up if they were never reused.
+    // Use the oldest connection that has few enough recent resets. An old connection stays open
+    // while it has a long-running call, so connections would pile up if old ones were never reused.
     for (const one of this.#clients) {
       if (one.hasRoom || this.#isClosed) return one.client;
       if (one.openCalls > 0) continue;
@@ -138,9 +142,9 @@ export function drainBeforeResetLimit(session: Http2Session, scheduler: Schedule
     session.once("close", cancel);
   };
   session.on("stream", (stream: ServerHttp2Stream) => {
-    // Prefer to send GOAWAY just after a call has arrived. A call that is in transit when GOAWAY is
-    // sent gets refused. At this moment, a client that makes one call at a time has no call in
-    // transit.
+    // Prefer to send GOAWAY just after a call has arrived. A call that is still in transit when
+    // GOAWAY is sent gets refused. A client that makes one call at a time has none in transit now,
+    // because it is waiting for the answer to this one.
     drainAt(GOAWAY_AT_NEXT_CALL_RESETS);
     stream.once("close", () => {
       if (stream.rstCode !== constants.NGHTTP2_CANCEL) return;

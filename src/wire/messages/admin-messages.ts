@@ -46,13 +46,13 @@ export interface WireLogSettings {
   readonly localRetentionMs?: number | undefined;
   readonly localRetentionBytes?: number | undefined;
   /**
-   * A node that supports this setting always includes it in its answers. An older node ignores the
-   * setting.
+   * Whether compaction keeps the log's last record, even if it is an expired tombstone. A node that
+   * supports this setting always includes it in its answers. An older node ignores the setting.
    */
   readonly keyIndex?: boolean | undefined;
   /**
-   * A node that supports this setting always includes it in its answers. An older node ignores the
-   * setting.
+   * Whether compaction keeps the log's last record, even if it is an expired tombstone. A node that
+   * supports this setting always includes it in its answers. An older node ignores the setting.
    */
   readonly retentionKeepUnprocessed?: boolean | undefined;
   /** An older node ignores this setting, and leaves it unset in its answers. */
@@ -65,8 +65,8 @@ export interface WireLogSettings {
   readonly messageTimestampType?: string | undefined;
   readonly maxMessageBytes?: number | undefined;
   /**
-   * A node that supports this setting always includes it in its answers. An older node ignores the
-   * setting.
+   * Whether compaction keeps the log's last record, even if it is an expired tombstone. A node that
+   * supports this setting always includes it in its answers. An older node ignores the setting.
    */
   readonly compactionKeepLastRecord?: boolean | undefined;
 }
@@ -397,7 +397,10 @@ export interface CreateLogRequest {
    * that the first one created, and not LOG_EXISTS.
    */
   readonly token: string;
-  /** The default is 1. Partition 0 is the log NAME, and partition 2 is the log NAME@2. */
+  /**
+   * The number of partitions. The default is 1. Each partition is a log: for the name `orders`,
+   * partition 0 is the log `orders`, and partition 2 is the log `orders@2`.
+   */
   readonly partitions?: number | undefined;
 }
 
@@ -415,7 +418,10 @@ export interface CreateLogResponse {
    * retention_keep_unprocessed.
    */
   readonly knowsKeepUnprocessed?: boolean | undefined;
-  /** An older node leaves this unset. It has ignored the setting max_compaction_lag_ms. */
+  /**
+   * An older node leaves this unset, which shows that it has ignored the setting
+   * max_compaction_lag_ms.
+   */
   readonly knowsMaxCompactionLag?: boolean | undefined;
   /** An older node leaves this unset, and ignores message_timestamp_type and max_message_bytes. */
   readonly knowsTopicSettings?: boolean | undefined;
@@ -433,7 +439,10 @@ export interface AddPartitionsRequest {
    * The number of partitions that the topic will have. It must be higher than the current number.
    */
   readonly partitions: number;
-  /** 16 random hex digits, or empty. A request that is sent again with the same token succeeds. */
+  /**
+   * 16 random hex digits that identify the request, or empty. If the request has already added the
+   * partitions, a retry with the same token reports success.
+   */
   readonly token: string;
 }
 

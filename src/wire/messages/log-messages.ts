@@ -422,8 +422,8 @@ export interface JoinQueue {
   readonly held: readonly JobId[];
   /**
    * A random number up to 2^48, which becomes the id of a worker that has no worker_id yet. If the
-   * QueueJoined answer is lost, the worker sends the same number again, and so keeps the jobs that
-   * were assigned to it. If it is unset, the leader chooses the id, as older nodes always do.
+   * QueueJoined answer is lost, the worker sends the same number again, and so keeps its assigned
+   * jobs. If this field is unset, the leader chooses the id, as older nodes always do.
    */
   readonly newWorkerId?: number | undefined;
   /** Each delay before another attempt is longer by a random share of up to this many percent. */
@@ -495,7 +495,8 @@ export interface QueueJoined {
   /** If this node falls silent, a leader of a later term has replaced it. */
   readonly term: number;
   /**
-   * An older node leaves this unset, and ignores retry_after_ms, give_up and retry_jitter_percent.
+   * True if the node supports the fields retry_after_ms, give_up and retry_jitter_percent. An older
+   * node ignores those fields, and leaves this one unset.
    */
   readonly knowsVerdicts?: boolean | undefined;
 }
@@ -515,7 +516,8 @@ export interface QueuesRequest {
   /** The page begins at this offset. */
   readonly jobsFrom?: number | undefined;
   /**
-   * The maximum number of jobs on the page. The default is 16 384, which is also the highest value.
+   * The maximum number of jobs in one response. The default is 16 384, which is also the highest
+   * allowed value.
    */
   readonly maxJobs?: number | undefined;
   /**

@@ -12,11 +12,11 @@ const GROWTH = 1.125;
  */
 const LONG_TURN_MS = 200;
 /**
- * One turn of the event loop counts as at most this long when a call's waiting time is measured,
- * because a pause of the process says nothing about the load.
+ * One turn of the event loop adds at most this much to a call's measured waiting time. A longer
+ * turn suggests that the process was paused, which says nothing about the load.
  */
 const MAX_COUNTED_TURN_MS = 300;
-/** If calls of one kind have been queued without a break for this long, the node is overloaded. */
+/** The node is overloaded if the queue for one kind of call has not been empty for this long. */
 const BURST_MS = 1000;
 /** While the node is overloaded, a call that has waited longer than this is refused. */
 const MAX_WAIT_MS = 400;

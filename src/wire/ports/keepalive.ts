@@ -73,8 +73,9 @@ interface Ping {
   /** The time since the ping was sent or a byte last moved. */
   silentMs: number;
   /**
-   * An estimate of the bytes queued ahead of this ping or its answer. It adds the bytes written
-   * since the previous ping and those read since the last periodic check before this ping.
+   * An estimate of the bytes queued ahead of this ping or its answer. It counts the bytes written
+   * between the previous ping and this one. It also counts the bytes read just before this ping was
+   * sent, and while it waits for its answer.
    */
   bytesAhead: number;
   /** The number of periodic checks that saw bytes move while the ping waited for its answer. */

@@ -15,8 +15,8 @@ export interface AppendApi {
   /** Fences the earlier epochs of this producer on this leader. Other nodes refuse the call. */
   openProducer(id: number, epoch: number): ProducerOpened;
   /**
-   * Resolves with the time after which retention may delete a delayed job that has not run yet, or
-   * with undefined if there is no such limit.
+   * Resolves with how long a delayed job can wait before retention may delete it, or with undefined
+   * if there is no such limit.
    * @throws LogError INVALID_ARGUMENT if the queues of this cluster version ignore delays
    */
   delayLimitMs(): Promise<number | undefined>;

@@ -10,9 +10,9 @@ import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 /** The appends whose keys are read from the disk together. */
 const APPENDS_AT_ONCE = 128;
 /**
- * How many waiting appends are scanned for keys that must be read from the index on disk. The keys
- * that are found are then read together. The scan covers many appends, because only few of them
- * need such a read.
+ * A conditional append may need to look up its key in the index on disk. To combine such disk
+ * reads, the leader searches this many waiting appends for others that need one. The number is
+ * large, because few appends need a disk read.
  */
 const LOOK_AHEAD = 1024;
 /** The longest time that appends wait for the disk. Then their conditions are refused. */

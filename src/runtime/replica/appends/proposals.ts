@@ -49,9 +49,9 @@ interface AnsweredAppend {
   readonly append: ProposedEntry;
   readonly answer: DeferredAnswer;
   /**
-   * The number of entries that precede this append in its group of appends that are proposed
-   * together. `answer` was computed as if those entries were in the log, so it is valid only if the
-   * Raft core accepts them.
+   * Appends are proposed in groups. This is the number of entries before this append in its group.
+   * `answer` was computed as if those entries were in the log, so it is valid only if the Raft core
+   * accepts them.
    */
   readonly after: number;
 }
@@ -553,8 +553,8 @@ function spaceFor(entry: Control): Space {
   // A queue or consumer group can keep retention from freeing space, so deleting one must work even
   // on a full disk.
   if (entry.control === "deleteQueue" || entry.control === "forget") return "all";
-  // This entry deletes a Kafka group's stored list of members. The group cannot rebalance without
-  // it, so it must work even on a full disk.
+  // This entry deletes a Kafka group's stored list of members. The group cannot rebalance until the
+  // list is deleted, so the entry must be accepted even on a full disk.
   if (entry.control === "endGeneration") return "all";
   if (entry.control === "open") {
     const { kind } = entry.opened;

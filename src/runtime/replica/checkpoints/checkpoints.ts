@@ -29,9 +29,9 @@ import type { ReplicaContext } from "../replica-context.ts";
 import { UnappliedChanges } from "../unapplied-changes.ts";
 
 /**
- * The most memory in which one log keeps the unapplied entries that it reads at startup. Entries
- * that do not fit are read again when they are committed. The limit is small, because all logs of a
- * node start at the same time.
+ * At startup, a log reads its unapplied entries and keeps at most this many bytes of them in
+ * memory. Entries that do not fit are read again when they are committed. The limit is small,
+ * because all logs of a node start at the same time.
  */
 const MAX_RESTORED_BYTES = 64 << 10;
 

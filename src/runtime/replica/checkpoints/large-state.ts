@@ -1,6 +1,6 @@
-// A checkpoint (a copy of the state machine) is written at the end of each segment, and with each
-// segment in remote storage. So a log with a large state gets longer segments, to keep its
-// checkpoints from taking more space than its entries.
+// A checkpoint is a copy of the state machine. One is written at the end of each segment, and one
+// is stored with each segment in remote storage. Large checkpoints could take more space than the
+// log's entries, so a log with a large state gets longer segments.
 import type { LogState } from "../../../statemachine/log-state.ts";
 import { type LogSettings, segmentLimit } from "../../../statemachine/settings.ts";
 import type { CheckpointStore } from "../../../storage/snapshots/checkpoints.ts";

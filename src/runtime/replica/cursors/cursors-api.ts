@@ -48,7 +48,7 @@ export interface CursorsApi {
   measureLags(readerOf: ReaderOf): Promise<void>;
   /**
    * Returns a group's members and the age of its oldest unread record, if this node leads.
-   * @param range the offsets of the log that the group reads
+   * @param range the start and end offsets of the log from which the group reads
    */
   activityOf(id: number, range: ReadRange): GroupActivity | undefined;
 }
@@ -135,7 +135,8 @@ export interface GroupPlace {
   heard(): void;
   /**
    * Leaves the group.
-   * @param isBroken whether the connection broke, so that the member may reconnect
+   * @param isBroken whether the connection broke. The active member may then keep its role for a
+   *   while, which gives it time to reconnect.
    */
   leave(isBroken?: boolean): void;
 }

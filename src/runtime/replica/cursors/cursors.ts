@@ -87,8 +87,8 @@ export class Cursors implements CursorsApi {
     const held = kind === "group" && needsHold(position, offset) ? [{ source, offset }] : [];
     return this.#consumers.whileHeld(held, ([start = 0]) => {
       if (next !== undefined) checkKept(name, next, start);
-      // If another member has created the group while this call was waiting, this call fails.
-      // Otherwise this older call would fence that member.
+      // Fail if another member has created the group while this call was waiting. If this older
+      // call went on, it would fence that member.
       else if (this.#proposals.stampedCursors.find(kind, hash) !== position)
         throw new LogError("UNAVAILABLE", `the group ${name} was created meanwhile`, {
           hint: "join again",

@@ -23,8 +23,8 @@ export interface CommitOptions {
   /** The metadata to store with each offset. It is not stored if the cluster version is below 9. */
   readonly metadata?: ReadonlyMap<LogId, string>;
   /**
-   * A commit may have to wait until retention is told to keep the records at its offsets. This
-   * function is called after such a wait, and throws if the commit is no longer valid.
+   * Checks that the commit is still valid, and throws if it is not. It is called only if the commit
+   * had to wait for its topics to stop deleting the records at the new offsets.
    */
   readonly confirm?: () => void;
 }

@@ -73,8 +73,9 @@ export class KafkaGroups implements KafkaGroupsApi {
     await this.#proposals.changeCursors(() => []);
     const { cursors } = this.#context.state;
     const groups = new Map<string, KafkaPosition[]>();
-    // Each of a group's committed offsets stores the group's name, possibly encrypted. The name is
-    // read from the newest commit, because that commit uses the newest encryption key.
+    // A group has one committed offset for each partition, and each stores the group's name,
+    // possibly encrypted. The name is read from the offset that was added last, because that one is
+    // the most likely to use the current encryption key.
     for (const [hash, newest] of new Map(cursorsOf(cursors).map((one) => [one.hash, one]))) {
       const name = plainName(this.#context, newest);
       if (name !== undefined) groups.set(name, cursors.withHash(hash).map(positionOf));
@@ -122,8 +123,9 @@ export class KafkaGroups implements KafkaGroupsApi {
   }
 
   /**
-   * Returns those of `offsets` that are the group's first in their log, or that move backward.
-   * Before they are committed, retention must be told to keep the records from there on.
+   * Returns the offsets that need a *hold*: before such an offset is committed, its log must stop
+   * deleting the records from there on. An offset needs a hold if it moves the group backward, or
+   * if the group has not committed in that log before.
    */
   #positionsToHold(
     group: string,
@@ -214,7 +216,8 @@ export class KafkaGroups implements KafkaGroupsApi {
 
   /**
    * Returns the entry that stores the group's current members, if they have changed.
-   * @param coordinator the coordinator at the time of the call, which may be detached by now
+   * @param coordinator the group coordinator that was running when the request arrived. It may have
+   *   stopped since then.
    */
   #rosterChanges(
     cursors: CursorTable,
@@ -312,9 +315,9 @@ export class KafkaGroups implements KafkaGroupsApi {
     if (this.#mayHoldRecords(source)) return [];
     // Nothing expires by a time that no majority confirms.
     const nowMs = time.confirmedMs(log.tail.timestamp) ?? 0;
-    // `stopped` is set if the log has lost records that the group had read. Such an offset never
-    // expires, because the group would then restart at its client's default offset, and nobody
-    // would notice the loss.
+    // `stopped` is set if the log has lost records that the group had read. The offset of a stopped
+    // group never expires. If it did, the group would restart at its client's default offset, and
+    // nobody would notice the loss.
     const isOld = byAge && known.stopped !== true && hasExpired(known, nowMs);
     return isOld ? this.#move(known, undefined) : [];
   }

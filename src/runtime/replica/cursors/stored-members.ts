@@ -16,7 +16,10 @@ import type { Roster } from "./kafka-groups-api.ts";
 const MAX_GENERATION_BYTES = 1 << 20;
 const MAX_GENERATIONS_BYTES = 8 << 20;
 
-/** Returns the stored members of each Kafka group, as far as this node can decrypt them. */
+/**
+ * Returns the stored member list of each Kafka group. A list that this node cannot decrypt is left
+ * out.
+ */
 export function storedRosters(context: ReplicaContext, cursors: CursorTable): readonly Roster[] {
   return [...cursors.generations.values()].flatMap(({ hash, revision, ...stored }) => {
     const text = plainText(context, stored, hash);

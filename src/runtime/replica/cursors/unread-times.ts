@@ -13,8 +13,9 @@ interface Found {
 type Context = Pick<ReplicaContext, "clock" | "scheduler" | "state" | "unexpected">;
 
 /**
- * Finds the timestamp of each group's oldest unread record, for the lag in lists and metrics. It
- * reads only on demand, and caches the result until the group moves.
+ * Finds the timestamp of each group's oldest unread record, from which metrics and lists of groups
+ * compute the lag. The log is read only on demand, and the result is cached until the group's
+ * offset changes.
  */
 export class UnreadTimes {
   readonly #context: Context;

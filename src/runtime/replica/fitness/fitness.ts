@@ -86,8 +86,8 @@ export class Fitness implements FitnessApi {
     this.#considerHandOver();
     const { reader, standstill } = this.#parts;
     if (standstill !== undefined) reader.leftBehind(standstill);
-    // A log with job queues always asks for an early check. A queue may read its jobs from another
-    // log, and nothing notifies this log when that one fails.
+    // If the log has job queues, always ask for the next check soon. A queue may read its jobs from
+    // another log, and only these checks notice when that other log fails.
     const hasQueues = this.#context.state.queues.all().length > 0;
     return this.#checksByCause.size > 0 || this.#hadSuccessor || hasQueues;
   }
@@ -113,9 +113,9 @@ export class Fitness implements FitnessApi {
   /** Called when a majority has the entries up to `index` on disk. */
   applied(index: LogIndex): void {
     const { budgets, leader } = this.#context;
-    // The watch detects a slow disk by entries that are committed before this node has synced them.
-    // On a follower the network can cause that too. So a follower is watched only if its disk was
-    // already found slow while it was the leader.
+    // `#disk` suspects a slow disk if entries are committed before this node has synced them. On a
+    // follower, a slow network can have the same effect. So a follower's disk is watched only if it
+    // was already found slow while the node was the leader.
     if (leader.role === "leader" || this.#isDiskSlow)
       this.#disk.applied(index, budgets.processor.listenedMs());
   }
@@ -128,7 +128,7 @@ export class Fitness implements FitnessApi {
     this.#slowUntilMs = clock.nowMs() + SLOW_DISK_MS;
   }
 
-  /** The faults that make this replica unfit to lead, and that no other part of it reports. */
+  /** The faults that make this replica unfit to lead, except those that other classes report. */
   get problems(): readonly Problem[] {
     const slow = "its disk was much slower than those of the others within the last ten minutes";
     return problemsOf({
@@ -217,8 +217,9 @@ export class Fitness implements FitnessApi {
   #considerHandOver(): void {
     const { budgets, clock, policy, validation } = this.#context;
     const { isShort } = budgets.processor;
-    // This node is short of processor time, so it asks whether the other nodes are too. They report
-    // that in their answers to handshakes. Only the default log asks, and all logs use the answers.
+    // If this node is short of processor time, it asks whether the other nodes are too. They report
+    // that in their answers to handshakes. Only the default log sends these handshakes, but all
+    // logs use the answers.
     if (isShort && policy.managesCluster) validation.handshakes.askAll();
     const status = this.#context.core.status();
     if (status.handicap === FIT && !isShort) this.#attempts = 0;

@@ -23,18 +23,19 @@ const REVIEW_EVERY_MS = 10_000;
 const REPLAY_MS = 30_000;
 
 /**
- * Finds the consumers of this log: the queues and groups that read it. Any log may store their
- * state, so this class looks at all replicas on this node. A replica that lags could hide a
- * consumer. So before a consumer is created or moved back, this log records the index up to which
- * the log that stores the consumer must be applied
- * (docs/internals/log-maintenance.md#unprocessed-records).
+ * Finds the consumers of this log: the queues and groups that read it. A consumer's state may be
+ * stored in any log, so this class looks at all replicas on this node. A replica that lags may not
+ * show a consumer yet. So before a consumer is created or moved to an earlier offset, this log
+ * records an index of the log that stores the consumer. The replica of that log must have applied
+ * that index before it is trusted (docs/internals/log-maintenance.md#unprocessed-records).
  */
 export class ConsumerWatch {
   readonly #context: ReplicaContext;
   readonly #startedMs: number;
   /**
-   * The result of `#searchLogs`. `logs` has the index up to which this node has applied each log.
-   * `after` is the replicated list of logs that store consumers, as it was when the search began.
+   * The result of `#searchLogs`. `logs` says up to which index this node had applied each log.
+   * `after` is the value of `state.holds.consumerLogs` when the search began. The result is ignored
+   * if that value has changed since.
    */
   #search: { readonly after: ConsumerLogs; readonly logs: readonly ConsumerLog[] } | undefined;
   #isSearching = false;
@@ -138,10 +139,10 @@ export class ConsumerWatch {
   }
 
   /**
-   * Whether this node may be unaware of a Kafka group that reads this partition. A group reads all
-   * partitions of its topic, but does not register with partitions that are added later. Groups and
-   * partitions are both recorded in the default log. So once this node's copy of that log lists
-   * this partition, it also has every group that is older than the partition.
+   * Whether this node may be unaware of a Kafka group that reads this partition. A partition that
+   * is added to a topic is not told about the groups that already read the topic. Those groups are
+   * stored in the default log, before the entry that creates the partition. So this node knows them
+   * all once it has applied that entry.
    */
   #mayMissGroups(): boolean {
     const { logRef, state } = this.#context;
@@ -159,8 +160,9 @@ export class ConsumerWatch {
   }
 
   /**
-   * Whether this node has applied all entries that the other logs had on disk when it started.
-   * Until then, it may miss a queue or group that such an entry creates.
+   * Whether this node has applied all entries that the other logs had on disk at startup. Until
+   * then, the node may not know of a queue or group that such an entry creates. After `REPLAY_MS`,
+   * the result is true in any case.
    */
   #areOthersReplayed(): boolean {
     const { clock, logRef, neighbour } = this.#context;

@@ -11,7 +11,10 @@ export interface Consumer {
   readonly offset: number;
   /** Set for a Kafka group that has a position only in other partitions of the topic. */
   readonly lacksPosition?: true;
-  /** Returns the consumer's name. Undefined for a hold, or if this node cannot decrypt it. */
+  /**
+   * Returns the consumer's name. Returns undefined if `kind` is "hold", or if this node cannot
+   * decrypt the name.
+   */
   readonly name: () => string | undefined;
 }
 
@@ -23,8 +26,9 @@ export interface Unprocessed {
 }
 
 /**
- * The view that a log has of another log's replica on the same node. A log uses it to find the
- * queues and groups that read it, so that retention can keep their unprocessed records.
+ * One log's view of another log on the same node. The queues and groups that read a log may be
+ * stored in other logs. The log finds them through this view, so that retention can keep the
+ * records that they have not processed.
  */
 export interface Neighbour {
   readonly state: LogState;

@@ -25,7 +25,10 @@ const CATCH_UP_MS = 1000;
 const CONFIRMATION_MS = 5000;
 const POLL_MS = 10;
 
-/** The offset at which a consumer is about to read. Without a source, it reads this log. */
+/**
+ * The offset at which a consumer is about to read in the log `source`. If `source` is undefined,
+ * the consumer reads the log that stores it.
+ */
 interface Position {
   readonly source: LogId | undefined;
   readonly offset: number;
@@ -101,8 +104,8 @@ export class StoredConsumers implements Neighbour {
     for (const cursor of state.cursors.all()) {
       if (!isGroup(cursor) || (cursor.source ?? log.id) !== source) continue;
       const kind = cursor.kind === "group" ? "group" : "Kafka group";
-      // A group is stopped when its log has lost records that it had read. An operator may resume
-      // it at any offset, so all records are kept for it.
+      // A group is stopped when its source log has lost records that the group had already read. An
+      // operator may resume the group at any offset, so all records are kept.
       const offset = cursor.stopped === true ? start : cursor.next;
       found.push({ kind, log, offset, name: () => plainName(context, cursor) });
     }
@@ -117,7 +120,8 @@ export class StoredConsumers implements Neighbour {
   }
 
   /**
-   * Returns one cursor of each Kafka group that reads only other partitions of `source`'s topic.
+   * Finds the Kafka groups that have a committed offset in another partition of `source`'s topic,
+   * but none in `source` itself. Returns one cursor for each such group.
    */
   #kafkaGroupsMissingIn(source: LogId): Iterable<Cursor> {
     const topic = new Set<LogId | undefined>(this.#partitionsOfTopic(source));
@@ -131,7 +135,8 @@ export class StoredConsumers implements Neighbour {
   }
 
   /**
-   * Returns all partitions of the topic to which `source` belongs. Only the default log knows them.
+   * Returns all partitions of the topic to which `source` belongs. The result is empty unless this
+   * is the default log, because only that log stores the list of logs.
    */
   #partitionsOfTopic(source: LogId): readonly LogId[] {
     const { logs } = this.state.catalogue;
@@ -140,10 +145,10 @@ export class StoredConsumers implements Neighbour {
   }
 
   /**
-   * Runs `change`, which sets a Kafka group's positions, while retention is stopped at `positions`.
-   * A group's first position in a topic makes it a consumer of all partitions. In that case,
-   * retention is stopped in all of them, even in partitions that are added while this call waits
-   * for retention to stop.
+   * Stops retention at `positions`, and then runs `change`, which sets a Kafka group's positions.
+   * If the group has no position in a topic yet, this change makes it a consumer of all the topic's
+   * partitions. Retention is then stopped in all of them, including any that are added while this
+   * call waits for retention to stop.
    * @param own returns the positions that the group has now
    */
   whileTopicsHeld<T>(
@@ -179,9 +184,10 @@ export class StoredConsumers implements Neighbour {
   }
 
   /**
-   * Runs `change`, which creates a consumer or moves one back, while retention cannot delete the
-   * records at these positions. `change` must propose its entry at once. It receives the log start
-   * offset of each position's log, or 0 if that log does not keep unprocessed records.
+   * Stops retention from deleting the records at these positions, and meanwhile runs `change`. That
+   * function creates a consumer or moves one back, and must propose its entry at once. It receives
+   * the log start offset of each position's log, or 0 if that log does not keep unprocessed
+   * records.
    */
   async whileHeld<T>(
     positions: readonly Position[],
@@ -220,9 +226,9 @@ export class StoredConsumers implements Neighbour {
   }
 
   /**
-   * Called after entries were applied. If they ask a log to stop retention, this method notifies
-   * this node's replica of that log. If that replica is the leader, it can then confirm the request
-   * at once.
+   * Called after entries were applied. An entry may ask a log to stop its retention (a *hold*).
+   * This method then notifies that log's replica on this node. If that replica is the leader, it
+   * can confirm the hold at once.
    */
   applied(): void {
     const { taken } = this.state.holds;
@@ -250,9 +256,10 @@ export class StoredConsumers implements Neighbour {
   }
 
   /**
-   * Commits a request that retention keep the records of the log `hold.source` from `hold.offset`
-   * on. Waits until that log's leader confirms the request, and returns that log's start offset.
-   * Returns 0 if that log does not have `retention.keep.unprocessed`.
+   * Asks retention to keep the records of the log `hold.source` from `hold.offset` on, by
+   * committing an entry in this log. Waits until the source log's leader confirms the request, and
+   * returns the source log's start offset. Returns 0 if `retention.keep.unprocessed` is off in the
+   * source log.
    */
   async #take(hold: WantedHold): Promise<number> {
     const { clock, logRef, neighbour, scheduler, stopped } = this.#context;

@@ -401,7 +401,8 @@ function orderOf(state: LogState, settings: LogSettings, compactedTo: LogIndex):
     periodStarts: state.periods.map(({ index }) => index),
     logStartOffset,
     // A purge is a compaction that the leader has made mandatory. If this node has not carried out
-    // the latest purge yet, this compaction counts as that purge, even if its snapshot is newer.
+    // the latest purge yet, this compaction serves as that purge, even if a later snapshot has
+    // ordered this compaction.
     isPurge: (purge?.index ?? 0) > compactedTo,
     cover: purge && {
       nextOffset: purge.nextOffset,

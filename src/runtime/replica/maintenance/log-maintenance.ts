@@ -250,8 +250,9 @@ export class LogMaintenance implements MaintenanceApi {
   }
 
   /**
-   * On the leader, a message if slow consumers have long kept retention from deleting segments that
-   * exceed its size or age limit.
+   * A message that reports that retention has been blocked for a long time. Retention is blocked
+   * when it must keep segments beyond its size or age limit for slow consumers. Only the leader
+   * returns this message.
    */
   get lastingHold(): string | undefined {
     if (this.#held === undefined) return undefined;
@@ -434,7 +435,7 @@ export class LogMaintenance implements MaintenanceApi {
   }
 }
 
-/** Returns the shortest time after which a rule of retention or compaction acts by itself. */
+/** Returns the shortest of the log's time limits for retention, segment age and compaction. */
 function shortestLimitMs(settings: LogSettings): number {
   const { deleteRetentionMs, maxCompactionLagMs, minCompactionLagMs, snapshotMaxIntervalMs } =
     settings;

@@ -100,9 +100,9 @@ export class PurgeDeadline {
   }
 
   /**
-   * Whether timestamps have stopped advancing, and so keep old records from being compacted. The
-   * records that the last forced compaction (purge) was meant to cover then still count as younger
-   * than `min.compaction.lag.ms`.
+   * Whether old records cannot be compacted because the log's timestamps have stopped advancing. A
+   * record's age is measured against the newest timestamp. The records that the last forced
+   * compaction (purge) should have covered therefore never reach the age `min.compaction.lag.ms`.
    */
   #isTimeStuck(): boolean {
     const { log, state } = this.#context;

@@ -10,9 +10,9 @@ import type { ReplicaContext } from "../replica-context.ts";
 import type { Rolls } from "./rolls.ts";
 
 /**
- * The part of `max.compaction.lag.ms` that is not available for compacting. It covers the wait
- * until the leader next checks whether a compaction is due, and the time until old records are
- * overwritten in the node's journal (a file that holds copies of recent entries).
+ * Compactions are scheduled as if `max.compaction.lag.ms` were shorter by this margin. It covers
+ * two delays. The leader checks only periodically whether a compaction is due. And it takes time to
+ * overwrite old records in the node's journal (a file that holds copies of recent entries).
  */
 const RESERVED_MS = 6000;
 
@@ -119,8 +119,9 @@ export class Purges {
 
 /**
  * Returns the timestamp at which `max.compaction.lag.ms` requires the next purge (forced
- * compaction), or undefined if it requires none. The purge is ordered after half of the available
- * time, so that the nodes have the other half to compact.
+ * compaction), or undefined if it requires none. The leader waits for about half of the time
+ * between the minimum and the maximum compaction lag. That leaves the nodes the other half to
+ * compact.
  */
 function purgeDueMs(
   settings: LogSettings,
@@ -155,8 +156,9 @@ function hasNewRecords({ highWatermark, purge }: State): boolean {
 }
 
 /**
- * Returns when the newest purge (forced compaction) was ordered (`lastMs`), and the time of the
- * newest entry that it covers (`coveredMs`). Both are minus infinity if there was no purge.
+ * Returns when the newest purge (forced compaction) was ordered (`lastMs`), and when its records
+ * were first covered by a purge (`coveredMs`). None of those records is newer than `coveredMs`.
+ * Both are minus infinity if there was no purge.
  */
 function timesOf({ period, purge }: State): Record<"coveredMs" | "lastMs", number> {
   if (purge === undefined)
@@ -168,8 +170,8 @@ function timesOf({ period, purge }: State): Record<"coveredMs" | "lastMs", numbe
 }
 
 /**
- * Returns a lower bound for the timestamp of the first record after those that the newest purge
- * (forced compaction) covers.
+ * Finds the first record that the newest purge (forced compaction) does not cover, and returns a
+ * lower bound for that record's timestamp.
  */
 function firstNewMs({ period, purge }: State, segments: readonly SegmentStatus[]): number {
   const from = purge?.nextOffset ?? 0;

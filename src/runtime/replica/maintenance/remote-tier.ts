@@ -58,7 +58,7 @@ interface Parts {
   readonly settings: { readonly ofTopic: LogSettings | undefined };
 }
 
-/** One kind of work with the store. It does one step, and returns whether there may be more. */
+/** Does one step of some work on the remote store, and returns whether more steps may be left. */
 type Job = (store: RemoteStore) => Promise<boolean>;
 
 /**

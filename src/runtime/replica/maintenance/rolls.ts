@@ -23,9 +23,10 @@ export class Rolls {
   }
 
   /**
-   * Starts a new segment unless the active one has no records. Returns the first index of the
+   * Starts a new segment, unless the active one has no records. Returns the first index of the
    * segment that is active afterwards.
-   * @param withoutRecords if true, also rolls a segment that has other changes but no records
+   * @param withoutRecords if true, the active segment needs no records, but only some entry that is
+   *   not a no-op
    */
   async roll(withoutRecords = false): Promise<LogIndex> {
     if (!this.#proposals.open) throw this.#context.leader.refusal();

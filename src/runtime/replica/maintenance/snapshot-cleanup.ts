@@ -5,7 +5,7 @@ import { ageText } from "../../config/quantity.ts";
 import type { CleanupReason, SnapshotCleanup } from "./maintenance-api.ts";
 import { type RetentionStatusInput, retentionStatusOf } from "./retention-status.ts";
 
-/** The state of a log that explains why a snapshot has not freed more space. */
+/** The facts about a log that are needed to explain why a snapshot has not freed more space. */
 export interface CleanupInput extends RetentionStatusInput {
   /** Why this node has not compacted or deleted all that the snapshot allows. */
   readonly obstacle: CleanupReason | undefined;

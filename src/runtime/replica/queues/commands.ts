@@ -24,8 +24,8 @@ export interface CommandLimits {
   /** When the command was given, on the clock that timestamps records. */
   readonly logMs: number;
   /**
-   * The most jobs that one log entry changes. The jobs that the operator named all go into one
-   * entry, even if there are more.
+   * The maximum number of jobs that one log entry changes. If the operator lists jobs by offset,
+   * those jobs go into one entry even if they exceed this limit.
    */
   readonly roundJobs: number;
 }

@@ -30,8 +30,8 @@ const REFUSED_PAUSE_MS = 20;
  */
 const LONGEST_SLEEP_MS = 5000;
 /**
- * Limits how many jobs one call of `#step` adds to the in-memory schedule, as a multiple of the
- * number of jobs that one log entry may change.
+ * One call of `#step` adds at most this many rounds of jobs to the in-memory schedule. A round is
+ * the largest number of jobs that one log entry may change.
  */
 const SCHEDULED_ROUNDS = 2;
 
@@ -280,7 +280,10 @@ export class Dealer {
     this.#wake();
   }
 
-  /** Keeps reading job records while workers are connected, and frees them when none is. */
+  /**
+   * Keeps reading job records while any worker is connected. Otherwise it stops reading and frees
+   * the cached records.
+   */
   #followSource(): void {
     if (this.#reader === undefined || this.pool.connected().length === 0)
       return this.#stopReading();

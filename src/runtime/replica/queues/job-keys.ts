@@ -13,9 +13,10 @@ const SECRET_BYTES = 16;
 
 /**
  * Tracks the keys of the unfinished jobs in a queue that is ordered by key. The replicated state
- * has a hash of each job's key, so a new leader need not read the records. The hashes use a secret
- * that is stored with the queue, so they stay valid after a restore. If the leader cannot use that
- * secret, it creates a new one and reads the keys from the records again.
+ * has a hash of each job's key, so a new leader need not read the records. The hashes are salted
+ * with a secret. It is stored with the queue, so the hashes stay valid after a restore from a
+ * backup. The leader replaces the secret if it cannot decrypt it, or if it is stored as plain text
+ * in an encrypted log. The leader then reads the keys from the records again.
  */
 export class JobKeys {
   readonly #queue: Queue;

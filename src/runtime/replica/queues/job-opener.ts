@@ -7,8 +7,9 @@ import type { KnownRecords } from "./job-records.ts";
 import type { RoundInput } from "./round-input.ts";
 
 /**
- * Chooses the records that the queue's next `deal` entry (which assigns jobs to workers) *opens*.
- * To open a record is to add it to the queue's replicated state as a job.
+ * Chooses which records to *open* next. To open a record is to add it to the queue's replicated
+ * state as a job. The queue's next `deal` entry, which assigns jobs to workers, also opens the
+ * chosen records.
  */
 export class JobOpener {
   readonly #input: RoundInput;
@@ -23,7 +24,7 @@ export class JobOpener {
   readonly #busyKeys = new Set<number>();
   #waiting = 0;
 
-  /** @param closed the jobs that the log entry being built removes from the queue */
+  /** @param closed the jobs that will leave the queue with the log entry that is being built */
   constructor(input: RoundInput, records: KnownRecords, closed: ReadonlySet<number>) {
     this.#input = input;
     this.#records = records;
@@ -60,8 +61,8 @@ export class JobOpener {
     const keys = { secret: schedule.keys.newSecret, keyHashes: this.#keyHashes };
     return {
       open,
-      // If every record that was read has become a job, continue where the read ended. This skips
-      // any offsets after the last job whose records were removed by compaction.
+      // If every record that was read has become a job, continue where the read ended. That may be
+      // well after the last job, if compaction has removed the records in between.
       next: this.#record === undefined ? this.#records.readTo : (open.at(-1) ?? queue.next - 1) + 1,
       ...(hasKeys && open.length > 0 && keys),
       ...(this.#runAt.some((runAt) => runAt !== 0) && { runAt: this.#runAt }),
@@ -86,7 +87,10 @@ export class JobOpener {
   }
 }
 
-/** Returns the earliest start time from a job's header, or a message if the header is invalid. */
+/**
+ * Returns the time from which a job may run, as its header `balsa-run-at` states, or 0 without that
+ * header. Returns an error message if the header is invalid.
+ */
 export function runAtIn(
   { headers }: LogRecord,
   clusterVersion: number,

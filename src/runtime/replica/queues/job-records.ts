@@ -20,9 +20,9 @@ import type { SourceReader } from "./queues-api.ts";
 const AHEAD_READ_BYTES = 256 << 10;
 const OPEN_READ_BYTES = 32 << 10;
 /**
- * To read one job's record, the node may decode and cache the record's whole batch. For a batch of
- * more than `SMALL_BATCH_RECORDS` records, it does so only if the previous read was nearby: at a
- * distance of at most `NEAR_SHARE` times the batch's record count.
+ * To read one job's record, the node normally decodes and caches the record's whole batch. If the
+ * batch has more than `SMALL_BATCH_RECORDS` records, it does so only when the previous read was at
+ * a nearby offset. Nearby means within `NEAR_SHARE` times the batch's record count.
  */
 const SMALL_BATCH_RECORDS = 64;
 const NEAR_SHARE = 1 / 8;
@@ -31,13 +31,13 @@ const RECORD_OVERHEAD_BYTES = 256;
 /** The keys of at most this many jobs are read from the log at a time. */
 const KEYS_AT_ONCE = 256;
 /**
- * If no new job arrives for this long, the node checks that its replica of the log with the jobs is
- * not lagging.
+ * If no new job arrives for this long, the node checks whether the log with the jobs is really
+ * idle, or whether its own replica of that log is lagging.
  */
 const QUIET_MS = 5000;
 /**
- * If reading new jobs has failed, the node checks after this short time whether its replica lags.
- * It does not wait for `QUIET_MS`, because workers may be waiting for jobs.
+ * While reading new jobs keeps failing, this shorter time replaces `QUIET_MS`. The node then
+ * repeats its check for a lagging replica sooner, because workers may be waiting for jobs.
  */
 const ASK_AGAIN_MS = 100;
 

@@ -23,9 +23,9 @@ export interface Moment {
  */
 const STALE_ENTRIES = 4096;
 /**
- * One call of `follow` adds up to `maxJobs` jobs to the heaps of waiting jobs. It adds up to
- * `maxJobs` times this factor to the index of jobs by key. That index is more urgent, because the
- * queue takes no new job until the index has all unfinished jobs.
+ * One call of `follow` adds up to `maxJobs` jobs to the heaps of waiting jobs, and up to `maxJobs *
+ * KEYED_PER_SCHEDULED` jobs to the index of jobs by key. The index is filled faster, because the
+ * queue takes no new job until all its unfinished jobs are in the index.
  */
 const KEYED_PER_SCHEDULED = 32;
 
@@ -48,7 +48,10 @@ export class JobSchedule {
     retry: new DueHeap(),
     suspect: new DueHeap(),
   };
-  /** How many waiting jobs were given to workers since a worker last got a new job from the log. */
+  /**
+   * How many jobs have been assigned from `lanes` since the last assignment of a job that was newly
+   * read from the log. This count keeps the jobs in `lanes` from starving new ones.
+   */
   dealtSinceNewJob = 0;
   readonly #queue: Queue;
   /**
@@ -62,7 +65,10 @@ export class JobSchedule {
   readonly #changing = new Map<number, number>();
   /** The unfinished jobs below this offset are indexed in `#byKey`. */
   #keyedTo = 0;
-  /** The unfinished jobs below this offset are in the heaps of waiting jobs, if they can run. */
+  /**
+   * How far the heaps of waiting jobs are filled. Every unfinished job below this offset that can
+   * run is in one of them.
+   */
   #scheduledTo = 0;
   #lacksKey = false;
   #trimmed: { readonly logStartOffset: number; readonly count: number } | undefined;
@@ -154,7 +160,10 @@ export class JobSchedule {
       this.#schedule(this.#queue.jobs.get(offset) as OpenJob, moment, moment.nowMs);
   }
 
-  /** Returns the offsets of jobs whose keys must be read before `#byKey` can be extended. */
+  /**
+   * Returns the offsets of up to `count` jobs that are next to be added to the index `#byKey`, but
+   * whose keys are unknown. Their records must be read first.
+   */
   unknownKeys(count: number): number[] {
     const offsets: number[] = [];
     if (!this.#lacksKey) return offsets;

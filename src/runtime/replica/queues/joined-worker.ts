@@ -100,9 +100,9 @@ export class JoinedWorker {
   }
 
   /**
-   * Whether the unanswered outcomes of this worker's jobs take less than half of
-   * `#maxOutcomeBytes`. The leader stops reading the worker's stream when they reach the full
-   * `#maxOutcomeBytes`.
+   * Whether the job outcomes that this worker has reported, and the leader has not answered yet,
+   * take less than half of `#maxOutcomeBytes`. At the full limit, the leader stops reading from the
+   * worker.
    */
   get hasFewOutcomes(): boolean {
     return 2 * this.#outcomeBytes < this.#maxOutcomeBytes;

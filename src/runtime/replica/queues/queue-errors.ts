@@ -43,9 +43,9 @@ function difference(
   if (wanted.byKey !== queue.byKey) return queue.byKey ? "is ordered by key" : "has no order";
   const { window = queue.window } = wanted;
   if (wanted.id !== undefined) return undefined;
-  // The worker's `window` (the limit of unfinished jobs) must equal the queue's, with two
-  // exceptions. Running workers still send the queue's original window after an operator has
-  // changed it. And workers of earlier releases send a smaller default.
+  // The worker's `window` (the limit of unfinished jobs) must equal the queue's current window. Two
+  // other values are accepted too. One is the queue's original window, which running workers still
+  // send after an operator has changed it. The other is the smaller default of earlier releases.
   const isDefault = window === SMALL_QUEUE_WINDOW && queue.window === DEFAULT_QUEUE_WINDOW;
   if (isDefault || window === queue.window || window === settings.window) return undefined;
   return `has a window of ${settings.window}, not ${window}`;

@@ -43,8 +43,8 @@ export interface WantedQueue {
   readonly source: LogId | undefined;
   readonly byKey: boolean;
   /**
-   * The most unfinished jobs that the queue may track at once. If undefined, an existing queue
-   * keeps its limit, and a new queue gets the default.
+   * The maximum number of unfinished jobs that the queue may track at once. If undefined, an
+   * existing queue keeps its limit, and a new queue gets the default.
    */
   readonly window: number | undefined;
   /** The offset at which a new queue begins. If undefined, it begins at the oldest record. */
@@ -173,7 +173,7 @@ export interface SourceSurvey {
    * future.
    */
   readonly unopenedDueMs: number | undefined;
-  /** Counts the delayed jobs whose records `retention.ms` may delete before they are due. */
+  /** Counts the delayed jobs that may be deleted by `retention.ms` before they are due. */
   readonly expiring: () => number;
 }
 

@@ -171,8 +171,8 @@ export class Queues implements QueuesApi {
     const offsets = await wanted.reader().offsets("linearizable");
     const offset = firstOffset(wanted, offsets, skipTrimmed);
     const hash = hashOf(name);
-    // The entry that creates the queue is ignored if, before it is applied, another worker creates
-    // the same queue or the log reaches its limits for queues.
+    // This check may be outdated when the new entry is applied: another worker may have created the
+    // same queue, or the log may have reached its limits for queues. The entry is then ignored.
     if (state.queues.find(hash) === undefined && window <= state.queues.room(isLarge)) {
       const storedName = new QueueTexts(this.#context, hash).seal(name);
       const queue = { hash, name: storedName, source, byKey, window };

@@ -9,8 +9,8 @@ import type { JoinedWorker } from "./joined-worker.ts";
 import type { SpaceWait } from "./space-wait.ts";
 
 /**
- * The input of a *round*, in which the leader plans the next entries of a queue. It is collected
- * when all earlier entries of the queue have been applied.
+ * The input of a *round*, in which the leader plans the next entries of a queue. The leader gathers
+ * this input only after all earlier entries of the queue have been applied.
  */
 export interface RoundInput extends Moment {
   readonly queue: Queue;

@@ -24,9 +24,9 @@ import { bytesOf, type JoinedWorker } from "./joined-worker.ts";
 import type { RoundInput } from "./round-input.ts";
 
 /**
- * The limit on the distinct error texts that a queue stores, by the failed job's next step. At the
- * limit, a job's new text is not stored. Jobs that will not run again have higher limits, because
- * an operator will need their errors.
+ * The most distinct error texts that a queue stores. Once the limit is reached, a failed job's
+ * error text is not stored if it is a new one. The limit depends on what happens to the job next.
+ * It is higher for jobs that will not run again, because an operator will need their errors.
  */
 const KEPT_ERRORS: Readonly<Record<NextStep, number>> = {
   run: MAX_DETAILED_JOBS / 2,
@@ -36,8 +36,8 @@ const KEPT_ERRORS: Readonly<Record<NextStep, number>> = {
 };
 const UNKEPT_ERROR = "its error is not kept, because too many jobs wait with different errors";
 /**
- * While fewer than this many jobs have results that wait for disk space, those jobs do not count
- * against their workers' capacity.
+ * A job whose result is waiting for disk space normally does not count against its worker's
+ * capacity. Once this many jobs are waiting like that, they all count.
  */
 const MAX_UNSTORED_RESULTS = 1000;
 

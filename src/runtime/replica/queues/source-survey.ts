@@ -16,9 +16,9 @@ const RANGE_BYTES = 64 << 10;
  */
 const MAX_RANGES = 4096;
 /**
- * Sets how long the count of expiring jobs is cached: 1 ms for every this many unfinished jobs. A
- * job is expiring if retention may delete it before it runs. The count is cached because computing
- * it visits every unfinished job.
+ * A queue counts its *expiring* jobs, which retention may delete before they run. Counting visits
+ * every unfinished job, so the result is cached. The cache lasts longer for a larger queue: the
+ * time in milliseconds is the number of unfinished jobs divided by this constant.
  */
 const JOBS_PER_MS = 20;
 

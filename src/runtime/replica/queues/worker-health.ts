@@ -33,7 +33,8 @@ interface Streak {
   /** The start time of the worker's latest failed attempt. */
   lastFailureMs: number;
   /**
-   * The earliest start time of a job that another worker has finished while this one kept failing.
+   * Of the jobs that other workers have finished during this streak, the start time of the one that
+   * started first. It is infinite if there is no such job.
    */
   firstSuccessMs: number;
 }
@@ -41,14 +42,15 @@ interface Streak {
 /**
  * Distinguishes a broken worker from bad jobs, by comparing the results of the workers. Only the
  * leader's memory holds these results, so a new leader starts without them. A worker can be:
- * - unproven, when it has just joined this leader. The last attempt of a job avoids it.
- * - healthy, as soon as it finishes a job, whatever its state was before.
- * - failed repeatedly, after it has failed 3 different jobs in a row. All retries avoid it.
- * - failing, after other workers have finished 3 jobs that it failed, or have finished 10 jobs
- *   while it failed more than 20 in a row. It gets only one job per second, unless all workers are
- *   failing.
- * - reported failing, if it is failing and has failed at a time when another worker succeeded. The
- *   status names it.
+ * - unproven: it has just joined this leader. Other workers are preferred for a job's last attempt.
+ * - healthy: it has finished a job. This ends any other state.
+ * - failed repeatedly: 3 different jobs in a row have failed on it. Other workers are preferred for
+ *   all retries.
+ * - failing: other workers have finished 3 jobs that failed on it. Or they have finished 10 jobs
+ *   while more than 20 in a row failed on it. It gets only one job per second, unless all workers
+ *   are failing.
+ * - reported failing: it is failing, and a job failed on it at a time when another worker
+ *   succeeded. The queue's status then names this worker.
  */
 export class WorkerHealth {
   readonly #streaks = new Map<number, Streak>();
@@ -109,10 +111,10 @@ export class WorkerHealth {
   }
 
   /**
-   * Whether the worker has yet to show that it works, so that the last attempt of the job at
-   * `offset` should avoid it. A worker shows that by finishing a job, or by running one for a while
-   * without any failure. The result is also false if the job last failed on a worker that has
-   * finished other jobs, because the job itself is then probably at fault.
+   * Whether the last attempt of the job at `offset` should avoid this worker, because the worker
+   * may be broken. A worker is trusted once it has finished a job, or has run one for a while
+   * without any failure. If the job last failed on a worker that has finished other jobs, the job
+   * itself is probably at fault, and no worker is avoided.
    */
   isUnproven({ delivered, holder }: JoinedWorker, offset: number, nowMs: number): boolean {
     const streak = this.#streakOf(offset);
@@ -148,7 +150,10 @@ export class WorkerHealth {
     return this.#streaks.get(workerId)?.nextProbeMs ?? Number.NEGATIVE_INFINITY;
   }
 
-  /** Notes that a worker was given jobs. A failing worker must then wait for its next job. */
+  /**
+   * Notes that a worker was given jobs. If the worker keeps failing, it gets no further job for
+   * `PROBE_EVERY_MS`.
+   */
   served(workerId: number, nowMs: number): void {
     const streak = this.#streaks.get(workerId);
     if (streak !== undefined) streak.nextProbeMs = nowMs + PROBE_EVERY_MS;

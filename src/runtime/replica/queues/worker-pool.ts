@@ -100,8 +100,9 @@ export class WorkerPool {
   }
 
   /**
-   * Creates a fresh `JoinedWorker` for a worker that connects. Its earlier unanswered outcomes are
-   * dropped, because the worker resends them.
+   * Creates a fresh `JoinedWorker` for a worker that connects. On an earlier connection, the worker
+   * may have reported job outcomes that are still unanswered. They are dropped, because the worker
+   * sends them again.
    */
   #connect(id: number, { held, options, stream }: JoiningWorker): JoinedWorker {
     const nowMs = this.#context.clock.nowMs();
@@ -195,8 +196,9 @@ export class WorkerPool {
     if (leaving.length === 0) return;
     const held = jobsByWorker(this.#queue);
     for (const { delivered, holder, stopping, stream } of leaving) {
-      // If the worker is stopped by an error, wait only for the jobs that it has received. The
-      // records of its other jobs may never become readable.
+      // If the worker is being stopped because of an error, wait only for the jobs that were
+      // delivered to it. Its other assigned jobs may never be delivered, because their records may
+      // be unreadable.
       const isDone = stopping?.reason === undefined ? !held.has(holder.id) : delivered.size === 0;
       if (isDone) stream?.end(stopping?.reason);
       if (held.has(holder.id)) continue;

@@ -3,8 +3,8 @@ import { Semaphore } from "../../../common/semaphore.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
 /**
- * Requests for lists and metrics wait at most this long for a read of the log, so that they still
- * work while a disk or an object store hangs.
+ * A request for metrics, or for a list of groups or queues, waits at most this long for a read of
+ * the log. The request is thus answered even while a disk or an object store hangs.
  */
 const PATIENCE_MS = 300;
 /**
@@ -13,8 +13,8 @@ const PATIENCE_MS = 300;
  */
 export const FRESH_MS = 1000;
 /**
- * The most log reads that run at once for lists and metrics. The number is small, so that a hanging
- * disk does not block all of Node's file threads.
+ * At most this many log reads run at once for metrics and for lists of groups or queues. The number
+ * is small, so that a hanging disk does not block all threads that Node.js has for file I/O.
  */
 const READS_AT_ONCE = 2;
 

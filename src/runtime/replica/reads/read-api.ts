@@ -42,7 +42,10 @@ export interface ReadApi {
   entry(index: LogIndex): Promise<StoredEntry>;
   /** Resolves once the high watermark is above `offset`. Rejects when aborted or closing. */
   waitBeyond(offset: Offset, options?: CallOptions): Promise<void>;
-  /** Calls `listener` whenever this node has applied a trim. Returns a function that stops that. */
+  /**
+   * Calls `listener` whenever this node has applied a trim, which deletes the log's oldest records.
+   * Returns a function that removes the listener.
+   */
   onTrim(listener: () => void): () => void;
 }
 

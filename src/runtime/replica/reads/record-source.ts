@@ -150,9 +150,9 @@ export class RecordSource {
     if (prefix === undefined || offset >= log.logStartOffset) return log.locate(offset, trail);
     const { logStartOffset } = log;
     const found = await this.#intactPrefix(() => prefix.locate(offset, trail));
-    // If the compacted files have no record at or after `offset`, continue at the offset where the
-    // segments began before the search. Use `locate` again, because a compaction may meanwhile have
-    // moved the records at that offset into the compacted files.
+    // If the compacted files have no record at or after `offset`, look in the segments. They began
+    // at `logStartOffset` when this search started. A compaction may since have moved the records
+    // at that offset into the compacted files, so call `this.locate` and not `log.locate`.
     return found ?? this.locate(logStartOffset, trail);
   }
 

@@ -25,8 +25,8 @@ const KINDS: Readonly<Record<DiskStep["kind"], string>> = {
 };
 
 /**
- * Replays, step by step, the file operations of a log that a student wrote in the lab. It shows the
- * last step first.
+ * Replays, step by step, the file operations of a student's log implementation from the lab. The
+ * player opens paused at the last step.
  */
 export function DiskPlayer({ viewer }: { readonly viewer: Viewer }) {
   const recording = viewer.head?.disk;

@@ -46,13 +46,13 @@ export interface WireLogSettings {
   readonly localRetentionMs?: number | undefined;
   readonly localRetentionBytes?: number | undefined;
   /**
-   * Whether compaction keeps the log's last record, even if it is an expired tombstone. A node that
-   * supports this setting always includes it in its answers. An older node ignores the setting.
+   * A node that supports this setting always includes it in its answers. An older node ignores the
+   * setting.
    */
   readonly keyIndex?: boolean | undefined;
   /**
-   * Whether compaction keeps the log's last record, even if it is an expired tombstone. A node that
-   * supports this setting always includes it in its answers. An older node ignores the setting.
+   * A node that supports this setting always includes it in its answers. An older node ignores the
+   * setting.
    */
   readonly retentionKeepUnprocessed?: boolean | undefined;
   /** An older node ignores this setting, and leaves it unset in its answers. */

@@ -112,8 +112,8 @@ export interface ReplicaStatistics {
   /** The consumer groups that read another log. */
   readonly sourcedGroups: () => readonly (Group & { readonly isStopped: boolean })[];
   /**
-   * How much of its space for the committed offsets of Kafka groups the log has used. At 1, there
-   * is no room for a new group. Undefined if the log stores no such offsets.
+   * The log has limited space for the committed offsets of Kafka groups. This is the fraction in
+   * use. At 1, there is no room for a new group. Undefined if the log stores no such offsets.
    */
   readonly kafkaUseRatio?: number | undefined;
 }

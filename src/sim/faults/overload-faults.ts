@@ -23,17 +23,29 @@ export const THROTTLE: FaultKind = { name: "throttle", weight: 4, inject: thrott
  */
 const STARVING_SHARES = [0.002, 0.005, 0.02, 0.05] as const;
 
+/**
+ * The clients of a starved node get this much more time for their first step. The node must tell a
+ * shortage from a pause, so it answers slowly for up to 15 s before it hands over its logs.
+ */
+const SHORTAGE_GRACE_MS = 5000;
+
 /** Gives a node too little CPU time, until the returned function is called. */
 export function starve(injection: FaultInjection, host: SimHost): () => void {
-  return throttle(injection, host, pick(injection.random, STARVING_SHARES) ?? 1);
+  const share = pick(injection.random, STARVING_SHARES) ?? 1;
+  return throttle(injection, host, share, { graceMs: SHORTAGE_GRACE_MS });
 }
 
 /** Limits the host to `share` of a core, until the returned function is called. */
-export function throttle(injection: FaultInjection, host: SimHost, share: number): () => void {
+export function throttle(
+  injection: FaultInjection,
+  host: SimHost,
+  share: number,
+  facts: { readonly graceMs?: number } = {},
+): () => void {
   const { simulation } = injection;
   const before = host.processorShare;
   simulation.throttle(host, share);
-  return injection.begin({ hinders: true, target: host.nodeId }, () => {
+  return injection.begin({ hinders: true, target: host.nodeId, ...facts }, () => {
     // The old CPU share is restored only if no test has set another share meanwhile.
     if (host.processorShare === share) simulation.throttle(host, before);
   });

@@ -106,8 +106,8 @@ export class JobRecords implements KnownRecords {
     for (const offset of this.#ahead.offsets()) {
       if (offset >= next) break;
       const record = this.#ahead.take(offset) as LogRecord;
-      // Keep the records of running jobs. While the cache has room, also keep those of jobs without
-      // a delay.
+      // Keep the records of running jobs. While the cache is less than half full, also keep those
+      // of jobs without a delay.
       if (jobs.held.has(offset) || (!this.#open.isHalfFull && jobs.get(offset)?.delayMs === 0))
         this.#open.add(record);
     }

@@ -7,7 +7,7 @@ const FORBIDDEN = {
   clock: ["Date", "performance"],
   waiting: ["Promise", "queueMicrotask"],
   random: ["crypto"],
-  world: ["fetch", "process", "require"],
+  world: ["fetch", "process", "require", "Buffer"],
 } as const;
 
 /** What a lab tells a student who uses a forbidden global. Each text follows the word "but". */

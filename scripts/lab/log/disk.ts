@@ -6,8 +6,11 @@ import { SimInode } from "#dist/sim/disk/sim-inode.js";
 import { shown } from "../lab.ts";
 import { Misuse } from "../student-program.ts";
 import type { Disk } from "./starter.ts";
+import { short } from "./steps.ts";
 
 const MAX_FILE_BYTES = 2 ** 24;
+
+type AnyCall = (...args: unknown[]) => unknown;
 
 export interface DiskListener {
   /** Hears of a call that has changed nothing. */
@@ -22,6 +25,8 @@ export class LabDisk {
   changes: number;
   readBytes = 0;
   writtenBytes = 0;
+  /** The last call that has thrown. */
+  failed: { readonly text: string; readonly thrown: unknown } | undefined;
   readonly #listener: DiskListener;
 
   constructor(directory: SimDirectory, changes: number, listener: DiskListener) {
@@ -36,6 +41,22 @@ export class LabDisk {
 
   /** What the student's code gets. Its functions also work when they are taken off the object. */
   get calls(): Disk {
+    const calls = this.#plainCalls();
+    for (const [name, call] of Object.entries(calls) as [string, AnyCall][]) {
+      const watched: AnyCall = (...args) => {
+        try {
+          return call(...args);
+        } catch (thrown) {
+          this.failed = { text: `${name}(${args.map(argumentText).join(", ")})`, thrown };
+          throw thrown;
+        }
+      };
+      Object.assign(calls, { [name]: watched });
+    }
+    return calls;
+  }
+
+  #plainCalls(): Disk {
     return {
       list: () => {
         const names = [...this.directory.names()];
@@ -131,6 +152,11 @@ export class LabDisk {
 
 /** The only error of the disk that a student may catch. */
 export class MissingFile extends Error {}
+
+function argumentText(value: unknown): string {
+  if (types.isUint8Array(value)) return `${value.length} bytes`;
+  return typeof value === "string" ? short(value, 40) : shown(value).slice(0, 40);
+}
 
 function checkName(call: string, name: unknown): string {
   if (typeof name === "string" && /^[^/]{1,255}$/.test(name)) return name;

@@ -1,6 +1,6 @@
 import { type Random, randomInteger, seededRandom } from "#dist/common/ports.js";
 import { emptyDisk, type Moment } from "./life.ts";
-import { ALL_LOST } from "./outcomes.ts";
+import { ALL_LOST, KILL } from "./outcomes.ts";
 import type { Found, Runner } from "./runner.ts";
 import { afterRecovery } from "./scripts.ts";
 import type { Call } from "./steps.ts";
@@ -25,16 +25,19 @@ export function explore(
   ran: () => void,
 ): Found | undefined {
   let moments: Moment[] = [];
+  let ofCalls: Moment[][] = [];
   let found = runner.attempt(() => {
     const life = runner.boot(emptyDisk());
-    moments = [...life.open(), ...calls.flatMap((call) => life.take(call))];
+    const opening = life.open();
+    ofCalls = calls.map((call) => life.take(call));
+    moments = [...opening, ...ofCalls.flat()];
   });
   for (const [at, moment] of moments.entries()) {
     found ??= runner.attempt(() => {
       const random = seededRandom(seed * 7919 + at);
       const { all, untorn } = moment.outcomes;
       const outcomes = [
-        ...Array.from({ length: all.length > 1 ? SEQUELS_OF_KILL : 1 }, () => 0),
+        ...Array.from({ length: all.length > 1 ? SEQUELS_OF_KILL : 1 }, () => KILL),
         ...(all.length > 1 ? [ALL_LOST] : []),
         ...sample(random, ALL_LOST + 1, untorn, MAX_UNTORN),
         ...sample(random, untorn, all.length, tears),
@@ -43,7 +46,26 @@ export function explore(
     });
     ran();
   }
+  for (const [at, call] of calls.entries()) {
+    const later = calls.slice(at + 1).filter(({ type }) => type === "compact");
+    if (call.type !== "compact" || later.length < 2) continue;
+    for (const moment of ofCalls[at] ?? []) {
+      found ??= runner.attempt(() => compactAgain(runner, moment, later));
+      ran();
+    }
+  }
   return found;
+}
+
+/**
+ * What a killed compaction leaves may slip into the files of the next, and stay hidden behind an
+ * index until a third is killed. Random crashes almost never go that way, so all kills are tried.
+ */
+function compactAgain(runner: Runner, at: Moment, compactions: readonly Call[]): void {
+  const life = runner.boot(at.crashed(KILL));
+  life.open();
+  for (const moment of compactions.flatMap((call) => life.take(call)))
+    runner.boot(moment.crashed(KILL)).open();
 }
 
 function recover(

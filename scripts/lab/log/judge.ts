@@ -18,7 +18,7 @@ const ADVICE: Advice = {
   clock: "a run must repeat, so use a counter that you keep on the disk",
   waiting: "the disk is synchronous, so write no async, await or promises",
   random: "a run must repeat, so use a counter that you keep on the disk",
-  world: "a log reaches the world only through its disk",
+  world: "a log has only its disk, and keeps bytes in a Uint8Array",
 };
 
 /** How many torn writes are tried at each moment. The scenarios `one-…` try all. */

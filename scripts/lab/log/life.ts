@@ -5,7 +5,7 @@ import { shown } from "../lab.ts";
 import { addPrinted, failureOf, placeOf } from "../student-code.ts";
 import { Misuse, type StudentProgram } from "../student-program.ts";
 import { LabDisk, MissingFile } from "./disk.ts";
-import { type Outcomes, outcomesOf } from "./outcomes.ts";
+import { KILL, type Outcomes, outcomesOf } from "./outcomes.ts";
 import {
   answerText,
   type Ask,
@@ -61,7 +61,7 @@ export class Moment {
   /** Returns what the outcome with this number leaves. */
   crashed(outcome: number): Boot {
     const directory = this.directory.copy();
-    const policy = outcome === 0 ? "kill" : (this.outcomes.all[outcome] ?? "kill");
+    const policy = outcome === KILL ? "kill" : (this.outcomes.all[outcome] ?? "kill");
     if (policy !== "kill") directory.powerLost(policy);
     const steps = [...this.steps, { type: "crash", moment: this.back, outcome } as const];
     return { directory, changes: this.changes, promised: this.promised, steps };
@@ -202,23 +202,35 @@ export class Life {
     try {
       return call();
     } catch (thrown) {
+      if (thrown instanceof Broken) throw thrown;
+      this.#recordThrow(thrown);
       throw this.#brokenBy(thrown, name);
     } finally {
       this.running = undefined;
     }
   }
 
+  #recordThrow(thrown: unknown): void {
+    const { recorder } = this.#setting;
+    const { failed } = this.disk;
+    if (failed && failed.thrown === thrown) recorder?.add("disk", `${failed.text} fails`);
+    const text = types.isNativeError(thrown) ? `${thrown.name}: ${thrown.message}` : shown(thrown);
+    recorder?.add("answer", `throws ${printable(text)}`);
+  }
+
   #brokenBy(thrown: unknown, name: string): Broken {
     const { compiled } = this.#setting.program;
-    if (thrown instanceof Broken) return thrown;
     if (thrown instanceof Misuse)
       return new Broken("Interface", `${thrown.message}${placeOf(compiled, thrown)}.`);
     if (thrown instanceof MissingFile)
       return new Broken("No Exception", `${thrown.message}${placeOf(compiled, thrown)}.`);
-    // An error of JSON.parse quotes the torn bytes.
-    const problem = failureOf(compiled, thrown).problem.replaceAll(/\p{Cc}/gu, "?");
-    return new Broken("No Exception", `${name} ${problem}.`);
+    return new Broken("No Exception", `${name} ${printable(failureOf(compiled, thrown).problem)}.`);
   }
+}
+
+/** An error of JSON.parse quotes the torn bytes. */
+function printable(text: string): string {
+  return text.replaceAll(/\p{Cc}/gu, "?");
 }
 
 function checksum(bytes: Uint8Array): number {

@@ -10,6 +10,8 @@ const LIMITS = { grainBytes: 2, maxTears: 16, maxSubsetOf: 3 };
 /** How a crash ends: by a kill, or by a power cut with this policy. */
 export type Outcome = CrashPolicy | "kill";
 
+/** The outcome with this number keeps the cache. */
+export const KILL = 0;
 /** The outcome with this number loses all that is not synced. */
 export const ALL_LOST = 1;
 

@@ -13,9 +13,23 @@ export interface Promised {
   readonly snapshots: readonly (Snapshot | undefined)[];
   /** The highest argument of `compact`. */
   readonly before: number;
+  /** What the end of the log has lost, oldest first. It only serves to explain a failure. */
+  readonly dropped: readonly Dropped[];
 }
 
-export const NOTHING: Promised = { records: [], minEnd: 0, snapshots: [undefined], before: 0 };
+interface Dropped {
+  readonly offset: number;
+  readonly record: LogRecord;
+  readonly by: "an earlier crash" | "truncateFrom";
+}
+
+export const NOTHING: Promised = {
+  records: [],
+  minEnd: 0,
+  snapshots: [undefined],
+  before: 0,
+  dropped: [],
+};
 
 /** Moves the call's offset into the range that the guide promises to the student. */
 export function legal(call: Call, { minEnd: end, snapshots, before }: Promised): Call {
@@ -34,7 +48,8 @@ export function promisesOf(call: Call, old: Promised): readonly [Promised, Promi
     return [during, endingAt(during, during.records.length)];
   }
   const { offset } = call;
-  if (call.type === "truncateFrom") return [{ ...old, minEnd: offset }, endingAt(old, offset)];
+  if (call.type === "truncateFrom")
+    return [{ ...old, minEnd: offset }, endingAt(old, offset, "truncateFrom")];
   if (call.type === "compact") {
     const compacted = { ...old, before: offset };
     return [compacted, compacted];
@@ -45,10 +60,17 @@ export function promisesOf(call: Call, old: Promised): readonly [Promised, Promi
   return [during, endingAt(saved, Math.max(offset, old.minEnd))];
 }
 
-function endingAt(promised: Promised, end: number): Promised {
+function endingAt(
+  promised: Promised,
+  end: number,
+  by: Dropped["by"] = "an earlier crash",
+): Promised {
   const records = promised.records.slice(0, end);
   while (records.length < end) records.push(undefined);
-  return { ...promised, records, minEnd: end };
+  const lost = promised.records
+    .slice(end)
+    .flatMap((record, at) => (record ? [{ offset: end + at, record, by }] : []));
+  return { ...promised, records, minEnd: end, dropped: [...promised.dropped, ...lost] };
 }
 
 /** Calls a function of the student's log that changes nothing. */
@@ -64,7 +86,7 @@ export type Ask = (
  */
 export function inspect(ask: Ask, promised: Promised, hasSnapshots: boolean): Promised {
   const snapshot = hasSnapshots ? checkSnapshot(ask("snapshot"), promised) : undefined;
-  const end = checkEnd(offsetOf(ask, "nextOffset"), promised, snapshot?.offset ?? 0);
+  const end = checkEnd(ask, promised, snapshot?.offset ?? 0);
   const first = hasSnapshots ? offsetOf(ask, "firstOffset") : 0;
   if (first > end)
     throw new Broken(
@@ -83,10 +105,36 @@ export function inspect(ask: Ask, promised: Promised, hasSnapshots: boolean): Pr
     if (answer !== undefined) {
       const { key, value } = checkRecord(answer, record, offset, first);
       values.set(key, value === null ? undefined : offset);
-    } else if (record !== undefined && (newest.get(record.key) ?? -1) <= offset)
+    } else if (record !== undefined && (newest.get(record.key) ?? -1) <= offset) {
+      // The log was free to end at such a record, but not to go on without it.
+      if (offset >= Math.max(promised.minEnd, first)) throw gapAt(ask, record, offset, end);
       checkMissing(record, offset, first, values.get(record.key), now);
+    }
   }
   return now;
+}
+
+/** Reads a record only to explain a rule that is broken already, so an exception does not count. */
+function peek(ask: Ask, offset: number): unknown {
+  try {
+    return ask("read", offset);
+  } catch (thrown) {
+    if (thrown instanceof Broken) return undefined;
+    throw thrown;
+  }
+}
+
+function gapAt(ask: Ask, record: LogRecord, offset: number, end: number): Broken {
+  let later = offset + 1;
+  while (later < end && peek(ask, later) === undefined) later++;
+  // The story ends with the last question.
+  peek(ask, offset);
+  const sign = later < end ? `the later record at @${later} is there` : `nextOffset() is ${end}`;
+  return new Broken("No Gap", `The record ${goneText(record, offset)}, although ${sign}.`);
+}
+
+function goneText(record: LogRecord, offset: number): string {
+  return `${recordText(record, 6)} at @${offset} is gone`;
 }
 
 function offsetOf(ask: Ask, name: "nextOffset" | "firstOffset"): number {
@@ -108,16 +156,30 @@ function checkSnapshot(answer: unknown, { snapshots }: Promised): Snapshot | und
   );
 }
 
-function checkEnd(end: number, { records, minEnd }: Promised, covered: number): number {
+function checkEnd(ask: Ask, { records, minEnd, dropped }: Promised, covered: number): number {
+  const end = offsetOf(ask, "nextOffset");
   const is = `nextOffset() is ${end}`;
   if (end < covered)
     throw new Broken("Durability", `${is}, although the snapshot covers all below @${covered}.`);
   if (end < minEnd)
     throw new Broken("Durability", `${is}, although the log has promised all below @${minEnd}.`);
   const latest = Math.max(records.length, covered);
-  if (end > latest)
-    throw new Broken("Right End", `${is}, although the log must end at @${latest} or earlier.`);
-  return end;
+  if (end <= latest) return end;
+  const extra = extraText(peek(ask, latest), latest, dropped);
+  // The story ends with the last question.
+  ask("nextOffset");
+  const rule = `the log must end at @${latest} or earlier`;
+  throw new Broken("Right End", `${is}, although ${rule}: ${extra}.`);
+}
+
+/** Says what the log has at the first offset past its right end. */
+function extraText(answer: unknown, offset: number, dropped: readonly Dropped[]): string {
+  const { key, value } = (answer ?? {}) as Partial<LogRecord>;
+  const old = dropped.findLast(
+    (one) => one.offset === offset && one.record.key === key && one.record.value === value,
+  );
+  if (old === undefined) return `at @${offset} it has ${answer ? answerText(answer) : "no record"}`;
+  return `the old record ${recordText(old.record, 6)} at @${offset}, which ${old.by} took, is back`;
 }
 
 function checkRecord(
@@ -159,7 +221,7 @@ function checkMissing(
 ): void {
   const isCovered = offset < (snapshot?.offset ?? 0);
   if (isCovered && offset < first) return;
-  const gone = `${recordText(record, 6)} at @${offset} is gone`;
+  const gone = goneText(record, offset);
   if (offset >= before && isCovered)
     throw new Broken("No Gap", `The record ${gone}, although firstOffset() is ${first}.`);
   if (offset >= before) {

@@ -85,6 +85,8 @@ export const SCRIPTS: Readonly<Record<Part, Readonly<Record<string, readonly Cal
     deletions: script("abcd eeee ABee eaee e", compact(9), compact(17)),
     "deletion-behind-a-snapshot": script("abcd eeee e", snapshot(9), "ABeee eeee e", compact(18)),
     "emptied-segments": script("abab ABeeee eeee e", compact(15)),
+    // Each compaction keeps less of the first segment than the one before it.
+    "three-compactions": script("aabcd BCDeeee aeeee e", compact(5), compact(12), compact(18)),
     "odd-compaction": script(
       append([...ODD_RECORDS.slice(0, 4), ...ODD_KEYS]),
       "aaaa a",

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { compile, translate } from "../../../scripts/lab/compile.ts";
 import { judge, scenariosOf } from "../../../scripts/lab/log/judge.ts";
+import { inspect, NOTHING, promisesOf } from "../../../scripts/lab/log/promised.ts";
 import { RULES } from "../../../scripts/lab/log/rules.ts";
 import { type Part, PARTS } from "../../../scripts/lab/log/steps.ts";
 import { MISTAKES, solution } from "./mistakes.ts";
@@ -51,8 +52,10 @@ describe.each(PARTS)("the part %s", (part) => {
     expect(broken?.rule).toBe(rule);
     expect(table).toContain(`| \`${part}\` | ${name} | ${rule} |`);
     const count = (pattern: RegExp): number => story.filter((line) => pattern.test(line)).length;
-    expect(story.length).toBeLessThanOrEqual(25);
-    expect(count(/^(append|truncateFrom|saveSnapshot|compact)\(/)).toBeLessThanOrEqual(5);
+    // Three compactions need three segments and two crashes.
+    const [lines, calls] = scenario === "three-compactions" ? [40, 6] : [25, 5];
+    expect(story.length).toBeLessThanOrEqual(lines);
+    expect(count(/^(append|truncateFrom|saveSnapshot|compact)\(/)).toBeLessThanOrEqual(calls);
     const hasCrash = count(/^-- /) > 0;
     expect([count(/<--/), guilt !== undefined]).toEqual([Number(hasCrash), hasCrash]);
     expect(count(/<-- not durable/) > 0).toBe(count(/^-- The power fails/) > 0);
@@ -71,6 +74,57 @@ it.each([
   const [, edits, scenario] = MISTAKES[part][name]!;
   const failure = await failureOf(solution("plain", edits), part, scenario);
   expect(failure?.story).toContainEqual(expect.stringMatching(line));
+});
+
+it.each(["footer", "manifest"])("accepts three compactions of the solution %s", async (name) => {
+  expect(await failureOf(solution(name), "compaction", "three-compactions")).toBeUndefined();
+});
+
+it.each([
+  [
+    "truncation",
+    "removes the oldest segment of a cut first",
+    /@4 is gone, .* record at @8 is there/,
+  ],
+  ["records", "does not sync the cut of a torn tail", /old record b="v1…" at @1, .* crash took/],
+  ["truncation", "does not sync the removals of a cut", /or earlier: at @0 it has no record/],
+] as const)("names the evidence in %s against a log that %s", async (part, name, message) => {
+  const [, edits, scenario] = MISTAKES[part][name]!;
+  expect((await failureOf(solution("plain", edits), part, scenario))?.message).toMatch(message);
+});
+
+it.each([
+  [
+    "for (let i = 0; i < 20; i++) this.disk.list(); this.disk.remove('absent')",
+    ['  remove("absent") fails', '  throws Error: disk.remove finds no file "absent"'],
+  ],
+  [
+    "try { this.disk.size('absent'); } catch { throw new RangeError('mine'); }",
+    [expect.stringMatching(/^append\(/), "  throws RangeError: mine"],
+  ],
+])("ends the story with what is thrown by %s", async (code, lines) => {
+  const text = solution("plain", {
+    "const start = this.size;": `const start = this.size; ${code};`,
+  });
+  expect((await failureOf(text, "records"))?.story?.slice(-2)).toEqual(lines);
+});
+
+describe("a cut of a log with one record, which the log still counts", () => {
+  const record = { key: "a", value: "1" };
+  const [, appended] = promisesOf({ type: "append", records: [record] }, NOTHING);
+  const [during, after] = promisesOf({ type: "truncateFrom", offset: 0 }, appended);
+
+  it("has left a gap before the end, if it crashed and the record is gone", () => {
+    expect(() => inspect((name) => (name === "read" ? undefined : 1), during, false)).toThrow(
+      'The record a="1" at @0 is gone, although nextOffset() is 1.',
+    );
+  });
+
+  it("is named, if it returned and the record is there", () => {
+    expect(() => inspect((name) => (name === "read" ? record : 1), after, false)).toThrow(
+      'the old record a="1" at @0, which truncateFrom took, is back.',
+    );
+  });
 });
 
 it("shows where a long value differs", async () => {
@@ -117,6 +171,7 @@ it("accepts module variables, a reused buffer, CRLF and a BOM", async () => {
 
 it.each([
   ["(async () => {})()", /write no async, await or promises \(log\.ts:\d+\)/],
+  ["Buffer.from('a')", /uses Buffer, but .* Uint8Array \(log\.ts:\d+\)/],
   ["this.disk.write('a', 0, 'text')", /needs a Uint8Array, but got 'text' \(log\.ts:\d+\)/],
   ["this.disk.read('0.log', NaN, 1)", /needs a whole position of at least 0, but got NaN/],
   [

@@ -89,7 +89,7 @@ export const MISTAKES: Readonly<Record<Part, Readonly<Record<string, Mistake>>>>
       { [INDEX]: "this.disk.write(`${base}.index`, 0, slots);" },
     ],
     "trusts an index that is ahead of its segment": [
-      "Durability",
+      "No Gap",
       {
         [WRITE]: `${WRITE} if (this.bases.length > 1) this.writeIndex(this.base);`,
         "this.size = frames.at(-1)?.end ?? 0;": `this.size = frames.at(-1)?.end ?? 0;
@@ -116,7 +116,7 @@ export const MISTAKES: Readonly<Record<Part, Readonly<Record<string, Mistake>>>>
       { [ROLL]: `if (!this.disk.list().includes(this.base + ".index")) ${ROLL}` },
     ],
     "removes the oldest segment of a cut first": [
-      "Durability",
+      "No Gap",
       {
         "while (this.base > offset) {": `for (const base of this.bases.filter((b) => b > offset)) {
       this.bases.splice(this.bases.indexOf(base), 1); this.bases.push(base);`,
@@ -181,6 +181,20 @@ export const MISTAKES: Readonly<Record<Part, Readonly<Record<string, Mistake>>>>
     "keeps the old index of a new segment": [
       "Right Records",
       { "this.removeIndex(base); this.disk.syncDirectory();": "" },
+    ],
+    "keeps the tail of a killed compaction's file": [
+      "Deleted Stays Deleted",
+      {
+        [`${REWRITE} this.writeIndex(base);`]: `this.disk.write("compacted", 0, ${KEPT});
+      this.disk.sync("compacted"); this.disk.rename("compacted", base + ".log");
+      this.disk.syncDirectory();
+      this.writeIndex(base, kept.length);`,
+        "writeIndex(base: number) { const frames = this.scan(base);":
+          "writeIndex(base, count) { const frames = this.scan(base).slice(0, count);",
+        "const frames = this.scan(base); const kept": `const frames = this.scan(base).filter(
+        (one) => this.read(one.offset)); const kept`,
+      },
+      "three-compactions",
     ],
     "compacts the newest segment first": [
       "Deleted Stays Deleted",

@@ -57,7 +57,13 @@ interface TailMessage {
   readonly bytes: number;
 }
 
-/** Yields the messages of a tail, reading each on demand. The generator ends only with an error. */
+/**
+ * Yields the messages of a tail, reading each on demand. The generator ends only with an error.
+ *
+ * A tail with a key filter may have skipped many records since its last message, so it sends its
+ * current position before the error. Otherwise the client would resume at its old offset, perhaps
+ * on a node that has already deleted that offset.
+ */
 export async function* tailMessages(
   context: ServiceContext,
   request: TailRequest,
@@ -130,9 +136,6 @@ export async function* tailMessages(
         context.metrics.fetched(Math.max(0, position - from), answer.run.byteLength);
     }
   } catch (thrown) {
-    // A tail with a key filter may have skipped many records since its last message. Send its
-    // current position before failing. Otherwise the client would resume at its old offset, perhaps
-    // on a node that has already deleted that offset.
     if (subscription !== undefined && subscription.position > position)
       yield positionMessage(replica.reader, subscription.position);
     throw thrown;

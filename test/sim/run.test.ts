@@ -378,6 +378,11 @@ describe("a simulation of three nodes", () => {
     expect(violationsOf(result)).toEqual([]);
   });
 
+  it("lets a job wait again when the log's time falls back (seed 88000575)", async () => {
+    const result = await runSimulation({ ...DEFAULT_RUN, seed: 88_000_575, faults: "lasting" });
+    expect(violationsOf(result)).toEqual([]);
+  });
+
   it("lets a group leave a node that is too starved to answer pings (seed 81000005)", async () => {
     const result = await runSimulation({ ...DEFAULT_RUN, seed: 81_000_005, faults: "lasting" });
     expect(violationsOf(result)).toEqual([]);

@@ -93,19 +93,27 @@ function waitsIn(
       fromMs: Math.max(fromMs, keyFreeMs),
       untilMs: turns.find(({ given }) => given.index >= index)?.given.timeMs ?? closedMs,
     });
-    // A delayed job may run from the first entry whose timestamp reaches the job's start time. The
-    // simulated time cannot be used, because timestamps follow the leaders' clocks, which may have
-    // been ahead of it.
-    const dueMs =
-      entries.find(
-        ({ timeMs, timestamp }) => timeMs >= committedMs && timestamp >= (runAt ?? Infinity),
-      )?.timeMs ?? Infinity;
+    const dueMs = dueSinceMs(entries, committedMs, runAt ?? Infinity);
     const retries = releases.filter(({ step }) => step !== "park");
     return [
       waitAfter(0, Math.max(committedMs, dueMs)),
       ...retries.map(({ delayMs, entry }) => waitAfter(entry.index, entry.timeMs + delayMs)),
     ];
   });
+}
+
+/**
+ * Returns the simulated time from which the timestamps of the log stay at or above `runAt`. They
+ * follow the leaders' clocks, so they may run ahead and then fall back. A job that has not started
+ * by then must wait for its time again.
+ */
+function dueSinceMs(
+  entries: readonly CommittedEntry[],
+  committedMs: number,
+  runAt: number,
+): number {
+  const later = entries.filter(({ timeMs }) => timeMs >= committedMs);
+  return later[later.findLastIndex(({ timestamp }) => timestamp < runAt) + 1]?.timeMs ?? Infinity;
 }
 
 /**

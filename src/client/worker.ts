@@ -39,7 +39,7 @@ export class Worker<V> {
   readonly #retries: Retries;
   /**
    * How long the worker waits for the log to have a leader before it gives up. This limit applies
-   * only after a leader has first accepted the worker, and until the worker is told to stop.
+   * only after a leader has first accepted the worker, and until the worker begins to stop.
    */
   readonly #maxOutageMs: number;
   #outage: Outage | undefined;

@@ -100,8 +100,8 @@ export const joinGroup: Handler<typeof JOIN_GROUP> = async (context, request, ca
     if (profile.instanceId !== null) await coordinator.storeBeforeAnswer(group, answer.memberId);
     if (joined?.formerId === undefined || joined.leader !== joined.memberId) return answer;
     // The member that leads the group has restarted without a rebalance, so it must not compute new
-    // assignments. Old JoinGroup versions have no field for that, so an old client is told that
-    // another member leads.
+    // assignments. Old JoinGroup versions have no field for that, so the answer to an old client
+    // names another member as the leader.
     if (call.version >= SKIP_ASSIGNMENT_VERSION) return { ...answer, skipsAssignment: true };
     return { ...answer, leader: joined.formerId, members: [] };
   } catch (thrown) {

@@ -65,7 +65,7 @@ export function hasStalled(before: RaftStatus | undefined, now: RaftStatus): boo
 
 /**
  * Distinguishes a key index that is stuck or being built from one that only lags behind a busy log.
- * Such a lag is no reason to transfer the leadership, because the next leader's index would lag
+ * Transferring the leadership would not cure such a lag, because the next leader's index would lag
  * too.
  */
 export class IndexWatch {

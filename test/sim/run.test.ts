@@ -378,6 +378,11 @@ describe("a simulation of three nodes", () => {
     expect(violationsOf(result)).toEqual([]);
   });
 
+  it("counts a restarted node's vote although a handshake was lost (seed 88100858)", async () => {
+    const result = await runSimulation({ ...DEFAULT_RUN, seed: 88_100_858, faults: "kafka" });
+    expect(violationsOf(result)).toEqual([]);
+  });
+
   it("lets a job wait again when the log's time falls back (seed 88000575)", async () => {
     const result = await runSimulation({ ...DEFAULT_RUN, seed: 88_000_575, faults: "lasting" });
     expect(violationsOf(result)).toEqual([]);

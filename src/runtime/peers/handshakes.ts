@@ -34,6 +34,15 @@ interface PeerSchedule {
   readonly isPeer: boolean;
   cancel: Cancel | undefined;
   isAsking: boolean;
+  /** Stops waiting for the answer to the current handshake. Undefined if that is not allowed. */
+  abandon: (() => void) | undefined;
+  /**
+   * True if the last handshake was abandoned. The next one then runs to its end, so that false
+   * hints cannot prevent every answer.
+   */
+  wasAbandoned: boolean;
+  /** The boot id with which a caller has last claimed that the peer has restarted. */
+  hintedBootId: string | undefined;
   /** True while no handshake is scheduled, because the log is idle and has stopped heartbeats. */
   isSuspended: boolean;
   /** True if a hint arrived during a handshake, so that another handshake must follow it. */
@@ -83,6 +92,9 @@ export class Handshakes {
         isPeer: peers.includes(peer),
         cancel: undefined,
         isAsking: false,
+        abandon: undefined,
+        wasAbandoned: false,
+        hintedBootId: undefined,
         isSuspended: false,
         again: false,
         askedMs: Number.NEGATIVE_INFINITY,
@@ -116,6 +128,17 @@ export class Handshakes {
       const sinceMs = this.#context.clock.nowMs() - schedule.askedMs;
       this.#askAfter(peer, schedule, HINT_MS - sinceMs);
     }
+  }
+
+  /**
+   * Abandons the current handshake with a peer that seems to have restarted. It was probably lost
+   * with the old process, and the peer's votes would not count until it has timed out.
+   */
+  restarted(peer: NodeId, bootId: string | undefined): void {
+    const schedule = this.#peers.get(peer);
+    if (schedule === undefined || schedule.hintedBootId === bootId) return;
+    schedule.hintedBootId = bootId;
+    schedule.abandon?.();
   }
 
   /** Restarts the routine handshakes that were suspended while the log was idle. */
@@ -177,16 +200,15 @@ export class Handshakes {
 
   #ask(peer: NodeId, schedule: PeerSchedule): void {
     if (!this.#running || schedule.isAsking || this.#peers.get(peer) !== schedule) return;
-    const { budgets, transport, clock, members, fail } = this.#context;
+    const { budgets, clock, members, fail } = this.#context;
     schedule.isAsking = true;
     schedule.again = false;
     schedule.askedMs = clock.nowMs();
     const sent = this.#validation.handshake(peer);
     const timeoutMs = schedule.timeout.next() * budgets.processor.patience;
-    transport
-      .meet(peer, sent, timeoutMs)
-      .catch(() => undefined)
+    this.#meet(peer, schedule, sent, timeoutMs)
       .then(async (answer) => {
+        schedule.abandon = undefined;
         if (answer !== undefined || clock.nowMs() - schedule.askedMs < timeoutMs / 2)
           schedule.timeout.reset();
         // Ignore the answer of a node that was removed meanwhile. It may return on another disk.
@@ -194,14 +216,35 @@ export class Handshakes {
         if (answer !== undefined && isCurrent) await this.#validation.handshakeAnswered(answer);
         const isThere =
           answer?.identity.nodeId === peer && answer.identity.clusterId === sent.identity.clusterId;
-        if (!isThere && !this.#marks.isSettled(peer)) members.missed(peer);
-        schedule.misses = isThere ? 0 : schedule.misses + 1;
+        const isMissed = !isThere && !schedule.wasAbandoned;
+        if (isMissed && !this.#marks.isSettled(peer)) members.missed(peer);
+        if (isThere) schedule.misses = 0;
+        else if (isMissed) schedule.misses++;
         schedule.isAsking = false;
         // The peer is waiting to hear that this node has compared its disk, so tell it soon.
         const hasNews = this.#validation.handshake(peer).compared !== sent.compared;
         this.#askAgain(peer, schedule, schedule.again || hasNews);
       })
       .catch(fail);
+  }
+
+  /** Resolves with the peer's answer, or with undefined if the call fails or is abandoned. */
+  #meet(
+    peer: NodeId,
+    schedule: PeerSchedule,
+    sent: Handshake,
+    timeoutMs: number,
+  ): Promise<Handshake | undefined> {
+    return new Promise((resolve) => {
+      const abandon = (): void => {
+        schedule.wasAbandoned = true;
+        schedule.again = true;
+        resolve(undefined);
+      };
+      schedule.abandon = schedule.wasAbandoned ? undefined : abandon;
+      schedule.wasAbandoned = false;
+      this.#context.transport.meet(peer, sent, timeoutMs).then(resolve, () => resolve(undefined));
+    });
   }
 
   #askAgain(peer: NodeId, schedule: PeerSchedule, hasNews: boolean): void {

@@ -169,7 +169,7 @@ export class PeerValidation {
     if (answered) {
       this.#answering.set(nodeId, peer);
       this.marks.processChanged(nodeId);
-    }
+    } else if (last !== undefined) this.handshakes.restarted(nodeId, peer.bootId);
     // The peer seems to have restarted. Only the default log starts a handshake with it now. For
     // any other log, the peer starts the handshake as soon as it has opened that log.
     if (!this.#context.policy.managesCluster) return;

@@ -46,7 +46,14 @@ describe("a cluster whose load takes half of its processors", () => {
   });
 
   it("lets its logs rest again although answers come late (seed 81000134)", async () => {
-    const run = await runSimulation({ ...DEFAULT_RUN, seed: 81_000_134, faults: "overload" });
+    const options = { ...DEFAULT_RUN, seed: 81_000_134, faults: "overload" };
+    // The seed has found its bug with the smallest journal.
+    const run = await runSimulation(options, { journalBytes: 64 << 10 });
+    expect(run.violations).toEqual([]);
+  });
+
+  it("recovers from a burst on 60 logs that share a small journal (seed 88200663)", async () => {
+    const run = await runSimulation({ ...DEFAULT_RUN, seed: 88_200_663, faults: "overload" });
     expect(run.violations).toEqual([]);
   });
 });

@@ -7,6 +7,7 @@ import {
   drawMaxLag,
   drawRemoteStorage,
   drawSimulationOptions,
+  journalBytes,
   type Planted,
   type RunOptions,
 } from "../options.ts";
@@ -42,6 +43,11 @@ const SPARE_BYTES_FOR_UPLOADS = 1 << 20;
  * `limitsBelow`).
  */
 const FLOODED_UNCOMMITTED_BYTES = 32 << 10;
+/**
+ * The smallest journal in runs that judge how soon an overloaded cluster recovers. A smaller one
+ * has room for so few records that a commit waits until dozens of logs have synced their segments.
+ */
+const OVERLOADED_JOURNAL_BYTES = 256 << 10;
 
 /**
  * Creates the cluster of a run, with the features of its fault mix and the sizes drawn from its
@@ -83,6 +89,9 @@ export function createSimulation(
     ...(has("members") && { nodes: nodes + SPARE_HOSTS, founders: nodes }),
     ...(kinds.some(({ permanent }) => permanent === true) && {
       maxUncommittedBytes: Math.max(drawn.maxUncommittedBytes, FLOODED_UNCOMMITTED_BYTES),
+    }),
+    ...(kinds.some(({ trigger }) => trigger === true) && {
+      journalBytes: Math.max(journalBytes(drawn), OVERLOADED_JOURNAL_BYTES),
     }),
     compression: has("compression"),
     encryption: has("encryption"),

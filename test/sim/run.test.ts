@@ -378,10 +378,13 @@ describe("a simulation of three nodes", () => {
     expect(violationsOf(result)).toEqual([]);
   });
 
-  it("counts a restarted node's vote although a handshake was lost (seed 88100858)", async () => {
-    const result = await runSimulation({ ...DEFAULT_RUN, seed: 88_100_858, faults: "kafka" });
-    expect(violationsOf(result)).toEqual([]);
-  });
+  it.each([88_100_858, 89_100_243])(
+    "counts a vote after a lost handshake (seed %i)",
+    async (seed) => {
+      const result = await runSimulation({ ...DEFAULT_RUN, seed, faults: "kafka" });
+      expect(violationsOf(result)).toEqual([]);
+    },
+  );
 
   it("lets a job wait again when the log's time falls back (seed 88000575)", async () => {
     const result = await runSimulation({ ...DEFAULT_RUN, seed: 88_000_575, faults: "lasting" });

@@ -24,6 +24,8 @@ export interface MarkEvents {
 interface MarkListener extends MarkEvents {
   /** Requests a handshake with `peer`. */
   readonly askSoon: (peer: NodeId) => void;
+  /** Called for each answer of `peer` that waits because the disks are not compared yet. */
+  readonly handshakeNeeded: (peer: NodeId) => void;
 }
 
 interface WaitingAnswer {
@@ -201,11 +203,12 @@ export class DiskMarks {
     const waiting = this.#waiting.get(nodeId);
     if (waiting !== undefined) {
       if (waiting.length < MAX_WAITING_ANSWERS) waiting.push({ term, deliver });
-    } else if (this.#isMarked(nodeId, term)) deliver();
+    } else if (this.#isMarked(nodeId, term)) return deliver();
     else {
       this.#waiting.set(nodeId, [{ term, deliver }]);
       this.#deliverWaiting(nodeId);
     }
+    if (!this.isSettled(nodeId)) this.#events.handshakeNeeded(nodeId);
   }
 
   /**

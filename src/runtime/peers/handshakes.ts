@@ -23,6 +23,11 @@ const RETRY_MS = { defaultLog: { min: 50, max: 1000 }, namedLog: { min: 1000, ma
 const HINT_MS = 10;
 /** The timeout of a handshake doubles whenever it expires, so that a busy peer gets enough time. */
 const ASK_TIMEOUT_MS = { min: 1000, max: 8000 };
+/**
+ * If the peer is heard from while a handshake has had no answer for this long, the handshake was
+ * probably lost. Its timeout may be seconds away, and until then the peer's votes do not count.
+ */
+const OVERDUE_MS = 500;
 /** A peer is unreachable only after two misses, because a busy node may answer late once. */
 const MISSES_OF_UNREACHABLE = 2;
 
@@ -34,15 +39,8 @@ interface PeerSchedule {
   readonly isPeer: boolean;
   cancel: Cancel | undefined;
   isAsking: boolean;
-  /** Stops waiting for the answer to the current handshake. Undefined if that is not allowed. */
-  abandon: (() => void) | undefined;
-  /**
-   * True if the last handshake was abandoned. The next one then runs to its end, so that false
-   * hints cannot prevent every answer.
-   */
-  wasAbandoned: boolean;
-  /** The boot id with which a caller has last claimed that the peer has restarted. */
-  hintedBootId: string | undefined;
+  /** Sends the current handshake once more. Undefined unless one waits for its answer. */
+  resend: (() => void) | undefined;
   /** True while no handshake is scheduled, because the log is idle and has stopped heartbeats. */
   isSuspended: boolean;
   /** True if a hint arrived during a handshake, so that another handshake must follow it. */
@@ -92,9 +90,7 @@ export class Handshakes {
         isPeer: peers.includes(peer),
         cancel: undefined,
         isAsking: false,
-        abandon: undefined,
-        wasAbandoned: false,
-        hintedBootId: undefined,
+        resend: undefined,
         isSuspended: false,
         again: false,
         askedMs: Number.NEGATIVE_INFINITY,
@@ -123,22 +119,19 @@ export class Handshakes {
     const schedule = this.#peers.get(peer);
     if (schedule === undefined || !this.#running) return;
     schedule.retryDelay.reset();
-    if (schedule.isAsking) schedule.again = true;
-    else {
+    if (schedule.isAsking) {
+      schedule.again = true;
+      if (this.#isOverdue(schedule)) schedule.resend?.();
+    } else {
       const sinceMs = this.#context.clock.nowMs() - schedule.askedMs;
       this.#askAfter(peer, schedule, HINT_MS - sinceMs);
     }
   }
 
-  /**
-   * Abandons the current handshake with a peer that seems to have restarted. It was probably lost
-   * with the old process, and the peer's votes would not count until it has timed out.
-   */
-  restarted(peer: NodeId, bootId: string | undefined): void {
+  /** Called when an answer of `peer` cannot be counted until a handshake has succeeded. */
+  needed(peer: NodeId): void {
     const schedule = this.#peers.get(peer);
-    if (schedule === undefined || schedule.hintedBootId === bootId) return;
-    schedule.hintedBootId = bootId;
-    schedule.abandon?.();
+    if (schedule !== undefined && this.#isOverdue(schedule)) this.soon(peer);
   }
 
   /** Restarts the routine handshakes that were suspended while the log was idle. */
@@ -198,6 +191,12 @@ export class Handshakes {
     return this.#context.transport.isResting?.() === true && this.#marks.isSettled(peer);
   }
 
+  /** Named logs never hurry, because hundreds of further handshakes would slow a busy node down. */
+  #isOverdue({ askedMs }: PeerSchedule): boolean {
+    const { clock, policy } = this.#context;
+    return policy.managesCluster && clock.nowMs() - askedMs >= OVERDUE_MS;
+  }
+
   #ask(peer: NodeId, schedule: PeerSchedule): void {
     if (!this.#running || schedule.isAsking || this.#peers.get(peer) !== schedule) return;
     const { budgets, clock, members, fail } = this.#context;
@@ -208,7 +207,7 @@ export class Handshakes {
     const timeoutMs = schedule.timeout.next() * budgets.processor.patience;
     this.#meet(peer, schedule, sent, timeoutMs)
       .then(async (answer) => {
-        schedule.abandon = undefined;
+        schedule.resend = undefined;
         if (answer !== undefined || clock.nowMs() - schedule.askedMs < timeoutMs / 2)
           schedule.timeout.reset();
         // Ignore the answer of a node that was removed meanwhile. It may return on another disk.
@@ -216,10 +215,8 @@ export class Handshakes {
         if (answer !== undefined && isCurrent) await this.#validation.handshakeAnswered(answer);
         const isThere =
           answer?.identity.nodeId === peer && answer.identity.clusterId === sent.identity.clusterId;
-        const isMissed = !isThere && !schedule.wasAbandoned;
-        if (isMissed && !this.#marks.isSettled(peer)) members.missed(peer);
-        if (isThere) schedule.misses = 0;
-        else if (isMissed) schedule.misses++;
+        if (!isThere && !this.#marks.isSettled(peer)) members.missed(peer);
+        schedule.misses = isThere ? 0 : schedule.misses + 1;
         schedule.isAsking = false;
         // The peer is waiting to hear that this node has compared its disk, so tell it soon.
         const hasNews = this.#validation.handshake(peer).compared !== sent.compared;
@@ -228,22 +225,23 @@ export class Handshakes {
       .catch(fail);
   }
 
-  /** Resolves with the peer's answer, or with undefined if the call fails or is abandoned. */
+  /**
+   * Sends a handshake, and resolves with the first answer to it or to a copy of it. Resolves with
+   * undefined if the original call fails before that.
+   */
   #meet(
     peer: NodeId,
     schedule: PeerSchedule,
     sent: Handshake,
     timeoutMs: number,
   ): Promise<Handshake | undefined> {
+    const { clock, transport } = this.#context;
     return new Promise((resolve) => {
-      const abandon = (): void => {
-        schedule.wasAbandoned = true;
-        schedule.again = true;
-        resolve(undefined);
+      schedule.resend = () => {
+        schedule.askedMs = clock.nowMs();
+        transport.meet(peer, sent, timeoutMs).then(resolve, () => undefined);
       };
-      schedule.abandon = schedule.wasAbandoned ? undefined : abandon;
-      schedule.wasAbandoned = false;
-      this.#context.transport.meet(peer, sent, timeoutMs).then(resolve, () => resolve(undefined));
+      transport.meet(peer, sent, timeoutMs).then(resolve, () => resolve(undefined));
     });
   }
 

@@ -72,6 +72,7 @@ export class PeerValidation {
     this.marks = new DiskMarks(context, directory, this.#answering, {
       ...events,
       askSoon: (peer) => this.handshakes.soon(peer),
+      handshakeNeeded: (peer) => this.handshakes.needed(peer),
     });
     this.handshakes = new Handshakes(context, this, this.marks);
     this.link = context.defaultLog?.link ?? new LinkWatch(context, (peer) => this.handshake(peer));
@@ -169,7 +170,7 @@ export class PeerValidation {
     if (answered) {
       this.#answering.set(nodeId, peer);
       this.marks.processChanged(nodeId);
-    } else if (last !== undefined) this.handshakes.restarted(nodeId, peer.bootId);
+    }
     // The peer seems to have restarted. Only the default log starts a handshake with it now. For
     // any other log, the peer starts the handshake as soon as it has opened that log.
     if (!this.#context.policy.managesCluster) return;

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { systemClock, systemScheduler } from "../../../src/common/system-ports.ts";
+import { DEFAULT_LOG_POLICY } from "../../../src/runtime/log-context.ts";
 import { Handshakes } from "../../../src/runtime/peers/handshakes.ts";
 import { testContext } from "../../support/node-context.ts";
 
@@ -7,14 +8,15 @@ beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", 
 afterEach(() => void vi.useRealTimers());
 
 /** Starts the handshakes of `n1` with `n2`, which answers only when the test says so. */
-function start() {
+function start(managesCluster = true) {
   const calls = [];
   const answered = [];
   const context = testContext({
     options: { voters: ["n1", "n2"] },
+    policy: { ...DEFAULT_LOG_POLICY, managesCluster },
     clock: systemClock,
     scheduler: systemScheduler,
-    transport: { meet: () => new Promise((answer) => calls.push(answer)) },
+    transport: { meet: () => new Promise((resolve, reject) => calls.push({ resolve, reject })) },
   });
   const validation = {
     handshake: () => ({ identity: { nodeId: "n1" } }),
@@ -22,42 +24,49 @@ function start() {
   };
   const handshakes = new Handshakes(context, validation, { isSettled: () => false });
   handshakes.start();
-  const restartedPeerCalls = (bootId: string) => {
-    handshakes.restarted("n2", bootId);
-    return vi.advanceTimersByTimeAsync(20);
-  };
   const answer = (call: number, bootId: string) => {
-    calls[call]({ identity: { nodeId: "n2", bootId } });
+    calls[call].resolve({ identity: { nodeId: "n2", bootId } });
     return vi.advanceTimersByTimeAsync(0);
   };
-  return { answer, answered, calls, restartedPeerCalls };
+  return { answer, answered, calls, handshakes };
 }
 
-describe("a handshake that is under way when the peer restarts", () => {
-  it("is replaced at once, and its late answer is ignored", async () => {
-    const { answer, answered, calls, restartedPeerCalls } = start();
-    await restartedPeerCalls("new");
-    expect(calls).toHaveLength(2);
-    await answer(1, "new");
-    await answer(0, "old");
-    expect(answered).toEqual(["new"]);
+describe("a handshake without an answer", () => {
+  it.each(["soon", "needed"])("is sent again by %s, at most twice a second", async (hint) => {
+    const { calls, handshakes } = start();
+    const counts = [];
+    for (let turn = 0; turn < 4; turn++) {
+      await vi.advanceTimersByTimeAsync(250);
+      handshakes[hint]("n2");
+      counts.push(calls.length);
+    }
+    expect(counts).toEqual([1, 2, 2, 3]);
   });
 
-  it("is replaced only once, however often a caller claims to have restarted", async () => {
-    const { answer, answered, calls, restartedPeerCalls } = start();
-    for (let claim = 0; claim < 5; claim++) await restartedPeerCalls(`forged ${claim}`);
-    expect(calls).toHaveLength(2);
-    await answer(1, "same");
-    expect(answered).toEqual(["same"]);
+  it.each([0, 1])("takes only the first answer, here to call %i", async (first) => {
+    const { answer, answered, handshakes } = start();
+    await vi.advanceTimersByTimeAsync(500);
+    handshakes.needed("n2");
+    await answer(first, "first");
+    await answer(1 - first, "second");
+    expect(answered).toEqual(["first"]);
   });
 
-  it("is kept if it began after the new process had called", async () => {
-    const { answer, calls, restartedPeerCalls } = start();
-    await restartedPeerCalls("new");
-    await answer(1, "new");
-    await vi.advanceTimersByTimeAsync(100);
-    expect(calls).toHaveLength(3);
-    await restartedPeerCalls("new");
-    expect(calls).toHaveLength(3);
+  it("still takes its answer after a copy has failed", async () => {
+    const { answer, answered, calls, handshakes } = start();
+    await vi.advanceTimersByTimeAsync(500);
+    handshakes.needed("n2");
+    calls[1].reject(new Error("lost"));
+    await vi.advanceTimersByTimeAsync(0);
+    await answer(0, "late");
+    expect(answered).toEqual(["late"]);
+  });
+
+  it("is not sent again for a named log", async () => {
+    const { calls, handshakes } = start(false);
+    await vi.advanceTimersByTimeAsync(900);
+    handshakes.needed("n2");
+    handshakes.soon("n2");
+    expect(calls).toHaveLength(1);
   });
 });

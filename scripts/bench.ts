@@ -1,4 +1,4 @@
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { withId } from "./bench/benchmarks.ts";
 import {
@@ -29,6 +29,7 @@ import { type BenchOptions, parseBenchOptions, USAGE } from "./bench/options.ts"
 import { summarizeProfiles } from "./bench/profile-summary.ts";
 import { measureRecovery } from "./bench/recovery/measure-recovery.ts";
 import { allFigures, type BenchReport, printReport } from "./bench/report.ts";
+import { withRunFolder } from "./bench/run-folder.ts";
 import { measurePeers } from "./bench/peers/measure-peers.ts";
 import { installedSystems } from "./bench/peers/subjects.ts";
 import { measureScale } from "./bench/scale/measure-scale.ts";
@@ -160,12 +161,11 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
 }
 
 async function bench(options: BenchOptions): Promise<void> {
-  const { directory, out, json, compare, profile } = options;
+  const { out, json, compare, profile } = options;
   // The file is read first, so that a wrong name is refused before minutes have passed.
   const old = compare === undefined ? undefined : readReport(compare);
-  mkdirSync(directory, { recursive: true });
-  const report = await measureAll(options).finally(() =>
-    rmSync(directory, { recursive: true, force: true }),
+  const report = await withRunFolder(options.directory, (directory) =>
+    measureAll({ ...options, directory }),
   );
   const text = JSON.stringify(report, null, 2);
   if (out !== undefined) writeFileSync(out, `${text}\n`);

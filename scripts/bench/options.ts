@@ -31,7 +31,7 @@ transport and the same syncs that decides nothing.
   --rounds N        runs of each figure; the median counts (default 3)
   --slices N        turns of ${SLICE_SECONDS} seconds for each system (default 7); they replace
                     --seconds and --rounds in the benchmarks with a *
-  --dir DIR         where the data goes: a real disk (default data/bench; removed at the end)
+  --dir DIR         where the run makes its temporary folder: a real disk (default data/bench)
   --out FILE        write the figures to FILE as JSON
   --json            print the figures as JSON instead of a table
   --charts FILE     measure nothing: print charts of growth from an --out, as Mermaid in Markdown

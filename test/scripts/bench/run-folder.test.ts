@@ -1,0 +1,18 @@
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, it, onTestFinished } from "vitest";
+import { withRunFolder } from "../../../scripts/bench/run-folder.ts";
+
+it("gives a benchmark an empty folder, and removes only that, also after a failure", async () => {
+  const parent = mkdtempSync(join(tmpdir(), "balsa-bench-"));
+  onTestFinished(() => rmSync(parent, { recursive: true }));
+  writeFileSync(join(parent, "mine"), "");
+  const run = withRunFolder(parent, async (folder) => {
+    expect(readdirSync(folder)).toEqual([]);
+    writeFileSync(join(folder, "data"), "");
+    throw new Error("the client has failed");
+  });
+  await expect(run).rejects.toThrow("the client has failed");
+  expect(readdirSync(parent)).toEqual(["mine"]);
+});

@@ -52,7 +52,7 @@ describe("a cluster whose load takes half of its processors", () => {
     expect(run.violations).toEqual([]);
   });
 
-  it("recovers from a burst on 60 logs that share a small journal (seed 88200663)", async () => {
+  it("recovers from a burst of calls on 60 logs (seed 88200663)", async () => {
     const run = await runSimulation({ ...DEFAULT_RUN, seed: 88_200_663, faults: "overload" });
     expect(run.violations).toEqual([]);
   });

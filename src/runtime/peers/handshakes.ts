@@ -191,7 +191,10 @@ export class Handshakes {
     return this.#context.transport.isResting?.() === true && this.#marks.isSettled(peer);
   }
 
-  /** Named logs never hurry, because hundreds of further handshakes would slow a busy node down. */
+  /**
+   * Only a handshake of the default log can be overdue. Repeating those of hundreds of named logs
+   * would slow a busy node down.
+   */
   #isOverdue({ askedMs }: PeerSchedule): boolean {
     const { clock, policy } = this.#context;
     return policy.managesCluster && clock.nowMs() - askedMs >= OVERDUE_MS;

@@ -13,6 +13,7 @@ import type { SimHost } from "./cluster/host.ts";
 import { NamedLogs } from "./named-logs.ts";
 import { ELECTION_TIMEOUT_MS_MAX, type Planted, type RunOptions } from "./options.ts";
 import { outlastTrigger } from "./overload.ts";
+import type { PastKind } from "./past/kinds.ts";
 import { RareStates } from "./rare-states/rare-states.ts";
 import {
   appendUntilAcknowledged,
@@ -75,6 +76,8 @@ export interface RunResult {
   readonly skipped: readonly Skipped[];
   /** The reasons why the run proves nothing. Empty for a useful run. */
   readonly unchecked: readonly string[];
+  /** What has really happened to the cluster before the faults. */
+  readonly past: readonly PastKind[];
   /** How often each kind of fault was injected. */
   readonly faults: Readonly<Record<string, number>>;
   /** The number of injections, including those that were left out. */
@@ -201,6 +204,7 @@ function resultOf(
     ...judge(record),
     record,
     unchecked: uncheckedIn(record),
+    past: [...simulation.past],
     faults: counts,
     injections,
     rareStates: rareStates.counts,

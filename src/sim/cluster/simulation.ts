@@ -23,6 +23,7 @@ import { nodeOptions, type SimulationOptions } from "../options.ts";
 import type { CatalogueChange } from "../observations/history.ts";
 import { rolesText } from "../observations/named-logs-record.ts";
 import type { MisdirectedCall } from "../observations/programs-record.ts";
+import type { PastKind } from "../past/kinds.ts";
 import { SimRemoteStore } from "./remote-store.ts";
 import { type LogWatcher, SimLog } from "./sim-log.ts";
 import { SimTransport } from "../network/transport.ts";
@@ -41,6 +42,8 @@ export interface Watcher extends LogWatcher {
   clocksShifted?(): void;
   /** Called after a host whose process is down got an empty disk. */
   wiped?(host: SimHost): void;
+  /** Called before each step of the cluster's past, while all members run and none is changing. */
+  beforePastStep?(): void;
 }
 
 export type Ending = "kill" | "power loss" | "halt";
@@ -82,6 +85,8 @@ export class Simulation {
   readonly namedLogs = new Map<LogId, SimLog>();
   /** Every request to create or delete a log. */
   readonly catalogueChanges: CatalogueChange[] = [];
+  /** What has really happened to the cluster before the faults. */
+  readonly past = new Set<PastKind>();
   readonly options: SimulationOptions;
   readonly seed: number;
   /** Undefined if records are not encrypted. */

@@ -138,7 +138,7 @@ describe.runIf(engine)("three containers on a network of their own", () => {
 
       for (const node of full) await cluster.execute(node, MAKE_ROOM);
       await progress(history);
-      return [{ kind: "full disk", atMs, untilMs: driverMs(), mayHalt: [], hinders: true }];
+      return [{ kind: "full-disk", atMs, untilMs: driverMs(), mayHalt: [], hinders: true }];
     });
   });
 });

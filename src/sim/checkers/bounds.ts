@@ -1,6 +1,8 @@
 import type { TraceEventName } from "../../common/trace.ts";
-import type { Bounded, Fault, LogSize, RunRecord, TrimSeen } from "../observations/history.ts";
+import type { Excuse } from "../observations/fault-kinds.ts";
+import type { Bounded, LogSize, RunRecord, TrimSeen } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
+import { isExcused } from "./excuses.ts";
 import { leaderships } from "./leaders.ts";
 
 export const bounds = defineCheck({
@@ -45,30 +47,6 @@ const UNPROVOKED: ReadonlySet<TraceEventName> = new Set<TraceEventName>([
   "snapshot.damaged",
 ]);
 
-/** These faults leave a disk without free space. */
-const NO_SPACE: ReadonlySet<string> = new Set([
-  "full-disk",
-  "stays-full",
-  "full-disks",
-  "no-space",
-]);
-
-/** These faults make calls to a disk fail, but they change nothing that was synced. */
-export const IO_ERRORS: ReadonlySet<string> = new Set([
-  "write-error",
-  "sync-error",
-  "read-error",
-  ...NO_SPACE,
-]);
-
-/** These faults may end a process, but they do not corrupt the files of its logs. */
-const ENDS_ONLY: ReadonlySet<string> = new Set([
-  ...IO_ERRORS,
-  "incoming-rot",
-  "lost-journal-slot",
-  "journal-extent",
-]);
-
 /**
  * Checks that no node sends invalid messages. A refusal that names no message concerns the peer's
  * identity.
@@ -92,11 +70,10 @@ function checkHalts({ faults, trace }: RunRecord, found: Findings): void {
     const { kind, reason, index } = facts;
     // The check `members` decides whether the node was really removed.
     if (kind === "removed") continue;
-    const explains = ({ kind: fault, atMs, mayHalt }: Fault): boolean =>
-      atMs <= time &&
-      mayHalt?.includes(node) === true &&
-      (event === "node.halted" ? isHaltFor(fault, kind, reason) : !ENDS_ONLY.has(fault));
-    const excused = faults?.some(explains) ?? true;
+    const excuses: readonly Excuse[] =
+      event === "node.halted" ? excusesForHalt(kind, reason) : ["corruption"];
+    const excused =
+      faults === undefined || excuses.some((excuse) => isExcused(faults, excuse, node, time));
     if (kind !== "invariant" && excused) continue;
     const corrupt = event === "entry.damaged" ? `entry ${index}` : `${facts["file"]}`;
     const what =
@@ -107,13 +84,12 @@ function checkHalts({ faults, trace }: RunRecord, found: Findings): void {
   }
 }
 
-/**
- * Whether the injected fault explains why a node has halted. A full disk explains only a halt with
- * ENOSPC. A failed read, write or sync explains only a halt with an I/O error.
- */
-function isHaltFor(fault: string, kind: unknown, reason: unknown): boolean {
-  if (NO_SPACE.has(fault)) return String(reason).includes("ENOSPC");
-  return kind === "io" || !IO_ERRORS.has(fault);
+/** Returns the excuses that each explain a halt. */
+function excusesForHalt(kind: unknown, reason: unknown): readonly Excuse[] {
+  const excuses: Excuse[] = ["any halt"];
+  if (kind === "io") excuses.push("I/O halt");
+  if (String(reason).includes("ENOSPC")) excuses.push("ENOSPC halt");
+  return excuses;
 }
 
 /** After these events a disk no longer counts as nearly full. */

@@ -1,9 +1,9 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
 import type { Fault, RunRecord } from "../observations/history.ts";
-import { IO_ERRORS } from "./bounds.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { ClusterLogs, factOf, type NodeLog, withoutLogTrace } from "./cluster-logs.ts";
+import { isExcused } from "./excuses.ts";
 import { isMajority, MemberLogs, type SeenMembers } from "./members.ts";
 
 /** Finds every acknowledgement that came too early, even if no power loss followed. */
@@ -25,15 +25,6 @@ export const durability = defineCheck({
     checkProvenTwice(record, found);
   },
 });
-
-/** The fault that restores an old copy of a disk. */
-const FORGETTING = "old-backup";
-/**
- * Faults that destroy parts of a node's journal, the write-ahead file that all its logs share.
- * After such a fault, a node may refuse to start. If it does start, it must have every entry that
- * it had synced.
- */
-const LOST_SLOTS: ReadonlySet<string> = new Set(["lost-journal-slot", "journal-extent"]);
 
 function checkTrace({ nodes, trace, faults = [] }: RunRecord, found: Findings): void {
   const logs = new ClusterLogs();
@@ -89,7 +80,8 @@ function followSyncs(
   const term = log.termAt(before) ?? termUpTo;
   if (log.lastIndex >= before && term >= termUpTo) return;
   if ((log.termAt(log.lastIndex) ?? 0) > lastTerm) return;
-  if (typeof event.facts["terms"] !== "string" || mayLoseData(node, time, faults)) return;
+  if (typeof event.facts["terms"] !== "string" || isExcused(faults, "lost entries", node, time))
+    return;
   const what =
     log.lastIndex < before
       ? `entries up to ${log.lastIndex}, and had synced up to ${before}`
@@ -130,19 +122,9 @@ function checkForgotten({ trace, faults = [] }: RunRecord, found: Findings): voi
         : `${peer} lacks what it acknowledged, up to entry ${matchIndex}`;
     const hasLostLog = ({ atMs, wipedLog }: Fault) => atMs <= time && wipedLog?.nodeId === peer;
     if (event === "disk.forgot" && faults.some(hasLostLog)) continue;
-    if (!mayLoseData(peer, time, faults)) found.add(message, { timeMs: time, nodes: [peer] });
+    if (!isExcused(faults, "lost entries", peer, time))
+      found.add(message, { timeMs: time, nodes: [peer] });
   }
-}
-
-/** Returns true if a fault before `timeMs` explains missing entries on the node's disk. */
-function mayLoseData(node: string, timeMs: number, faults: readonly Fault[]): boolean {
-  return faults.some(
-    ({ atMs, kind, wiped, mayHalt }) =>
-      atMs <= timeMs &&
-      !LOST_SLOTS.has(kind) &&
-      !IO_ERRORS.has(kind) &&
-      (kind === FORGETTING || wiped?.includes(node) === true || mayHalt?.includes(node) === true),
-  );
 }
 
 /**

@@ -1,4 +1,5 @@
 import { defineCheck } from "./check.ts";
+import { isExcused } from "./excuses.ts";
 
 export const exceptions = defineCheck({
   name: "exceptions",
@@ -11,11 +12,7 @@ export const exceptions = defineCheck({
       const exception = facts["stack"] ?? facts["error"];
       // An injected read error in a compacted file makes the node report a `FatalError` as
       // unexpected. That is correct behaviour.
-      const hadReadError = faults.some(
-        ({ atMs, kind, mayHalt }) =>
-          kind === "read-error" && atMs <= time && mayHalt?.includes(node),
-      );
-      if (hadReadError && facts["error"] === "FatalError") continue;
+      if (facts["error"] === "FatalError" && isExcused(faults, "failed read", node, time)) continue;
       found.add(`${node} met an unexpected ${exception}`, { timeMs: time, nodes: [node] });
     }
   },

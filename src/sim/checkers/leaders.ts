@@ -3,6 +3,7 @@ import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
 import type { Fault } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
+import { isExcused } from "./excuses.ts";
 
 export const oneLeader = defineCheck({
   name: "one-leader",
@@ -20,9 +21,6 @@ export const oneLeader = defineCheck({
     }
   },
 });
-
-/** Faults that may destroy a node's hard state. */
-const CORRUPTING: ReadonlySet<string> = new Set(["bit-rot", "missing-file", "truncated-file"]);
 
 /** The leader of a term, and the node that reported it first. */
 interface Leader {
@@ -72,11 +70,7 @@ function checkProgress(
     const incarnation = factOf(traced, "incarnation") ?? before?.incarnation;
     const earlier = before?.incarnation;
     // A node that lost its hard state begins again as a non-voter.
-    const corrupt = faults.some(
-      ({ kind, atMs, mayHalt, wiped }) =>
-        atMs <= time &&
-        ((CORRUPTING.has(kind) && mayHalt?.includes(node)) || wiped?.includes(node) === true),
-    );
+    const corrupt = isExcused(faults, "lost hard state", node, time);
     if (earlier !== undefined && incarnation !== undefined && incarnation <= earlier && !corrupt)
       reportFall("incarnation", earlier, incarnation);
     processes.set(node, { incarnation, term, committed: 0, applied: 0 });

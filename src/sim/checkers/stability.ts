@@ -3,6 +3,7 @@ import type { TraceEvent } from "../../common/trace.ts";
 import type { Fault, Recovery, Refusal, RunRecord } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
+import { isExcused } from "./excuses.ts";
 import { leaderships } from "./leaders.ts";
 import { isMajority, memberChanges, type MembersSince } from "./members.ts";
 
@@ -77,11 +78,10 @@ function checkStepDowns(record: RunRecord, found: Findings): void {
 
 /** Whether the node was paused or short of processor time shortly before `atMs`. */
 function wasDelayed(node: NodeId, faults: readonly Fault[], atMs: number): boolean {
-  return faults.some(({ kind, stopped, target, untilMs = Infinity }) => {
-    const isPause = (kind === "pause" || kind === "stall") && stopped?.includes(node) === true;
-    const delays = (kind === "throttle" && target === node) || isPause;
-    return delays && untilMs <= atMs && atMs - untilMs < AFTER_DELAY.forMs;
-  });
+  const recent = faults.filter(
+    ({ untilMs = Infinity }) => untilMs <= atMs && atMs - untilMs < AFTER_DELAY.forMs,
+  );
+  return isExcused(recent, "late step-down", node, atMs);
 }
 
 /** Checks the number of elections, including elections without a winner (thesis 9.6). */

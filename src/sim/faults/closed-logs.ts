@@ -5,6 +5,7 @@ import { namedLogPath } from "../../storage/disk/layout.ts";
 import type { SimHost } from "../cluster/host.ts";
 import { DATA_DIRECTORY } from "../cluster/sim-log.ts";
 import type { Watcher } from "../cluster/simulation.ts";
+import type { FaultName } from "../observations/fault-kinds.ts";
 import { FaultInjection, type Nemesis } from "./nemesis.ts";
 import { hasBackupIn } from "./operator-backup.ts";
 
@@ -15,7 +16,12 @@ import { hasBackupIn } from "./operator-backup.ts";
 const UNNOTICED_MS = 3000;
 
 /** After these faults the node's copy of the log counts as lost, so the operator may delete it. */
-const LOSSES: readonly string[] = ["lost-hard-state", "lost-log", "lost-unseen-log", "older-log"];
+const LOSSES: readonly FaultName[] = [
+  "lost-hard-state",
+  "lost-log",
+  "lost-unseen-log",
+  "older-log",
+];
 
 /**
  * Plays the operator who repairs a node after an injected fault has made it close a log, so that

@@ -2,6 +2,7 @@ import type { NodeId } from "../../common/brand.ts";
 import { type Random, randomInteger, seededRandom } from "../../common/ports.ts";
 import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
 import { type BoundarySide, type OperationRecord, randomFates } from "../disk/index.ts";
+import type { FaultName } from "../observations/fault-kinds.ts";
 import type { Fault, Link } from "../observations/history.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
 import type { SimLog } from "../cluster/sim-log.ts";
@@ -9,7 +10,7 @@ import type { Simulation, Watcher } from "../cluster/simulation.ts";
 
 /** One kind of fault. */
 export interface FaultKind {
-  readonly name: string;
+  readonly name: FaultName;
   /** How often it is chosen, compared with the other kinds of the mix. */
   readonly weight: number;
   /** If true, the fault lasts until all faults end, and is the only fault of its simulation. */
@@ -77,6 +78,8 @@ export class Nemesis {
   readonly simulation: Simulation;
   /** How often each kind was injected. */
   readonly counts: Record<string, number> = {};
+  /** How many injections of each kind did what the kind is named for. */
+  readonly strikes: Partial<Record<FaultName, number>> = {};
   /** All faults in order, for the checkers. */
   readonly faults: Fault[] = [];
   /** The functions that end the active faults. */
@@ -267,10 +270,11 @@ export type FaultFacts = Omit<Fault, "kind" | "atMs" | "untilMs">;
 export class FaultInjection {
   readonly simulation: Simulation;
   readonly random: Random;
-  readonly #kind: string;
+  readonly #kind: FaultName;
   readonly #nemesis: Nemesis;
+  #hasStruck = false;
 
-  constructor(nemesis: Nemesis, kind: string, random: Random) {
+  constructor(nemesis: Nemesis, kind: FaultName, random: Random) {
     this.simulation = nemesis.simulation;
     this.random = random;
     this.#kind = kind;
@@ -301,6 +305,17 @@ export class FaultInjection {
   skip(): void {
     const { counts } = this.#nemesis;
     counts[this.#kind] = (counts[this.#kind] ?? 1) - 1;
+  }
+
+  /**
+   * Reports that the fault has done what its kind is named for, and has not only prepared that.
+   * An injection counts once, however often it calls this.
+   */
+  struck(): void {
+    if (this.#hasStruck) return;
+    this.#hasStruck = true;
+    const { strikes } = this.#nemesis;
+    strikes[this.#kind] = (strikes[this.#kind] ?? 0) + 1;
   }
 
   /** Calls `run` later, unless all faults have ended by then. */
@@ -413,6 +428,7 @@ export class FaultInjection {
       simulation.record("crash at a disk operation", host, { side, label });
       for (const watcher of simulation.watchers) watcher.crashing?.(host, side, label);
       this.endProcess(host, how);
+      this.struck();
       end();
       this.restartSoon(host);
     });
@@ -437,6 +453,7 @@ export class FaultInjection {
   flipBit(host: SimHost, path: string, byte: number): void {
     host.disk.flip(path, byte, 1 << randomInteger(this.random, 0, 7));
     this.simulation.record("bit rot", host, { file: path, byte });
+    this.struck();
   }
 }
 

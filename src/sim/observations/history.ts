@@ -1,4 +1,5 @@
 import type { NodeId } from "../../common/brand.ts";
+import type { FaultName } from "./fault-kinds.ts";
 import type { LogId, NamedLog } from "../../common/log-id.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import type { Backlog, MisdirectedCall, ProgramsRecord } from "./programs-record.ts";
@@ -194,8 +195,7 @@ export interface Link {
 
 /** A fault, and what it may cause. */
 export interface Fault {
-  /** The name of the fault's kind, such as `power-loss` or `one-way-in`. */
-  readonly kind: string;
+  readonly kind: FaultName;
   readonly atMs: number;
   /** Undefined if the fault lasts until the end of the run. */
   readonly untilMs?: number | undefined;

@@ -181,7 +181,7 @@ describe("the durability check", () => {
     it("accepts the loss when the disk was corrupt or replaced", () => {
       expect(blamed([{ kind: "bit-rot", atMs: 1, untilMs: 1, mayHalt: ["n2"] }])).toBe(0);
       expect(blamed([{ kind: "wipe", atMs: 1, untilMs: 1, wiped: ["n2"] }])).toBe(0);
-      expect(blamed([{ kind: "old-backup", atMs: 1, untilMs: 8, stopped: ["n2"] }])).toBe(0);
+      expect(blamed([{ kind: "old-backup", atMs: 1, untilMs: 8, wentBack: ["n2"] }])).toBe(0);
     });
   });
 });

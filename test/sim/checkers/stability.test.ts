@@ -98,7 +98,7 @@ describe("the stability check", () => {
   describe("during a lasting one-way cut", () => {
     const stuck = (fault: Partial<Fault>): RunRecord => {
       const run = goodRun();
-      const one = { kind: "one-way cut", atMs: 3000, untilMs: 6000, ...fault };
+      const one = { kind: "one-way-in", atMs: 3000, untilMs: 6000, ...fault };
       const appends = run.appends.map((append) =>
         append.values[0] === "e" ? { ...append, outcome: "unknown" as const } : append,
       );

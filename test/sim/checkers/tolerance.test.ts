@@ -159,7 +159,7 @@ describe("the checks", () => {
 
   it("pass when a process ends because its disk failed", () => {
     expectFine((run) => {
-      run.faults.push({ kind: "EIO", atMs: 6500, mayHalt: ["n3"] });
+      run.faults.push({ kind: "sync-error", atMs: 6500, mayHalt: ["n3"] });
       const facts = { kind: "io", reason: "disk failed" };
       run.trace.push(...new TraceBuilder().add(6600, "n3", 2, "node.halted", facts).events);
     });

@@ -86,7 +86,7 @@ export function goodRun(): BreakableRun {
     trace: trace(),
     faults: [
       { kind: "isolate", atMs: 1000, untilMs: 1900, cut: cutOff("n1") },
-      { kind: "one-way cut", atMs: 3000, untilMs: 6000, cut: [{ from: "n3", to: "n1" }] },
+      { kind: "one-way-in", atMs: 3000, untilMs: 6000, cut: [{ from: "n3", to: "n1" }] },
     ],
     recovery: {
       healedMs: 6000,

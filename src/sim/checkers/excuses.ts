@@ -1,0 +1,37 @@
+import { unreachable } from "../../common/assert.ts";
+import type { NodeId } from "../../common/brand.ts";
+import { type Excuse, EXCUSES } from "../observations/fault-kinds.ts";
+import type { Fault } from "../observations/history.ts";
+
+/** Whether a fault that has begun by `timeMs` explains this behaviour of the node. */
+export function isExcused(
+  faults: readonly Fault[],
+  excuse: Excuse,
+  node: NodeId,
+  timeMs: number,
+): boolean {
+  return faults.some((fault) => {
+    const ofKind: readonly Excuse[] = EXCUSES[fault.kind];
+    return fault.atMs <= timeMs && ofKind.includes(excuse) && nodesOf(fault, excuse).includes(node);
+  });
+}
+
+/** Returns the nodes that get the excuse. A fault may stop other nodes too, to reach its aim. */
+function nodesOf(fault: Fault, excuse: Excuse): readonly NodeId[] {
+  const { mayHalt = [], stopped = [], target, wentBack = [], wiped = [] } = fault;
+  switch (excuse) {
+    case "ENOSPC halt":
+    case "I/O halt":
+    case "any halt":
+    case "failed read":
+    case "corruption":
+      return mayHalt;
+    case "lost entries":
+    case "lost hard state":
+      return [...mayHalt, ...wiped, ...wentBack];
+    case "late step-down":
+      return target === undefined ? stopped : [...stopped, target];
+    default:
+      return unreachable(excuse);
+  }
+}

@@ -70,6 +70,8 @@ export const NODE_LIMITS = {
   cachedFrameBytes: 16 << 20,
   /** The memory for one log's unapplied entries. Entries beyond it are read back from the log. */
   unappliedBytes: 4 << 20,
+  /** The size of the pieces in which those entries are read back and applied. */
+  replayBytes: 128 << 10,
   /**
    * The cache of the indexes that locate log entries in segment files, for all logs together. One
    * log may take up to half.

@@ -29,9 +29,8 @@ const END_MS = 35_000;
 export async function outlastFault(nemesis: Nemesis, workload: Workload): Promise<ProgressRecord> {
   const { simulation } = nemesis;
   workload.stop();
-  // Wait for the cluster bootstrap, which needs all nodes and so cannot finish under the fault.
-  const hasFormed = () => simulation.members.every(({ node }) => node?.defaultLog.healthy === true);
-  await simulation.runUntil(hasFormed, START_MS);
+  // The bootstrap and the last change of a past need all nodes, so the fault waits for them.
+  await simulation.runUntil(() => simulation.isReady, START_MS);
   const work = new SteadyWork(workload);
   const queue = nemesis.needsBacklog ? await TroubledQueue.prepare(work, workload) : undefined;
   if (queue === undefined) work.startOnNewLogs();

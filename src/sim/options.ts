@@ -4,6 +4,7 @@ import { type Random, randomInteger } from "../common/ports.ts";
 import type { NodeOptions, NodePorts } from "../runtime/context.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../statemachine/settings.ts";
 import { DATA_DIRECTORY } from "./cluster/sim-log.ts";
+import type { PastKind } from "./past/kinds.ts";
 
 /**
  * The size and features of a simulated cluster. The limits are so small that short runs reach them.
@@ -17,6 +18,8 @@ export interface SimulationOptions {
    * nodes are founders.
    */
   readonly founders?: number;
+  /** What is to happen before the faults. With `grown`, only the first node is a founder. */
+  readonly past?: readonly PastKind[];
   readonly segmentBytes: number;
   readonly maxInflightMessages: number;
   readonly maxAppendEntriesBytes: number;
@@ -80,6 +83,9 @@ const ELECTION_TIMEOUT_MS_MIN = 500;
 export const ELECTION_TIMEOUT_MS_MAX = 1000;
 export const HEARTBEAT_INTERVAL_MS = 100;
 
+/** With these limits, a node replays a few entries in as many pieces as a long log would need. */
+const SMALL_PIECES = { unappliedBytes: 1024, replayBytes: 256 } as const;
+
 const RESERVE_BYTES = 8192;
 /** Blocks are small, so that a segment has several of them. */
 const COMPRESSION_BLOCK_BYTES = 512;
@@ -141,6 +147,8 @@ export function drawLimits(random: Random): DrawnLimits {
     // allows each queue 1024 unfinished jobs, whatever the limit is.
     openJobs: 1_000_000,
     unappliedBytes: oneOf(256, 4096, 65_536),
+    // Only the past `long-replay` makes this limit small.
+    replayBytes: NODE_LIMITS.replayBytes,
     elections: oneOf(1, 3),
     snapshotsToPeer: oneOf(1, 2),
     syncs: oneOf(1, 2, 4),
@@ -261,7 +269,10 @@ export function nodeOptions(
     maxInflightMessages,
     maxAppendEntriesBytes,
     maxUncommittedBytes,
-    limits: options.limits ?? NODE_LIMITS,
+    limits: {
+      ...(options.limits ?? NODE_LIMITS),
+      ...(options.past?.includes("long-replay") === true && SMALL_PIECES),
+    },
     maxInflightBytes: options.limits?.inflightBytes ?? 1 << 20,
     remoteCacheBytes: options.limits?.remoteCacheBytes,
     scrubBytesPerSecond: options.scrubBytesPerSecond,
@@ -284,9 +295,14 @@ export interface RunOptions {
   readonly faultsMs: number;
   /** The name of a mix in `FAULT_MIXES`, or fault kinds separated by commas. */
   readonly faults: string;
+  /** `none`, `drawn`, `always`, or kinds of past separated by commas. If omitted, it is `none`. */
+  readonly past?: string;
   /** The numbers of the injections that are left out. */
   readonly skip: readonly number[];
 }
+
+/** The default of `--past`. */
+export const DEFAULT_PAST = "drawn";
 
 export const MAX_NODES = 7;
 
@@ -301,11 +317,19 @@ export const DEFAULT_RUN: Omit<RunOptions, "seed"> = {
 export type Planted = Partial<SimulationOptions>;
 
 /** Returns the command line that repeats the run. */
-export function replayLine({ seed, nodes, faultsMs, faults, skip }: RunOptions): string {
+export function replayLine({
+  seed,
+  nodes,
+  faultsMs,
+  faults,
+  past = "none",
+  skip,
+}: RunOptions): string {
   const parts = [`balsa sim run --seed ${seed}`];
   if (nodes !== DEFAULT_RUN.nodes) parts.push(`--nodes ${nodes}`);
   if (faultsMs !== DEFAULT_RUN.faultsMs) parts.push(`--duration ${faultsMs}ms`);
   if (faults !== DEFAULT_RUN.faults) parts.push(`--faults ${faults}`);
+  if (past !== DEFAULT_PAST) parts.push(`--past ${past}`);
   if (skip.length > 0) parts.push(`--skip ${skipText(skip)}`);
   return parts.join(" ");
 }

@@ -242,7 +242,7 @@ function corruptFiles(simulation: Simulation): readonly string[] {
 
 /** Whether all members that have not halted have the same commit index. */
 function haveEqualCommits(simulation: Simulation, log = simulation.defaultLog): boolean {
-  if (simulation.options.founders !== undefined && !simulation.areMembersSettled) return false;
+  if (simulation.mayChangeMembers && !simulation.areMembersSettled) return false;
   const commits = simulation.members
     .filter(({ halted }) => halted === undefined)
     .map((host) => log.on(host)?.status().raft?.commitIndex);

@@ -14,6 +14,8 @@ import { NamedLogs } from "./named-logs.ts";
 import { ELECTION_TIMEOUT_MS_MAX, type Planted, type RunOptions } from "./options.ts";
 import { outlastTrigger } from "./overload.ts";
 import type { PastKind } from "./past/kinds.ts";
+import { hasEarlyFaults } from "./past/plan.ts";
+import { playPast } from "./past/play.ts";
 import { RareStates } from "./rare-states/rare-states.ts";
 import {
   appendUntilAcknowledged,
@@ -100,7 +102,7 @@ export async function runSimulation(
   planted: Planted = {},
   watch: (simulation: Simulation) => void = () => undefined,
 ): Promise<RunResult> {
-  const { seed, nodes } = options;
+  const { seed } = options;
   const { kinds } = parseMix(options.faults);
   const simulation = createSimulation(options, planted);
   const maintenance = simulation.options.maintenance === true;
@@ -114,9 +116,12 @@ export async function runSimulation(
   const retention = new RetentionWatch(simulation);
   const stamps = new StampWatch(simulation);
   simulation.watchers.push(...(maintenance ? [retention] : []), stamps);
-  const hasFormed = () => simulation.members.every(({ node }) => node?.defaultLog.healthy === true);
-  if (seed % 8 !== 0) await simulation.runUntil(hasFormed, FORMING_MS);
+  const hasPast = simulation.options.past !== undefined;
+  if (hasPast || !hasEarlyFaults(seed))
+    await simulation.runUntil(() => simulation.isReady, FORMING_MS);
+  const earlier = hasPast ? await playPast(workload) : [];
   const nemesis = new Nemesis(simulation, { seed, kinds, skip: new Set(options.skip) });
+  nemesis.faults.push(...earlier);
   repairClosedLogs(nemesis);
   rareStates.watchFaults(nemesis.faults);
   const endured = await endureFaults(nemesis, workload, options);
@@ -146,7 +151,7 @@ export async function runSimulation(
   const { logs, unread } = await readLogs(simulation, simulation.defaultLog, operations.backlogMs);
   const pauses = simulation.pauses.finish();
   const record: RunRecord = {
-    nodes: simulation.hosts.slice(0, nodes).map(({ nodeId }) => nodeId),
+    nodes: simulation.defaultLog.founders,
     ...operations.history,
     backlog,
     misdirected: simulation.misdirected,

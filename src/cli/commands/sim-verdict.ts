@@ -3,7 +3,14 @@ import { readTextFile } from "../../common/system-text-file.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
 import type { Failure as Found } from "../../sim/campaign/summary.ts";
 import type { TraceFile } from "../../sim/campaign/trace-file.ts";
-import { MAX_NODES, parseSkip, replayLine, type RunOptions } from "../../sim/options.ts";
+import {
+  DEFAULT_PAST,
+  MAX_NODES,
+  parseSkip,
+  replayLine,
+  type RunOptions,
+} from "../../sim/options.ts";
+import { planPast } from "../../sim/past/plan.ts";
 import type { RunResult } from "../../sim/run.ts";
 import { type ArgumentsOf, type Flags, integer } from "../command.ts";
 import { EXIT, Failure, invalidValue, unknownVerdict } from "../failure.ts";
@@ -22,6 +29,10 @@ export const simulationFlags = {
     default: "default",
     describe: "A mix (default, none, network, process, disk …) or kinds: kill,isolate",
   },
+  past: {
+    default: DEFAULT_PAST,
+    describe: "The history before the faults: none, drawn, always, or kinds: grown,key-retired",
+  },
 } as const satisfies Flags;
 
 /** Checks the flags and converts them into the options of a run. */
@@ -30,11 +41,12 @@ export async function runOptions(
   seed: number,
   skip = "",
 ): Promise<RunOptions> {
-  const { nodes, duration: faultsMs, faults } = flags;
+  const { nodes, duration: faultsMs, faults, past } = flags;
   if (nodes < 1 || nodes > MAX_NODES) throw invalidValue("--nodes", `1 to ${MAX_NODES}`);
   const { parseMix } = await import("../../sim/faults/mixes.ts");
   checked("--faults", () => parseMix(faults));
-  return { seed, nodes, faultsMs, faults, skip: checked("--skip", () => parseSkip(skip)) };
+  checked("--past", () => planPast({ nodes, past, seed }));
+  return { seed, nodes, faultsMs, faults, past, skip: checked("--skip", () => parseSkip(skip)) };
 }
 
 /** Reads the value of a flag. An error is reported with the name of the flag. */

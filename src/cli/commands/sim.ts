@@ -53,6 +53,7 @@ function textOf(result: RunResult): string {
   const injected = Object.entries(faults).filter(([, times]) => times > 0);
   const lines = [
     `seed ${options.seed}: ${(simulatedMs / 1000).toFixed(1)} s of ${options.nodes} nodes`,
+    `  past        ${result.past.join(", ") || "none"}`,
     `  appends     ${record.appends.length}, ${acknowledged} acknowledged`,
     `  reads       ${record.reads.length}`,
     `  faults      ${injected.map(([kind, times]) => `${kind} ${times}`).join(", ") || "none"}`,

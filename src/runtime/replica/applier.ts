@@ -1,7 +1,7 @@
 import { LogIndex, type Offset, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import { changesState, type Frame, type FrameBlock } from "../../common/frame.ts";
-import { changesIn, STATE_READ_BYTES } from "../../storage/log/lookup.ts";
+import { changesIn } from "../../storage/log/lookup.ts";
 import type { Checkpointer, RestoredState } from "./checkpoints/checkpoints.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 import { UnappliedChanges } from "./unapplied-changes.ts";
@@ -166,9 +166,10 @@ export class Applier {
    * log has noted that entry for repair.
    */
   async #readPiece(upTo: LogIndex): Promise<Piece | undefined> {
-    const { log, state } = this.#context;
+    const { budgets, log, state } = this.#context;
+    const { replayBytes } = budgets.limits;
     try {
-      const run = await log.read(LogIndex(state.appliedIndex + 1), STATE_READ_BYTES, upTo);
+      const run = await log.read(LogIndex(state.appliedIndex + 1), replayBytes, upTo);
       const { index } = run.last;
       return { index, changes: changesIn(run), nextOffset: await log.offsetAfter(index) };
     } catch (thrown) {

@@ -1,4 +1,5 @@
 import type { RunOptions } from "../options.ts";
+import { planPast } from "../past/plan.ts";
 import { type RunResult, runSimulation } from "../run.ts";
 
 /** One attempt to reproduce a failure with a smaller run. */
@@ -15,8 +16,8 @@ interface ShrinkOptions {
 }
 
 /**
- * Makes a failing run smaller while the same check still fails: first ends it sooner, then leaves
- * out fault injections, in ever smaller groups.
+ * Makes a failing run smaller while the same check still fails: leaves out kinds of its past, ends
+ * it sooner, and leaves out fault injections, in ever smaller groups.
  * @returns the smallest run found; undefined when the run does not fail
  */
 export async function shrink(
@@ -35,6 +36,7 @@ export async function shrink(
     if (kept) best = result;
     return kept;
   };
+  await leaveOutPast(() => best, attempt);
   await endSooner(() => best, attempt);
   await leaveOutFaults(() => best, attempt);
   await endSooner(() => best, attempt);
@@ -46,6 +48,13 @@ type Best = () => RunResult;
 
 const SHARES = [0.25, 0.5, 0.75, 0.9] as const;
 const SHORTEST_MS = 200;
+
+async function leaveOutPast(best: Best, attempt: Attempt): Promise<void> {
+  for (const kind of planPast(best().options)) {
+    const rest = planPast(best().options).filter((other) => other !== kind);
+    await attempt({ past: rest.join(",") || "none" }, `no past ${kind}`);
+  }
+}
 
 async function endSooner(best: Best, attempt: Attempt): Promise<void> {
   for (let shorter = true; shorter; ) {

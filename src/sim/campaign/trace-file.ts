@@ -43,13 +43,14 @@ function wrongField({
   options,
   violations,
 }: Readonly<Record<string, unknown>>): string | undefined {
-  const { seed, nodes, faultsMs, faults, skip } = Object(options) as Record<string, unknown>;
+  const { seed, nodes, faultsMs, faults, past, skip } = Object(options) as Record<string, unknown>;
   const isWhole = (value: unknown): value is number =>
     Number.isSafeInteger(value) && (value as number) >= 0;
   if (!isWhole(seed)) return "seed";
   if (!isWhole(nodes) || nodes < 1 || nodes > MAX_NODES) return "nodes";
   if (!isWhole(faultsMs)) return "faultsMs";
   if (typeof faults !== "string") return "faults";
+  if (past !== undefined && typeof past !== "string") return "past";
   if (!Array.isArray(skip) || !skip.every(isWhole)) return "skip";
   return Array.isArray(violations) ? undefined : "violations";
 }

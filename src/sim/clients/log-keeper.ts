@@ -10,7 +10,7 @@ import { SingleCalls } from "./single-calls.ts";
  * There are few names, so that they are reused, and because each log costs as much as a small
  * cluster.
  */
-const NAMES = ["orders", "bills"] as const;
+export const LOG_NAMES = ["orders", "bills"] as const;
 const PAUSE_MS_MAX = 8000;
 /** The fraction of deletions after which the name is reused at once. */
 const RECREATE_SHARE = 0.6;
@@ -31,7 +31,7 @@ export class LogKeeper extends Program {
   protected async main(run: Run): Promise<void> {
     const { operations } = this;
     while (!operations.stopped) {
-      await this.#change(run, this.oneOf(...NAMES)).catch((thrown: unknown) => {
+      await this.#change(run, this.oneOf(...LOG_NAMES)).catch((thrown: unknown) => {
         if (this.note(thrown).code === "CLUSTER_MISMATCH") throw thrown;
       });
       await this.#pause(run);
@@ -59,7 +59,7 @@ export class LogKeeper extends Program {
     const { operations } = this;
     const untilMs = operations.nowMs + randomInteger(this.random, 1, PAUSE_MS_MAX);
     while (!operations.stopped && operations.nowMs < untilMs) {
-      void this.#lookUp(this.oneOf(...NAMES));
+      void this.#lookUp(this.oneOf(...LOG_NAMES));
       await host.sleep(200);
     }
   }

@@ -51,9 +51,13 @@ export class Workload {
   /** The prefix of the clients' names, which makes records unique across all logs. */
   readonly prefix: string;
   #working = 0;
+  /** The clients that wait for the end of the cluster's past. Undefined once they may work. */
+  #waiting: (() => void)[] | undefined;
 
   constructor(simulation: Simulation, log = simulation.defaultLog, parent?: Workload) {
     const isDefault = isDefaultLog(log);
+    if (parent !== undefined) this.#waiting = parent.#waiting;
+    else if (simulation.options.past !== undefined) this.#waiting = [];
     const operations = (this.operations = new Operations(simulation, log));
     const calls = (this.calls = new SingleCalls(simulation, log.id));
     this.prefix = isDefault ? "" : `${partitionOf(log.name).topic}${sequenceOf(log.id)}.`;
@@ -69,12 +73,12 @@ export class Workload {
     const ofKafka = this.kafka?.createPrograms(() => pace.maxPauseMs) ?? [];
     for (const client of [...clients, ...others, ...ofKafka]) {
       this.#working++;
-      void client.run().then(() => this.#working--);
+      this.#afterPast(() => void client.run().then(() => this.#working--));
     }
     this.last = new Appender(`${this.prefix}last`, operations, calls, () => pace.maxPauseMs);
-    readAtElections(`${this.prefix}w`, operations, calls);
+    this.#afterPast(() => readAtElections(`${this.prefix}w`, operations, calls));
     if (!isDefault) return;
-    simulation.calls.stuckShare = STUCK_SHARE;
+    this.#afterPast(() => (simulation.calls.stuckShare = STUCK_SHARE));
     simulation.watchers.push({ logCreated: (created) => this.#begin(created) });
   }
 
@@ -83,9 +87,20 @@ export class Workload {
     return this.#working === 0 && [...this.named.values()].every(({ done }) => done);
   }
 
+  /** Starts the clients of a cluster whose past has ended. Without a past they start at once. */
+  start(): void {
+    for (const start of this.#waiting ?? []) start();
+    this.#waiting = undefined;
+  }
+
   stop(): void {
     this.operations.simulation.calls.stuckShare = 0;
     for (const { operations } of [this, ...this.named.values()]) operations.stop();
+  }
+
+  #afterPast(start: () => void): void {
+    if (this.#waiting === undefined) start();
+    else this.#waiting.push(start);
   }
 
   #begin(log: SimLog): void {

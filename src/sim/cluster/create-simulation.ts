@@ -11,6 +11,7 @@ import {
   type Planted,
   type RunOptions,
 } from "../options.ts";
+import { optionsForPast } from "../past/plan.ts";
 import { Simulation } from "./simulation.ts";
 
 /** The number of spare hosts for new nodes. It is enough to replace each founder. */
@@ -53,10 +54,8 @@ const OVERLOADED_JOURNAL_BYTES = 256 << 10;
  * Creates the cluster of a run, with the features of its fault mix and the sizes drawn from its
  * seed. No node is started yet.
  */
-export function createSimulation(
-  { seed, nodes, faults }: RunOptions,
-  planted: Planted = {},
-): Simulation {
+export function createSimulation(run: RunOptions, planted: Planted = {}): Simulation {
+  const { seed, nodes, faults } = run;
   const { kinds, features = [], drawn: some = [], partitionsShare = 0 } = parseMix(faults);
   const chosen = [...features, ...drawFeatures(seededRandom(seed ^ 0x0fea_7e5), some)];
   const has = (feature: Feature): boolean => chosen.includes(feature);
@@ -102,6 +101,7 @@ export function createSimulation(
     kafka: has("kafka"),
     conditions: has("conditions"),
     limits: has("small limits") ? drawLimits(seededRandom(seed ^ 0x0011_3175)) : undefined,
+    ...optionsForPast(run, drawn),
     ...planted,
   });
 }

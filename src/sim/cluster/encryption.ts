@@ -11,13 +11,18 @@ import {
   TAG_BYTES,
 } from "../../storage/encryption/payload-cipher.ts";
 import type { RepeatedNonce } from "../observations/history.ts";
+import type { PastKind } from "../past/kinds.ts";
+
+/** The key with which a cluster is founded if its past retires a key. */
+const OLD_KEY = new Uint8Array(KEY_BYTES).fill(3);
+const FIRST_KEY = new Uint8Array(KEY_BYTES).fill(1);
 
 /**
  * A node knows a key if it starts after the key was made. This makes logs change their keys during
- * a run.
+ * a run. The times count from the end of the past, if the cluster has one.
  */
 const KEYS: readonly { readonly key: Uint8Array; readonly madeMs: number }[] = [
-  { key: new Uint8Array(KEY_BYTES).fill(1), madeMs: 0 },
+  { key: FIRST_KEY, madeMs: 0 },
   { key: new Uint8Array(KEY_BYTES).fill(2), madeMs: 15_000 },
 ];
 
@@ -32,6 +37,42 @@ export class SimulatedEncryption {
   readonly #provided = new Set<NodeId>();
   /** Nodes whose newest process lacks a key. */
   readonly #lacking = new Set<NodeId>();
+  /** Nodes that have got the retired key back. */
+  readonly #withOldKey = new Set<NodeId>();
+  /** The key file of all nodes until the old key is retired. */
+  #earlyKeys: readonly Uint8Array[] | undefined;
+  #pastEndMs: number;
+
+  constructor(past: readonly PastKind[] = []) {
+    this.#earlyKeys = past.includes("key-retired") ? [OLD_KEY] : undefined;
+    this.#pastEndMs = past.length > 0 ? Infinity : 0;
+  }
+
+  /** True while the nodes have a key that will be retired. */
+  get isRetiring(): boolean {
+    return this.#earlyKeys !== undefined;
+  }
+
+  /** Adds a new key after the old one, for all nodes from their next start on. */
+  rotate(): { readonly oldKeyId: string; readonly newKeyId: string } {
+    this.#earlyKeys = [OLD_KEY, FIRST_KEY];
+    const [oldKeyId = "", newKeyId = ""] = new PayloadCipher(this.#earlyKeys, SIMPLE_CIPHER).keyIds;
+    return { oldKeyId, newKeyId };
+  }
+
+  /** Takes the old key from all nodes, from their next start on. */
+  retire(): void {
+    this.#earlyKeys = undefined;
+  }
+
+  /** Gives the retired key back to a node, as an operator must for a disk from that key's time. */
+  provideRetired(nodeId: NodeId): void {
+    this.#withOldKey.add(nodeId);
+  }
+
+  beginFaults(nowMs: number): void {
+    this.#pastEndMs = nowMs;
+  }
 
   /**
    * Gives a node every key from its next start on. The cluster changes its key once all members
@@ -45,24 +86,23 @@ export class SimulatedEncryption {
 
   /** Returns the cipher for a node that starts at `nowMs`. */
   cipherOf(nodeId: NodeId, nowMs: number): PayloadCipher {
-    const known = KEYS.filter(({ madeMs }) => madeMs <= nowMs || this.#provided.has(nodeId));
+    const sinceMs = Math.max(0, nowMs - this.#pastEndMs);
+    const known = KEYS.filter(({ madeMs }) => madeMs <= sinceMs || this.#provided.has(nodeId));
     if (known.length < KEYS.length) this.#lacking.add(nodeId);
     else this.#lacking.delete(nodeId);
-    return new PayloadCipher(
-      known.map(({ key }) => key),
-      {
-        ...SIMPLE_CIPHER,
-        encrypt: (into, parameters, plain) => {
-          this.#note(nodeId, parameters);
-          SIMPLE_CIPHER.encrypt(into, parameters, plain);
-        },
+    const retired = this.#withOldKey.has(nodeId) ? [OLD_KEY] : [];
+    return new PayloadCipher(this.#earlyKeys ?? [...retired, ...known.map(({ key }) => key)], {
+      ...SIMPLE_CIPHER,
+      encrypt: (into, parameters, plain) => {
+        this.#note(nodeId, parameters);
+        SIMPLE_CIPHER.encrypt(into, parameters, plain);
       },
-    );
+    });
   }
 
   /** Returns a cipher with all keys, for an observer that decrypts the entries of one log. */
   observerOf(logId: LogId): PayloadCipher {
-    const keys = KEYS.map(({ key }) => key);
+    const keys = [OLD_KEY, ...KEYS.map(({ key }) => key)];
     return new PayloadCipher(keys, SIMPLE_CIPHER).forLog(logId);
   }
 

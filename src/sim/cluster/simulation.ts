@@ -107,7 +107,8 @@ export class Simulation {
     this.time = time;
     this.options = options;
     this.seed = seed;
-    this.encryption = options.encryption === true ? new SimulatedEncryption() : undefined;
+    this.encryption =
+      options.encryption === true ? new SimulatedEncryption(options.past) : undefined;
     this.random = seededRandom(seed);
     this.network = new SimNetwork(this.time, this.fork());
     const delays = seededRandom(seed ^ 0x0ca1_15);
@@ -115,7 +116,10 @@ export class Simulation {
     if (options.remoteStorage === true)
       this.remoteStore = new SimRemoteStore(this.time, this.fork());
     const names = options.nodeIds ?? Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`);
-    const founders = names.slice(0, options.founders);
+    const founders = names.slice(
+      0,
+      options.past?.includes("grown") === true ? 1 : options.founders,
+    );
     this.defaultLog.foundedBy(founders);
     this.#hosts = names.map((nodeId) => this.#createHost(nodeId));
     for (const host of this.hosts) host.joins = host.retired = !founders.includes(host.nodeId);
@@ -125,12 +129,22 @@ export class Simulation {
     return this.#hosts;
   }
 
-  /** Adds a machine whose node joins the existing cluster. This requires `options.founders`. */
+  /** Adds a machine whose node joins the existing cluster. */
   addHost(nodeId: NodeId): SimHost {
     const host = this.#createHost(nodeId);
     host.joins = true;
     this.#hosts.push(host);
     return host;
+  }
+
+  /** Takes away the machine of a node that has left, so that no fault is wasted on it. */
+  removeHost(host: SimHost): void {
+    this.#hosts.splice(this.#hosts.indexOf(host), 1);
+  }
+
+  /** True if faults change the members, or the last change of the past may still be under way. */
+  get mayChangeMembers(): boolean {
+    return this.options.founders !== undefined || this.options.past !== undefined;
   }
 
   /** Undefined until the cluster has had a leader. */
@@ -190,6 +204,18 @@ export class Simulation {
     );
   }
 
+  /** True if all members are healthy, and none is still becoming a voter. */
+  get isReady(): boolean {
+    const hasAllVoters = ({ configuration }: SimLog): boolean => {
+      const { outgoing, voters } = configuration.membership;
+      return outgoing === undefined && voters.length === this.members.length;
+    };
+    return (
+      this.members.every(({ node }) => node?.defaultLog.healthy === true) &&
+      (this.options.past === undefined || this.logs.every(hasAllVoters))
+    );
+  }
+
   /** Whether a majority of the voters runs. */
   get hasMajority(): boolean {
     const { outgoing, voters } = this.membership;
@@ -219,8 +245,7 @@ export class Simulation {
     const halt = (error: FatalError) => {
       if (process.alive) this.halt(host, error);
     };
-    const names = this.hosts.map(({ nodeId }) => nodeId);
-    const founders = names.slice(0, this.options.founders);
+    const { founders } = this.defaultLog;
     const others = [...membersOf(this.membership)].filter((nodeId) => nodeId !== host.nodeId);
     // Once the members have changed, those that founded the cluster may all be gone.
     const join = host.joins || this.defaultLog.configuration.index > 0 ? others : undefined;

@@ -67,8 +67,8 @@ export function isPerhapsLost(simulation: Simulation, host: SimHost): boolean {
  * membership changes.
  */
 function canSpare(simulation: Simulation, { nodeId }: SimHost): boolean {
-  const { membership, options } = simulation;
-  if (options.founders === undefined) return true;
+  const { mayChangeMembers, membership } = simulation;
+  if (!mayChangeMembers) return true;
   const { voters } = membership;
   return isNothingChanging(simulation) && (!voters.includes(nodeId) || voters.length > 2);
 }

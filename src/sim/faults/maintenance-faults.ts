@@ -88,8 +88,12 @@ export function canLoseDisk(simulation: Simulation): boolean {
 }
 
 /** Returns true if no membership change can take effect at this moment. */
-export function isNothingChanging({ areMembersSettled, hosts, options }: Simulation): boolean {
-  if (options.founders === undefined) return true;
+export function isNothingChanging({
+  areMembersSettled,
+  hosts,
+  mayChangeMembers,
+}: Simulation): boolean {
+  if (!mayChangeMembers) return true;
   return areMembersSettled && hosts.every(({ process, retired }) => retired || process.alive);
 }
 

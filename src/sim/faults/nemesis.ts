@@ -169,8 +169,8 @@ export class Nemesis {
    * that seemed removed.
    */
   #startMembers(): void {
-    const { members, options, time } = this.simulation;
-    if (options.founders === undefined) return;
+    const { mayChangeMembers, members, time } = this.simulation;
+    if (!mayChangeMembers) return;
     for (const host of members) if (host.retired) this.restart(host);
     time.plan(MEMBERS_START_MS, () => this.#startMembers());
   }
@@ -228,8 +228,7 @@ export class Nemesis {
    */
   #injectOnce(): void {
     this.simulation.time.plan(randomInteger(this.#schedule, 1, 500), () => {
-      if (!this.simulation.members.every(({ node }) => node?.defaultLog.healthy === true))
-        return this.#injectOnce();
+      if (!this.simulation.isReady) return this.#injectOnce();
       this.injections++;
       if (!this.stopped) this.#inject(1);
     });

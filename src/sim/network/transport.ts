@@ -106,7 +106,7 @@ export class SimTransport implements PeerTransport {
 
   /** The simulated network has no addresses: it delivers by name. */
   contact(address: string, ours: Handshake, timeoutMs: number): Promise<Handshake> {
-    return this.meet(address, ours, timeoutMs);
+    return this.meet(address.replace(/:\d+$/, ""), ours, timeoutMs);
   }
 
   fetch(peer: NodeId, request: FetchRequest, timeoutMs: number): Promise<FetchAnswer> {

@@ -83,11 +83,13 @@ export function parseAddress(hash: string): Shown {
     return { source: "recording", log: fields.get("log") ?? undefined, ...common };
   const seed = number("seed") ?? 1;
   if (fields.has("run")) {
+    const past = fields.get("past");
     const options = {
       seed,
       nodes: number("nodes") ?? DEFAULT_RUN.nodes,
       faultsMs: number("duration") ?? DEFAULT_RUN.faultsMs,
       faults: fields.get("faults") ?? DEFAULT_RUN.faults,
+      ...(past !== null && { past }),
       skip: parseSkip(fields.get("skip") ?? ""),
     };
     return { source: "run", options, ...common };
@@ -116,9 +118,10 @@ export function addressOf(shown: Shown, atMs: number | undefined): string {
   if (edition !== undefined) fields.push(`edition=${edition}`);
   if (answer !== undefined) fields.push(`answer=${answer}`);
   if (shown.source === "run") {
-    const { seed, nodes, faultsMs, faults, skip } = shown.options;
+    const { seed, nodes, faultsMs, faults, past, skip } = shown.options;
     fields.push("run", `seed=${seed}`, `nodes=${nodes}`, `faults=${faults}`);
     fields.push(`duration=${faultsMs}`);
+    if (past !== undefined) fields.push(`past=${past}`);
     if (skip.length > 0) fields.push(`skip=${skipText(skip)}`);
   } else if (shown.source === "sandbox") {
     const { seed, nodes, actions, variant } = shown.scenario;

@@ -73,7 +73,10 @@ function request(
   if (!isPrudent(simulation, wanted)) return;
   // If the leader ends before it answers, the request is not repeated.
   const { members } = leader.defaultLog.replica();
-  members.change(wanted).then(() => injection.after(0, done), again);
+  members.change(wanted).then(() => {
+    injection.struck();
+    injection.after(0, done);
+  }, again);
 }
 
 /**

@@ -32,6 +32,7 @@ import type {
   WireMeeting,
 } from "../wire/messages/raft-messages.ts";
 import { respond, toStatus } from "../wire/status.ts";
+import { checkCaller } from "./admission.ts";
 import {
   type AppendEntriesEncoder,
   fromAppendEntriesRequest,
@@ -187,7 +188,6 @@ export class RaftService {
     const peer = this.#admitStream(call);
     if (peer === undefined) return;
     const fail = (code: number, details: string) => void call.emit("error", { code, details });
-    if (this.#closed) return fail(status.UNAVAILABLE, "closing");
     const listener = this.#logs.accept(peer, {
       pack: (message) => packLogMessage(message, this.#encoder),
       write: (messages, written) => void call.write({ messages }, written),
@@ -338,21 +338,16 @@ export class RaftService {
 
   /** Checks who calls, and answers with this node's identity. */
   #admit(call: IncomingCall): NodeId | Refused {
+    if (this.#closed) return { code: status.UNAVAILABLE, details: "closing" };
     const identity = readIdentity(call.metadata);
     if (identity === undefined)
       return { code: status.INVALID_ARGUMENT, details: "the caller does not say who it is" };
     const { nodeId } = identity;
-    if (!this.#handler.isMember(nodeId)) return this.#refuseStranger(nodeId);
-    const reason = this.#handler.checkPeer(identity, false);
+    const reason = checkCaller(this.#handler, identity);
     if (reason !== undefined) return refused(reason);
     this.#connections.keepForMember(call.getPeer(), nodeId);
     call.sendMetadata(writeIdentity(this.#handler.identity()));
     return nodeId;
-  }
-
-  #refuseStranger(nodeId: NodeId): Refused {
-    if (!this.#closed) this.#handler.strangerCalled?.();
-    return refused(`${nodeId} is not a member`);
   }
 }
 

@@ -50,7 +50,8 @@ async function without(
   if (role === "leader") await anotherLeader(cluster, node);
   await progress(history);
   await cluster[end](node);
-  const fault = { kind: begin, atMs, untilMs: driverMs(), stopped: [node] };
+  const kind = begin === "disconnect" ? "isolate" : begin;
+  const fault: Fault = { kind, atMs, untilMs: driverMs(), stopped: [node] };
   await progress(history);
   return fault;
 }

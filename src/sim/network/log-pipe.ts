@@ -48,10 +48,7 @@ export class LogPipe implements Pipe {
   #reached(peer: Endpoint): void {
     const [network, opener] = [this.#network, this.#opener];
     const { handler } = peer;
-    const isMember = handler.isMember(opener.nodeId);
-    if (!isMember) handler.strangerCalled?.();
-    if (!isMember || handler.checkPeer(opener.handler.identity(), false) !== undefined)
-      return network.breakPipe(this);
+    if (network.admit(peer, opener) !== undefined) return network.breakPipe(this);
     const stream = this.#end(peer, opener.nodeId, () => this.#listener);
     this.#accepted = { by: peer, listener: peer.logs.accept(opener.nodeId, stream) };
     const identity = handler.identity();

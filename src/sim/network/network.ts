@@ -1,6 +1,7 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
+import { checkCaller } from "../../transport/admission.ts";
 import type { LogMessage } from "../../transport/logs/log-stream.ts";
 import type { LogMultiplexer } from "../../transport/logs/multiplexer.ts";
 import {
@@ -189,13 +190,30 @@ export class SimNetwork {
       this.onMessage({ from: from.nodeId, to, message, sentMs, delivery });
     const arrived: Datagram["arrived"] = (delivery, receiver, tookMs) => {
       if (this.drops({ from: from.nodeId, to, message, sentMs })) return report("lost");
-      const answers = isAnswer(message.message);
-      if (receiver.handler.checkPeer(from.handler.identity(), answers) !== undefined) return;
+      const objection = isAnswer(message.message)
+        ? receiver.handler.checkPeer(from.handler.identity(), true)
+        : this.admit(receiver, from);
+      if (objection !== undefined) return;
       report(delivery === "delivered" && tookMs > LATE_MS ? "late" : delivery);
       const refusal = receiver.handler.received(from.nodeId, message);
       if (refusal !== undefined) this.closeBetween(from.nodeId, to);
     };
     this.#transmit(from, to, { bytes: bytesOf(message), arrived, report });
+  }
+
+  /** Returns the reason if `receiver` refuses a call. The caller learns it too, as over gRPC. */
+  admit(receiver: Endpoint, caller: Endpoint): string | undefined {
+    const reason = checkCaller(receiver.handler, caller.handler.identity());
+    if (reason === undefined) return undefined;
+    this.#ship(receiver, caller.nodeId, {
+      bytes: CALL_BYTES,
+      delayMs: this.conditions.delayMsMin,
+      inOrder: true,
+      arrived: () => {
+        if (caller.alive) caller.handler.refusedBy?.(receiver.nodeId, reason);
+      },
+    });
+    return reason;
   }
 
   /**

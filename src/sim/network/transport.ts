@@ -162,7 +162,7 @@ export class SimTransport implements PeerTransport {
   ): Promise<T> {
     const from = this.#started;
     return this.#network.call(from, peer, timeoutMs, async (receiver) => {
-      const refusal = receiver.handler.checkPeer(from.handler.identity(), false);
+      const refusal = this.#network.admit(receiver, from);
       if (refusal !== undefined) throw new LogError("UNAVAILABLE", refusal);
       return answer(receiver);
     });
@@ -232,7 +232,7 @@ class SnapshotPipe implements Pipe {
 
   #reached(receiver: Endpoint): void {
     if (this.#receiving !== undefined) return;
-    const refusal = receiver.handler.checkPeer(this.#sender.handler.identity(), false);
+    const refusal = this.#network.admit(receiver, this.#sender);
     if (refusal !== undefined) return this.#network.breakPipe(this);
     this.#receiver = receiver;
     this.#receiving = new SnapshotReceiving(this.leader, {

@@ -24,6 +24,7 @@ function twoNodes(seed = 1) {
       time.clock(() => 0),
     );
     const handler = new RecordingHandler(identityOf(nodeId));
+    for (const member of ["n1", "n2"]) handler.named.set(member, member);
     void transport.start(handler);
     return { transport, handler, process };
   };
@@ -56,6 +57,18 @@ describe("a simulated transport", () => {
     await until(() => n2.handler.messages.length > 0);
     const [received] = n2.handler.messages;
     expect(Buffer.concat(received?.message.frames ?? []).toString()).toBe("frames");
+  });
+
+  it("refuses the messages, calls and snapshots of a node that is not a member", async () => {
+    const { n1, n2, send, until } = twoNodes();
+    n2.handler.named.delete("n1");
+    n1.transport.send("n2", { message: appendEntries("n1", 0), frames: [], prevChain: 0 });
+    const fetched = n1.transport.fetch("n2", { index: 1, term: 1, chain: 0 }, 100).catch(String);
+    expect(await send(new MemorySource(CONTENT))).toBe("UNAVAILABLE");
+    await until(() => false);
+    expect(await fetched).toContain("did not answer");
+    expect([n2.handler.messages, n2.handler.strangers]).toEqual([[], 3]);
+    expect(n1.handler.refusals).toEqual(Array(3).fill("n1 is not a member"));
   });
 
   it("delivers a fetched entry as it was when the peer answered", async () => {

@@ -29,7 +29,14 @@ const load = (file) => import(pathToFileURL(resolve(values.dist, file)).href);
 async function hashOf(faults, seed) {
   const { runSimulation } = await load("sim/run.js");
   const { traceFileOf } = await load("sim/campaign/trace-file.js");
-  const options = { seed, nodes: 3, faultsMs: Number(values.duration), faults, skip: [] };
+  const options = {
+    seed,
+    nodes: 3,
+    faultsMs: Number(values.duration),
+    faults,
+    past: "drawn",
+    skip: [],
+  };
   const { lines, violations } = traceFileOf(await runSimulation(options));
   const hash = createHash("sha256").update(lines.join("\n")).digest("hex").slice(0, 16);
   return `${faults} ${seed}: ${hash} ${lines.length} events, ${violations.length} violations`;

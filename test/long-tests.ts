@@ -178,6 +178,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/sim/matrix/matrix.test.ts",
   "test/sim/matrix/power-loss.test.ts",
   "test/sim/overload.test.ts",
+  "test/sim/past/play.test.ts",
   "test/sim/queues.test.ts",
   "test/sim/refusals.test.ts",
   "test/sim/sandbox/scene-observer.test.ts",

@@ -63,6 +63,7 @@ describe("balsa sim", () => {
     ["sim search --seeds 0", 9, "none of 0 seeds had anything to check"],
     ["sim matrix --only 999999", 3, "there is no such cell"],
     ["sim run --faults kil", 3, 'no fault or mix is called "kil"'],
+    ["sim run --past old", 3, 'no past is called "old"'],
     ["sim run --skip 1-", 3, '"1-" is neither a number nor a range'],
     ["sim run --nodes 0", 3, "--nodes: 1 to 7"],
     ["sim replay package.json", 3, "not that of a trace"],

@@ -3,10 +3,10 @@ import { DEFAULT_RUN, parseSkip, replayLine, skipText } from "../../src/sim/opti
 
 describe("the line that replays a run", () => {
   it("names the seed and every option that differs from the default", () => {
-    expect(replayLine({ ...DEFAULT_RUN, seed: 7 })).toBe("balsa sim run --seed 7");
+    expect(replayLine({ ...DEFAULT_RUN, seed: 7, past: "drawn" })).toBe("balsa sim run --seed 7");
     const odd = { seed: 7, nodes: 5, faultsMs: 900, faults: "kill", skip: [1, 2, 3, 9] };
     expect(replayLine(odd)).toBe(
-      "balsa sim run --seed 7 --nodes 5 --duration 900ms --faults kill --skip 1-3,9",
+      "balsa sim run --seed 7 --nodes 5 --duration 900ms --faults kill --past none --skip 1-3,9",
     );
   });
 

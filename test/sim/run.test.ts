@@ -7,6 +7,7 @@ import {
   replayLine,
   type SimulationOptions,
 } from "../../src/sim/options.ts";
+import { planPast } from "../../src/sim/past/plan.ts";
 import { RARE_STATE_NAMES } from "../../src/sim/rare-states/list.ts";
 import { type RunResult, runSimulation } from "../../src/sim/run.ts";
 import { holesIn } from "../support/holes.ts";
@@ -264,6 +265,15 @@ async function run(
   return result;
 }
 
+/** Runs a seed with the past that it draws. Shorter faults pay for the processor time of a past. */
+async function runDrawn(seed: number, faults: string): Promise<RunResult> {
+  const options = { ...DEFAULT_RUN, seed, faults, past: "drawn" };
+  const faultsMs = planPast(options).length > 0 ? 15_000 : options.faultsMs;
+  const result = await runSimulation({ ...options, faultsMs });
+  expect(holesIn(result.events), `seed ${seed}`).toEqual([]);
+  return result;
+}
+
 /** Every leader draws the same random value. */
 const withOneRandomValue: SimulationOptions["ports"] = (_nodeId, ports) => {
   const { encryption } = ports;
@@ -299,7 +309,7 @@ describe("a simulation of three nodes", () => {
       const reached: Record<string, number> = {};
       const injected = new Set<string>();
       for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
-        const result = await run(seed);
+        const result = await runDrawn(seed, "default");
         violations.push(...violationsOf(result));
         for (const [kind, times] of Object.entries(result.faults))
           if (times > 0) injected.add(kind);
@@ -416,7 +426,7 @@ describe("a simulation of three nodes", () => {
     [7, "default"],
     [5, "everything"],
   ])("is the same run when seed %i of the mix %s is repeated", async (seed, faults) => {
-    const options = { ...DEFAULT_RUN, seed, faults, faultsMs: 8000 };
+    const options = { ...DEFAULT_RUN, seed, faults, past: "always", faultsMs: 6000 };
     const first = await runSimulation(options);
     const second = await runSimulation(options);
     expect(holesIn(first.events)).toEqual([]);
@@ -438,7 +448,7 @@ describe("a simulation of three nodes", () => {
       const violations: string[] = [];
       const counts: Record<string, number> = {};
       for (let seed = FIRST_SEED; seed < FIRST_SEED + COMPRESSED_SEEDS; seed++) {
-        const result = await run(seed, "compressed");
+        const result = await runDrawn(seed, "compressed");
         violations.push(...violationsOf(result));
         for (const event of result.events) {
           const name = "event" in event ? event.event : event.world;
@@ -459,7 +469,7 @@ describe("a simulation of three nodes", () => {
       const uploaded: unknown[] = [];
       const freed: unknown[] = [];
       for (let seed = FIRST_SEED; seed < FIRST_SEED + REMOTE_SEEDS; seed++) {
-        const result = await run(seed, "remote");
+        const result = await runDrawn(seed, "remote");
         violations.push(...violationsOf(result));
         for (const { event, facts } of result.record.trace) {
           if (event === "segment.uploaded") uploaded.push(facts["object"]);
@@ -479,10 +489,11 @@ describe("a simulation of three nodes", () => {
       const violations: string[] = [];
       const keys: unknown[] = [];
       for (let seed = FIRST_SEED; seed < FIRST_SEED + ENCRYPTED_SEEDS; seed++) {
-        const result = await run(seed, "encrypted");
+        const result = await runDrawn(seed, "encrypted");
         violations.push(...violationsOf(result));
         const changed = result.record.trace.filter(({ event }) => event === "key.changed");
-        keys.push(...new Set(changed.map(({ facts }) => facts["keyId"])));
+        const ids = [...new Set(changed.map(({ facts }) => facts["keyId"]))];
+        keys.push(...ids.slice(result.past.includes("key-retired") ? 1 : 0));
       }
       expect(violations).toEqual([]);
       // Every log had a key, and some got the second one.
@@ -515,7 +526,7 @@ describe("a simulation of three nodes", () => {
       const missing = new Set<string>(RARE_STATE_NAMES.filter((one) => one.startsWith("members.")));
       // Few seeds truncate a change, and any change of timing makes them other ones.
       for (let runs = 0; runs < (missing.size > 0 ? 6 : 1) * MEMBERS_SEEDS; runs++) {
-        const result = await run(FIRST_SEED + runs, "members");
+        const result = await runDrawn(FIRST_SEED + runs, "members");
         violations.push(...violationsOf(result));
         for (const state of Object.keys(result.rareStates)) missing.delete(state);
       }
@@ -531,7 +542,7 @@ describe("a simulation of three nodes", () => {
       const violations: string[] = [];
       const reached = new Set<string>();
       for (let seed = FIRST_SEED; seed < FIRST_SEED + NAMES_SEEDS; seed++) {
-        const result = await run(seed, "names");
+        const result = await runDrawn(seed, "names");
         violations.push(...violationsOf(result));
         for (const state of Object.keys(result.rareStates)) reached.add(state);
       }
@@ -550,7 +561,7 @@ describe("a simulation of three nodes", () => {
       const violations: string[] = [];
       const reached = new Set<string>();
       for (let seed = FIRST_SEED; seed < FIRST_SEED + KAFKA_SEEDS; seed++) {
-        const result = await run(seed, "kafka");
+        const result = await runDrawn(seed, "kafka");
         violations.push(...violationsOf(result));
         for (const state of Object.keys(result.rareStates)) reached.add(state);
       }

@@ -12,7 +12,8 @@ export function isExcused(
 ): boolean {
   return faults.some((fault) => {
     const ofKind: readonly Excuse[] = EXCUSES[fault.kind];
-    return fault.atMs <= timeMs && ofKind.includes(excuse) && nodesOf(fault, excuse).includes(node);
+    const isInTime = fault.atMs <= timeMs && timeMs <= (fault.excusesUntilMs ?? Infinity);
+    return isInTime && ofKind.includes(excuse) && nodesOf(fault, excuse).includes(node);
   });
 }
 

@@ -20,6 +20,8 @@ const LASTING_TIMEOUTS = 20;
 const HEARD_TIMEOUTS = 3;
 /** During a lasting cut, the cluster may take this many election timeouts to elect a leader. */
 const SETTLE_TIMEOUTS = 10;
+/** A step of the past stops one node of a healthy cluster. */
+const ELECTIONS_PER_PAST_STEP = 2;
 
 export const stability = defineCheck({
   name: "stability",
@@ -88,7 +90,8 @@ function wasDelayed(node: NodeId, faults: readonly Fault[], atMs: number): boole
 function checkElections({ faults, timing, trace }: RunRecord, found: Findings): void {
   const each = timing?.electionsPerFault;
   if (faults === undefined || each === undefined) return;
-  const allstalls = each * (faults.length + 1);
+  const steps = faults.filter(({ kind }) => kind === "past").length;
+  const allstalls = each * (faults.length - steps + 1) + ELECTIONS_PER_PAST_STEP * steps;
   for (const what of ["won", "started"] as const) {
     const count = trace.filter(({ event }) => event === `election.${what}`).length;
     if (count <= allstalls) continue;

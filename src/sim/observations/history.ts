@@ -199,6 +199,8 @@ export interface Fault {
   readonly atMs: number;
   /** Undefined if the fault lasts until the end of the run. */
   readonly untilMs?: number | undefined;
+  /** If set, the fault explains nothing that a node does after this time. */
+  excusesUntilMs?: number | undefined;
   /** The node or the program at which the fault was aimed, if it is known. */
   readonly target?: string | undefined;
   /** The nodes whose processes were down or paused during the fault. */

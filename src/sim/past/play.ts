@@ -2,6 +2,7 @@ import { randomInteger } from "../../common/ports.ts";
 import { ClientProcess } from "../calls/client-process.ts";
 import { LOG_NAMES, noteChange } from "../clients/log-keeper.ts";
 import type { Workload } from "../clients/workload.ts";
+import type { Simulation } from "../cluster/simulation.ts";
 import type { Fault } from "../observations/history.ts";
 import type { PastKind } from "./kinds.ts";
 import { PastOperator } from "./operator.ts";
@@ -15,6 +16,7 @@ import {
 } from "./steps.ts";
 
 const LIMIT_MS = 600_000;
+const LOOK_EVERY_MS = 250;
 /** In this fraction of the pasts, the faults do not wait until the last new disk has caught up. */
 const UNFINISHED_SHARE = 0.5;
 
@@ -32,8 +34,10 @@ export async function playPast(workload: Workload): Promise<readonly Fault[]> {
   const program = new ClientProcess(simulation, simulation.fork());
   let error: string | undefined = "its steps did not end";
   let isOver = false;
+  // Simulated nodes do not announce new members, so the operator names the future machines too.
+  const length = simulation.hosts.length + simulation.defaultLog.founders.length;
   void program
-    .connect({ endpoints: simulation.defaultLog.founders })
+    .connect({ endpoints: Array.from({ length }, (_, at) => `n${at + 1}`) })
     .then((client) => playSteps(new PastOperator(workload, program, client, faults)))
     .then(
       () => (error = undefined),
@@ -46,8 +50,17 @@ export async function playPast(workload: Workload): Promise<readonly Fault[]> {
   if (error !== undefined) programs.surprises.push({ client: "the past", timeMs, error });
   simulation.record("end of the past");
   simulation.encryption?.beginFaults(timeMs);
+  endExcuses(simulation, faults);
   workload.start();
   return faults.toSorted((a, b) => a.atMs - b.atMs);
+}
+
+/** Once all new disks vote, they must keep their entries like any other disk. */
+function endExcuses(simulation: Simulation, faults: readonly Fault[]): void {
+  const { time } = simulation;
+  if (simulation.isReady && simulation.areMembersSettled)
+    for (const fault of faults) fault.excusesUntilMs = time.nowMs;
+  else time.plan(LOOK_EVERY_MS, () => endExcuses(simulation, faults));
 }
 
 async function playSteps(operator: PastOperator): Promise<void> {

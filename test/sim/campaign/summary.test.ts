@@ -18,7 +18,7 @@ const found = (seed: number): Summary => ({
       check: "K1 lost",
       name: "lost",
       message: "gone",
-      replay: `balsa sim run --seed ${seed}`,
+      replay: `balsa sim run --seed ${seed} --past none`,
     },
   ],
 });

@@ -102,8 +102,6 @@ export async function runSimulation(
   planted: Planted = {},
   watch: (simulation: Simulation) => void = () => undefined,
 ): Promise<RunResult> {
-  const { seed } = options;
-  const { kinds } = parseMix(options.faults);
   const simulation = createSimulation(options, planted);
   const maintenance = simulation.options.maintenance === true;
   const rareStates = new RareStates(simulation);
@@ -116,13 +114,7 @@ export async function runSimulation(
   const retention = new RetentionWatch(simulation);
   const stamps = new StampWatch(simulation);
   simulation.watchers.push(...(maintenance ? [retention] : []), stamps);
-  const hasPast = simulation.options.past !== undefined;
-  if (hasPast || !hasEarlyFaults(seed))
-    await simulation.runUntil(() => simulation.isReady, FORMING_MS);
-  const earlier = hasPast ? await playPast(workload) : [];
-  const nemesis = new Nemesis(simulation, { seed, kinds, skip: new Set(options.skip) });
-  nemesis.faults.push(...earlier);
-  repairClosedLogs(nemesis);
+  const nemesis = await beginFaults(workload, options);
   rareStates.watchFaults(nemesis.faults);
   const endured = await endureFaults(nemesis, workload, options);
   const { recovered, refusals, mustRecover } = await recoverOrRefuse(nemesis, workload);
@@ -179,6 +171,21 @@ export async function runSimulation(
   };
   rareStates.finish(record);
   return resultOf(options, record, nemesis, rareStates);
+}
+
+/** Lets the cluster form, plays its past, and starts the faults. */
+async function beginFaults(workload: Workload, options: RunOptions): Promise<Nemesis> {
+  const { simulation } = workload.operations;
+  const { seed } = options;
+  const { kinds } = parseMix(options.faults);
+  const hasPast = simulation.options.past !== undefined;
+  if (hasPast || !hasEarlyFaults(seed))
+    await simulation.runUntil(() => simulation.isReady, FORMING_MS);
+  const earlier = hasPast ? await playPast(workload) : [];
+  const nemesis = new Nemesis(simulation, { seed, kinds, skip: new Set(options.skip) });
+  nemesis.faults.push(...earlier);
+  repairClosedLogs(nemesis);
+  return nemesis;
 }
 
 /**

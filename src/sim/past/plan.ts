@@ -49,7 +49,8 @@ function parseKind(name: string, nodes: number): PastKind {
   const kind = PAST_KINDS.find((known) => known === name);
   if (kind === undefined)
     throw new Error(
-      `no past is called "${name}"; choices: ${CHOICES.join(", ")}; kinds: ${PAST_KINDS.join(", ")}`,
+      `no past is called "${name}"; choices: ${CHOICES.join(", ")}; ` +
+        `kinds: ${PAST_KINDS.join(", ")}`,
     );
   if (nodes < FEWEST_NODES[kind])
     throw new Error(`the past ${kind} needs at least ${FEWEST_NODES[kind]} nodes`);

@@ -82,7 +82,7 @@ export async function retireKey(operator: PastOperator): Promise<void> {
   for (const { nodeId: member } of members)
     await operator.until(`${member} needs the old key no more`, async () => {
       const { segments } = await admin.segments({ member });
-      return segments.every(({ keyIds = [] }) => !keyIds.includes(oldKeyId));
+      return segments.every(({ keyIds }) => !keyIds.includes(oldKeyId));
     });
   encryption.retire();
   for (const host of members) await operator.restart(host);

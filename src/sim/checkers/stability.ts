@@ -190,14 +190,15 @@ function heardSince(
  * Returns the periods of lasting faults and one-way cuts in which a majority is fully connected.
  */
 function lastingCuts(record: RunRecord): readonly Stretch[] {
-  const { faults, timing, nodes } = record;
+  const { faults, timing } = record;
   if (faults === undefined || timing === undefined) return [];
+  const voters = new VotersByTime(record);
   return stretches(faults, endOfRun(record)).filter(
     (stretch) =>
       stretch.untilMs - stretch.fromMs >= LASTING_TIMEOUTS * timing.electionTimeoutMs &&
       stretch.faults.some((fault) => fault.lasting === true || isOneWay(fault)) &&
       !stretch.faults.some(({ hinders }) => hinders === true) &&
-      hasMajority(nodes, stretch),
+      voters.during(stretch).every((nodes) => hasMajority(nodes, stretch)),
   );
 }
 
@@ -376,6 +377,15 @@ class VotersByTime {
   of(node: NodeId, timeMs: number): Pick<MembersSince, "electorates"> {
     const last = this.#changes.findLast((one) => one.node === node && one.fromMs <= timeMs);
     return last ?? { electorates: [this.#founders] };
+  }
+
+  /** Returns the newest groups of voters at the start of the stretch, and all that follow in it. */
+  during({ fromMs, untilMs }: Stretch): readonly (readonly NodeId[])[] {
+    const before = this.#changes.filter((change) => change.fromMs <= fromMs && change.index > 0);
+    const newest = before.toSorted((a, b) => a.index - b.index).at(-1);
+    const { index = 0, electorates = [this.#founders] } = newest ?? {};
+    const later = this.#changes.filter((change) => change.index > index && change.fromMs < untilMs);
+    return [...electorates, ...later.flatMap((change) => change.electorates)];
   }
 
   /** Whether the leader is connected with a majority. */

@@ -73,6 +73,6 @@ export class CommittedLog implements LogWatcher {
     const json = type === "control" ? Buffer.from(payloadOf(frame)).toString() : undefined;
     const control =
       json === undefined ? undefined : (JSON.parse(json) as CommittedEntry["control"]);
-    return { index, timeMs, timestamp, records, producer, control };
+    return { index, timeMs, timestamp, bytes: frame.bytes.length, records, producer, control };
   }
 }

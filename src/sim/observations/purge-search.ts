@@ -1,8 +1,8 @@
-import { MAX_SKEW_MS } from "../../runtime/replica/log-time.ts";
 import { plainBytes } from "../../storage/compression/inflating-file-system.ts";
 import type { SimHost } from "../cluster/host.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 import type { RunRecord } from "./history.ts";
+import { MAX_SKEW_MS } from "./stamp-watch.ts";
 
 /**
  * Matches the start of a simulated record's value, which is the record's name followed by `|`. It
@@ -18,11 +18,9 @@ export async function searchAfterLag(
   simulation: Simulation,
   { appends }: Pick<RunRecord, "appends">,
 ): Promise<RunRecord["unpurged"]> {
-  const { queues, settings } = simulation.options;
+  const { settings } = simulation.options;
   if (settings?.maxCompactionLagMs === undefined) return undefined;
-  // Runs with queues skip the search. A failed job is copied to a dead-letter log, so its value may
-  // rightly stay on disk after compaction has removed the original.
-  const replaced = new Set(queues === true ? [] : replacedValues(appends));
+  const replaced = new Set(replacedValues(appends));
   // Record ages are measured in the log's timestamps, which stand still while the leader's clock is
   // behind them. `min.compaction.lag.ms` does not elapse during that time, so wait that much
   // longer.

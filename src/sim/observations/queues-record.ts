@@ -26,6 +26,8 @@ export interface CommittedEntry {
   readonly timeMs: number;
   /** The entry's timestamp, in milliseconds since 1970. */
   readonly timestamp: number;
+  /** The size of its frame. */
+  readonly bytes: number;
   readonly records: readonly SeenRecord[];
   readonly producer?: ProducerStamp | undefined;
   readonly control?: Control | undefined;

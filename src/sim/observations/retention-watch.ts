@@ -1,10 +1,12 @@
 import type { NodeId } from "../../common/brand.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import type { TraceEvent } from "../../common/trace.ts";
-import { bytesOf, hasRecords } from "../../runtime/replica/maintenance/retention.ts";
-import { isGroup } from "../../statemachine/cursors.ts";
-import type { LogState } from "../../statemachine/log-state.ts";
-import { compacts } from "../../statemachine/settings.ts";
+import type { LogSettings } from "../../statemachine/settings.ts";
+import type { SegmentStatus } from "../../storage/types.ts";
+import type { SimLog } from "../cluster/sim-log.ts";
+import { CommittedLog } from "./committed-log.ts";
+import { LogModel } from "./log-model.ts";
+import type { CommittedEntry } from "./queues-record.ts";
 import type { EarlyDeletion, LogSize, RunRecord, TrimOrder, TrimSeen } from "./history.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
 import { TOMBSTONES_STAY_MS } from "../options.ts";
@@ -19,26 +21,46 @@ const SETTLE_MS = 20_000;
 const HEARS_A_LEADER_MS = 5000;
 
 interface PastSettings {
-  readonly timeMs: number;
-  readonly retentionBytes: number | undefined;
-  readonly retentionMs: number | undefined;
+  readonly untilMs: number;
+  readonly settings: Partial<LogSettings>;
 }
 
-/** Records trims and log sizes for the retention check. */
+/** What the committed entries said when a trim was committed. */
+interface TrimCause extends Pick<TrimSeen, "retentionBytes" | "retentionMs" | "unprocessed"> {
+  readonly settings: Partial<LogSettings>;
+}
+
+/**
+ * Records trims and log sizes for the retention check. Nodes only say which segments they have.
+ * What they should have follows from the committed entries, which this must see from the first on.
+ */
 export class RetentionWatch implements Watcher {
   readonly #trims: TrimSeen[] = [];
   readonly #early: EarlyDeletion[] = [];
   readonly #simulation: Simulation;
   readonly #settings: PastSettings[] = [];
-  /** The offsets of the trims seen so far. */
-  readonly #trimmedTo = new Set<number>();
+  readonly #model = new LogModel(DEFAULT_LOG.id);
+  readonly #namedModels = new Map<LogId, LogModel>();
+  readonly #deletedLogs = new Set<LogId>();
+  readonly #entries: readonly CommittedEntry[] = [];
+  /** The committed trims that no node has carried out yet, by their offsets. */
+  readonly #causes = new Map<number, TrimCause>();
   #blackout = false;
   #latestSkewMs = Number.NEGATIVE_INFINITY;
 
   constructor(simulation: Simulation) {
     this.#simulation = simulation;
+    if (simulation.options.maintenance !== true) return;
+    const onCommit = (entry: CommittedEntry): void => this.#committed(entry);
+    this.#entries = new CommittedLog(simulation, simulation.defaultLog, onCommit).entries;
     if (simulation.remoteStore !== undefined)
       simulation.remoteStore.deleting = (nodeId, object) => this.#deleting(nodeId, object);
+  }
+
+  logCreated(log: SimLog): void {
+    const model = new LogModel(log.id);
+    this.#namedModels.set(log.id, model);
+    void new CommittedLog(this.#simulation, log, (entry) => model.apply(entry));
   }
 
   ending(host: SimHost): void {
@@ -54,7 +76,6 @@ export class RetentionWatch implements Watcher {
   traced(event: TraceEvent, host: SimHost): void {
     for (const { wallSkewMs } of this.#simulation.hosts)
       if (wallSkewMs > this.#latestSkewMs) this.#latestSkewMs = wallSkewMs;
-    if (event.event === "settings.applied") this.#settingsSeen(event);
     if (event.event === "log.trimmed") this.#trimmed(event, host);
   }
 
@@ -82,45 +103,49 @@ export class RetentionWatch implements Watcher {
       sizes,
       early: this.#early,
       deletionsStay: deleteRetentionMs === TOMBSTONES_STAY_MS,
-      keepsLastRecord: this.#simulation.running.some(
-        ({ node }) =>
-          node?.defaultLog.recoveredReplica?.settings.current()?.compactionKeepLastRecord,
-      ),
+      keepsLastRecord: this.#model.settings.compactionKeepLastRecord === true,
+    };
+  }
+
+  #committed(entry: CommittedEntry): void {
+    const { control, timeMs } = entry;
+    const { logStartOffset, settings } = this.#model;
+    if (control?.control === "settings") this.#settings.push({ untilMs: timeMs, settings });
+    else if (control?.control === "deleteLog") this.#deletedLogs.add(control.id);
+    else if (control?.control === "trim" && control.logStartOffset > logStartOffset)
+      this.#causes.set(control.logStartOffset, this.#causeAt(timeMs));
+    this.#model.apply(entry);
+  }
+
+  #causeAt(timeMs: number): TrimCause {
+    const { settings } = this.#model;
+    const recent = this.#settings.filter(({ untilMs }) => untilMs >= timeMs - SETTINGS_COUNT_MS);
+    const all = [...recent.map((past) => past.settings), settings];
+    return {
+      settings,
+      retentionBytes: least(all.map(({ retentionBytes }) => retentionBytes)),
+      retentionMs: least(all.map(({ retentionMs }) => retentionMs)),
+      unprocessed: settings.retentionKeepUnprocessed ? this.#oldestUnprocessed() : undefined,
     };
   }
 
   #deleting(nodeId: NodeId, object: string): void {
-    const { hosts, time } = this.#simulation;
-    const node = hosts.find((host) => host.nodeId === nodeId)?.node;
-    const segments = node?.defaultLog.recoveredReplica?.maintenance.retentionStatus() ?? [];
-    const isNamed = segments.some((one) => one.object === object);
-    if (isNamed) this.#early.push({ nodeId, timeMs: time.nowMs, object });
-  }
-
-  #settingsSeen({ time: timeMs, facts }: TraceEvent): void {
-    const { retentionBytes, retentionMs } = facts;
-    this.#settings.push({
-      timeMs,
-      retentionBytes: typeof retentionBytes === "number" ? retentionBytes : undefined,
-      retentionMs: typeof retentionMs === "number" ? retentionMs : undefined,
-    });
+    const timeMs = this.#simulation.time.nowMs;
+    if (this.#model.needsObject(object)) this.#early.push({ nodeId, timeMs, object });
   }
 
   #trimmed({ time: timeMs, facts }: TraceEvent, host: SimHost): void {
     const logStartOffset = Number(facts["logStartOffset"]);
-    const replica = host.node?.defaultLog.recoveredReplica;
-    const segments = replica?.maintenance.retentionStatus().map(({ segment }) => segment) ?? [];
-    // A restarted node traces older trims again.
-    if (segments.length === 0 || this.#trimmedTo.has(logStartOffset)) return;
-    const unprocessed = this.#oldestUnprocessed(host, Math.max(0, ...this.#trimmedTo));
-    this.#trimmedTo.add(logStartOffset);
-    const settings = replica?.settings.current();
-    const { retentionBytes, retentionMs } = settings ?? {};
-    const isCompacted = settings !== undefined && compacts(settings);
+    const cause = this.#causes.get(logStartOffset);
+    const segments = segmentsOn(host);
+    // Each node traces a trim, and does so again after a restart.
+    if (cause === undefined || segments.length === 0) return;
+    this.#causes.delete(logStartOffset);
+    const { retentionBytes, retentionMs, settings, unprocessed } = cause;
+    const isCompacted = compacts(settings);
     // A compaction may have made the log smaller since the leader decided.
     const isProcessed = logStartOffset <= (unprocessed ?? logStartOffset);
-    if (isCompacted && retentionBytes !== undefined && isProcessed) return;
-    const seen = [...this.#settingsAt(timeMs), { retentionBytes, retentionMs }];
+    if (isCompacted && settings.retentionBytes !== undefined && isProcessed) return;
     const [oldest] = segments;
     // Segments in the remote store leave the list at once, but local segments only when their files
     // are deleted.
@@ -138,90 +163,73 @@ export class RetentionWatch implements Watcher {
       wallMs: this.#simulation.time.clock(() => this.#latestSkewMs).wallMs(),
       blackout: this.#blackout,
       unprocessed,
-      retentionBytes: least(seen.map((settings) => settings.retentionBytes)),
-      retentionMs: least(seen.map((settings) => settings.retentionMs)),
+      retentionBytes,
+      retentionMs,
     });
   }
 
   /**
-   * Returns the offset of the default log's oldest record, from `start` on, that a consumer has not
-   * processed. It reads the consumers' positions from the most up-to-date replica of each log.
-   * Returns undefined if `host` is not the leader. When a follower deletes records, the leader that
-   * ordered the deletion may already have crashed, and it may have been the only node that had
-   * applied the latest positions.
+   * Returns the offset of the default log's oldest record that a queue or a group has not
+   * processed, or undefined if none reads that log.
    */
-  #oldestUnprocessed(host: SimHost, start: number): number | undefined {
-    const { proposals, state: own } = host.node?.find(DEFAULT_LOG.id)?.recoveredReplica ?? {};
-    if (proposals?.open !== true || own?.settings?.retentionKeepUnprocessed !== true)
-      return undefined;
-    const offsets = [DEFAULT_LOG, ...own.catalogue.logs].flatMap(({ id }) => {
-      const [newest] = this.#simulation.running
-        .flatMap(({ node }) => node?.find(id)?.recoveredReplica?.state ?? [])
-        .toSorted((a, b) => b.appliedIndex - a.appliedIndex);
-      return newest === undefined ? [] : unprocessedOffsets(id, newest, start);
-    });
-    return least(offsets);
+  #oldestUnprocessed(): number | undefined {
+    const named = [...this.#namedModels].filter(([id]) => !this.#deletedLogs.has(id));
+    const models = [this.#model, ...named.map(([, model]) => model)];
+    const start = this.#model.logStartOffset;
+    return least(models.flatMap((model) => model.unprocessedOffsets(DEFAULT_LOG.id, start)));
   }
 
-  /** Returns the settings that were in force shortly before `timeMs`. */
-  #settingsAt(timeMs: number): readonly PastSettings[] {
-    const from = timeMs - SETTINGS_COUNT_MS;
-    const first = this.#settings.findLastIndex((seen) => seen.timeMs < from);
-    return this.#settings.slice(Math.max(0, first));
-  }
-
-  /**
-   * Whether the leader keeps the oldest records because consumers have not processed them. A
-   * follower then has to keep them too, although its own status may call them expired, because it
-   * judges by its own clock. Seed 63100161 of the fault mix `everything` shows this.
-   */
-  #awaitsConsumers(): boolean {
-    const replica = this.#simulation.running.find(isLeader)?.node?.defaultLog.recoveredReplica;
-    const oldest = replica?.maintenance
-      .retentionStatus()
-      .find(({ segment }) => hasRecords(segment));
-    return oldest?.reason === "unprocessed";
+  /** Whether the segment may outlast `retention.bytes` for the sake of queues and groups. */
+  #awaitsConsumers({ lastIndex, nextOffset }: SegmentStatus): boolean {
+    const { logStartOffset, settings } = this.#model;
+    const unprocessed = this.#oldestUnprocessed();
+    if (settings.retentionKeepUnprocessed) return nextOffset > (unprocessed ?? logStartOffset);
+    if (unprocessed === undefined || nextOffset <= unprocessed) return false;
+    // Only newer records push out unprocessed ones. The model cannot tell their size once they are
+    // compacted.
+    const newer = this.#entries.slice(lastIndex).filter(({ records }) => records.length > 0);
+    return compacts(settings) || bytesOf(newer) < (settings.retentionBytes ?? Infinity);
   }
 
   #sizeOf(host: SimHost): readonly LogSize[] {
-    const { nodeId, node } = host;
-    const settings = node?.defaultLog.recoveredReplica?.settings.current();
-    if (node === undefined || settings === undefined) return [];
-    const statuses = node.defaultLog.replica().maintenance.retentionStatus();
+    const { settings, snapshotIndex } = this.#model;
+    const segments = segmentsOn(host);
+    if (segments.length === 0) return [];
     // A segment without records is deleted together with the next segment that has records.
-    const end = statuses.findIndex(({ segment }) => hasRecords(segment)) + 1;
-    const oldest = statuses.slice(0, end);
+    const end = segments.findIndex(({ baseOffset, nextOffset }) => nextOffset > baseOffset);
+    const oldest = segments[end];
     // Nodes compact into different files, and the policy applies to those of the leader.
-    const judged = isLeader(host) || !compacts(settings);
-    const why = oldest.at(-1)?.reason;
-    const mayGo = judged && why !== "active" && why !== "unprocessed" && !this.#awaitsConsumers();
-    const { retentionBytes, minCleanableDirtyRatio } = settings;
-    const clean = minCleanableDirtyRatio > 0;
-    const waiting = statuses.filter(({ reason }) => reason === "waits for compaction").length;
+    const isJudged = oldest !== undefined && (isLeader(host) || !compacts(settings));
+    const mayGo = isJudged && oldest !== segments.at(-1) && !this.#awaitsConsumers(oldest);
+    const mustCompact = compacts(settings) && settings.minCleanableDirtyRatio === 0;
+    const covered = segments.filter(
+      ({ lastIndex, state }) => state === "sealed" && lastIndex <= snapshotIndex,
+    );
     return [
       {
-        nodeId,
+        nodeId: host.nodeId,
         timeMs: this.#simulation.time.nowMs,
-        retentionBytes,
-        bytes: bytesOf(statuses.map(({ segment }) => segment)),
-        oldestBytes: mayGo ? bytesOf(oldest.map(({ segment }) => segment)) : 0,
-        waiting: clean ? 0 : waiting,
+        retentionBytes: settings.retentionBytes,
+        bytes: bytesOf(segments),
+        oldestBytes: mayGo ? bytesOf(segments.slice(0, end + 1)) : 0,
+        waiting: mustCompact ? covered.length : 0,
       },
     ];
   }
 }
 
-/**
- * Returns the offsets of the default log that consumers still need. It covers the groups and queues
- * whose state is stored in the log `id`.
- */
-function unprocessedOffsets(id: LogId, { cursors, queues }: LogState, start: number): number[] {
-  const reads = (source = id): boolean => source === DEFAULT_LOG.id;
-  const groups = cursors.all().filter((cursor) => isGroup(cursor) && reads(cursor.source));
-  const reading = queues.all().filter(({ definition }) => reads(definition.source));
-  const open = reading.flatMap(({ jobs }) => [...jobs.values()].map(({ offset }) => offset));
-  const positions = [...groups, ...reading].map(({ next }) => Math.max(start, next));
-  return [...positions, ...open.filter((offset) => offset >= start)];
+/** Lists the host's compacted, remote and local segments, without its reasons to keep them. */
+function segmentsOn({ node }: SimHost): readonly SegmentStatus[] {
+  const listed = node?.defaultLog.recoveredReplica?.maintenance.retentionStatus() ?? [];
+  return listed.map(({ segment }) => segment);
+}
+
+function compacts({ cleanupPolicy = "delete" }: Partial<LogSettings>): boolean {
+  return cleanupPolicy !== "delete";
+}
+
+function bytesOf(parts: readonly { readonly bytes: number }[]): number {
+  return parts.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
 function isSettled({ bytes, oldestBytes, retentionBytes, waiting }: LogSize): boolean {

@@ -1,10 +1,11 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { TraceEvent } from "../../common/trace.ts";
-import { MAX_SKEW_MS } from "../../runtime/replica/log-time.ts";
 import type { StampSeen } from "./history.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
 import type { Watcher, Simulation } from "../cluster/simulation.ts";
 
+/** The manual promises that clocks agree if they are at most this far apart. */
+export const MAX_SKEW_MS = 60_000;
 /** A leader uses the clock of another node for this time after it heard from it. */
 const HEARD_COUNTS_MS = 60_000;
 /** After the faults the log must follow the clocks within this time. */

@@ -1,0 +1,107 @@
+// This file replays committed entries by the rules in docs/internals/log-maintenance.md. It shares
+// no code with the nodes' state machine, so that a bug there cannot hide itself.
+import { QUEUE_ID_BASE } from "../../common/frame.ts";
+import type { LogId } from "../../common/log-id.ts";
+import type { Control } from "../../statemachine/control.ts";
+import type { Deal } from "../../statemachine/queue-controls.ts";
+import type { LogSettings } from "../../statemachine/settings.ts";
+import type { CommittedEntry } from "./queues-record.ts";
+
+interface Group {
+  readonly source: LogId;
+  readonly epoch: number;
+  next: number;
+}
+
+interface Queue {
+  readonly source: LogId;
+  readonly hash: string;
+  /** The offsets of the jobs that are not closed. */
+  readonly open: Set<number>;
+  next: number;
+}
+
+/** What retention depends on in one log, according to its committed entries. */
+export class LogModel {
+  settings: Partial<LogSettings> = {};
+  logStartOffset = 0;
+  snapshotIndex = 0;
+  readonly #id: LogId;
+  /** For each object in the remote store, the offset after its last record. */
+  readonly #objects = new Map<string, number>();
+  readonly #groups = new Map<number, Group>();
+  readonly #queues = new Map<number, Queue>();
+  #lastQueueId = 0;
+
+  constructor(id: LogId) {
+    this.#id = id;
+  }
+
+  apply({ control, producer }: CommittedEntry): void {
+    if (control !== undefined) {
+      this.#applyToLog(control);
+      this.#applyToGroups(control);
+      this.#applyToQueues(control);
+    } else if (producer !== undefined) {
+      // The results of a group carry its position, and those of a queue the offset of their job.
+      this.#moveGroup(producer.id, producer.epoch, producer.sequence);
+      this.#queues.get(producer.id - QUEUE_ID_BASE)?.open.delete(producer.sequence);
+    }
+  }
+
+  /** Whether the object in the remote store holds records that are not trimmed. */
+  needsObject(object: string): boolean {
+    return (this.#objects.get(object) ?? 0) > this.logStartOffset;
+  }
+
+  /** Returns the offsets of `source`, from `start` on, at which this log's consumers have work. */
+  unprocessedOffsets(source: LogId, start: number): readonly number[] {
+    const groups = [...this.#groups.values()].filter((group) => group.source === source);
+    const queues = [...this.#queues.values()].filter((queue) => queue.source === source);
+    const jobs = queues.flatMap(({ open }) => [...open]).filter((offset) => offset >= start);
+    return [...[...groups, ...queues].map(({ next }) => Math.max(start, next)), ...jobs];
+  }
+
+  #applyToLog(control: Control): void {
+    // The entry's JSON has the settings as its own fields.
+    if (control.control === "settings") this.settings = control as Partial<LogSettings>;
+    else if (control.control === "trim")
+      this.logStartOffset = Math.max(this.logStartOffset, control.logStartOffset);
+    else if (control.control === "snapshot")
+      this.snapshotIndex = Math.max(this.snapshotIndex, control.index);
+    else if (control.control === "uploaded")
+      this.#objects.set(control.segment.object, control.segment.nextOffset);
+  }
+
+  #applyToGroups(control: Control): void {
+    if (control.control === "position") this.#moveGroup(control.id, control.epoch, control.next);
+    else if (control.control === "forget") this.#groups.delete(control.id);
+    else if (control.control === "open") {
+      const { epoch, id, kind, next, source = this.#id } = control.opened;
+      for (const forgotten of control.forgets ?? []) this.#groups.delete(forgotten);
+      if (kind === "group" || kind === "kafkaGroup") this.#groups.set(id, { source, epoch, next });
+    }
+  }
+
+  #moveGroup(id: number, epoch: number, next: number): void {
+    const group = this.#groups.get(id);
+    if (group?.epoch === epoch) group.next = next;
+  }
+
+  #applyToQueues(control: Control): void {
+    if (control.control === "deleteQueue") this.#queues.delete(control.id);
+    else if (control.control === "deal") applyDeal(this.#queues.get(control.id), control);
+    else if (control.control === "createQueue") {
+      const { hash, source = this.#id } = control.queue;
+      if ([...this.#queues.values()].some((queue) => queue.hash === hash)) return;
+      this.#queues.set(++this.#lastQueueId, { source, hash, open: new Set(), next: control.next });
+    }
+  }
+}
+
+function applyDeal(queue: Queue | undefined, { close, lostTo = 0, next, open }: Deal): void {
+  if (queue === undefined) return;
+  for (const offset of Object.values(close).flat()) queue.open.delete(offset);
+  for (const offset of open) queue.open.add(offset);
+  queue.next = Math.max(queue.next, next, lostTo);
+}

@@ -7,6 +7,8 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
+import { addStrikes, type Strikes, strikeTable } from "#dist/sim/campaign/strikes.js";
+import { FAULT_KINDS } from "#dist/sim/faults/mixes.js";
 
 const BALSA = fileURLToPath(new URL("../bin/balsa.js", import.meta.url));
 
@@ -18,11 +20,16 @@ interface Setting {
 }
 
 const SETTINGS: readonly Setting[] = [
-  { name: "three nodes, default faults", share: 0.86, flags: [] },
+  { name: "three nodes, default faults", share: 0.7, flags: [] },
   { name: "five nodes, default faults", share: 0.02, flags: ["--nodes", "5"] },
   { name: "members change", share: 0.04, flags: ["--faults", "members"] },
   { name: "network only", share: 0.04, flags: ["--faults", "network"] },
   { name: "disks and processes only", share: 0.04, flags: ["--faults", "disk"] },
+  { name: "corruption too", share: 0.1, flags: ["--faults", "all"] },
+  { name: "all features", share: 0.04, flags: ["--faults", "everything"] },
+  { name: "one fault stays", share: 0.01, flags: ["--faults", "lasting"] },
+  { name: "overload", share: 0.005, flags: ["--faults", "overload"] },
+  { name: "aimed faults", share: 0.005, flags: ["--faults", "aimed", "--nodes", "5"] },
 ];
 
 interface SearchResult {
@@ -35,6 +42,7 @@ interface SearchResult {
   readonly reads: number;
   readonly rareStates: Readonly<Record<string, number>>;
   readonly faults: Readonly<Record<string, number>>;
+  readonly strikes: Strikes;
   readonly neverReached: readonly string[];
   readonly failures: readonly { readonly name: string; readonly replay: string }[];
 }
@@ -59,10 +67,19 @@ async function search(
 
 function row(name: string, result: SearchResult): string {
   const { seeds, violations, simulatedSeconds, cpuSeconds, acknowledged, reads, faults } = result;
-  const struck = Object.values(faults).reduce((sum, times) => sum + times, 0);
+  const injected = Object.values(faults).reduce((sum, times) => sum + times, 0);
   const speed = Math.round(simulatedSeconds / cpuSeconds);
   const hours = (simulatedSeconds / 3600).toFixed(1);
-  const cells = [name, seeds, violations, `${hours} h`, `${speed} x`, acknowledged, reads, struck];
+  const cells = [
+    name,
+    seeds,
+    violations,
+    `${hours} h`,
+    `${speed} x`,
+    acknowledged,
+    reads,
+    injected,
+  ];
   return `| ${cells.join(" | ")} |`;
 }
 
@@ -82,6 +99,14 @@ for (const { name, share, flags } of SETTINGS) {
   results.push(result);
   console.log(row(name, result));
 }
+
+const strikes = results.map((result) => result.strikes).reduce(addStrikes);
+const [heading = [], ...rows] = strikeTable(strikes);
+console.log();
+for (const cells of [heading, heading.map(() => "---"), ...rows])
+  console.log(`| ${cells.join(" | ")} |`);
+const untried = FAULT_KINDS.map(({ name }) => name).filter((name) => !(name in strikes));
+console.log(`\nfaults in none of these settings: ${untried.join(", ") || "none"}`);
 
 const never = results
   .map(({ neverReached }) => neverReached)

@@ -82,6 +82,8 @@ export interface RunResult {
   readonly past: readonly PastKind[];
   /** How often each kind of fault was injected. */
   readonly faults: Readonly<Record<string, number>>;
+  /** How many of those injections did what their kind is named for. */
+  readonly strikes: Nemesis["strikes"];
   /** The number of injections, including those that were left out. */
   readonly injections: number;
   readonly rareStates: Readonly<Record<string, number>>;
@@ -208,7 +210,7 @@ async function endureFaults(
 function resultOf(
   options: RunOptions,
   record: RunRecord,
-  { counts, injections, simulation }: Nemesis,
+  { counts, injections, simulation, strikes }: Nemesis,
   rareStates: RareStates,
 ): RunResult {
   return {
@@ -218,6 +220,7 @@ function resultOf(
     unchecked: uncheckedIn(record),
     past: [...simulation.past],
     faults: counts,
+    strikes,
     injections,
     rareStates: rareStates.counts,
     halts: simulation.hosts.flatMap(haltOf),

@@ -22,9 +22,10 @@ const BATCH = 4;
 
 export const search = defineCommand({
   details:
-    "Prints at the end: violations, faults, the rare states that were reached, and those that\n" +
-    "never were. With --json the last line is one object. Exit code 10 when a violation was\n" +
-    "found, 9 when no simulation had anything to check. Ctrl-C ends the search early.",
+    "Prints at the end: violations, faults, how often they struck after each kind of past, and\n" +
+    "the rare states that were reached or not. With --json the last line is one object. Exit\n" +
+    "code 10 when a violation was found, 9 when no simulation had anything to check. Ctrl-C\n" +
+    "ends the search early.",
   flags: {
     seeds: { read: integer(), default: "200", describe: "How many seeds" },
     "first-seed": { read: integer(), default: "1", describe: "The first of them" },
@@ -44,6 +45,7 @@ export const search = defineCommand({
     const { seeds, firstSeed, budget, workers = availableParallelism(), writeOut } = args;
     const options = await runOptions(args, firstSeed);
     const { addUp, EMPTY_SUMMARY, neverReached } = await import("../../sim/campaign/summary.ts");
+    const { strikeTable } = await import("../../sim/campaign/strikes.ts");
     let endMs = performance.now() + budget;
     process.once("SIGINT", () => {
       endMs = 0;
@@ -71,7 +73,11 @@ export const search = defineCommand({
     const { failures, halts, ...counts } = summary;
     const never = neverReached(summary);
     const object = { ...counts, cpuSeconds, neverReached: never, failures, halts };
-    await printResult(writeOut, object, textOf(summary, never, cpuSeconds));
+    await printResult(
+      writeOut,
+      object,
+      textOf(summary, strikeTable(summary.strikes), never, cpuSeconds),
+    );
     const [first] = failures;
     if (first !== undefined) throw violated(first);
     if (summary.unknown === summary.seeds)
@@ -89,7 +95,14 @@ function progressText({ failures, seeds, violations }: Summary, total: number): 
   return replay === undefined ? text : `${text}: ${replay}`;
 }
 
-function textOf(summary: Summary, never: readonly string[], cpuSeconds: number): string {
+type Table = readonly (readonly string[])[];
+
+function textOf(
+  summary: Summary,
+  strikes: Table,
+  never: readonly string[],
+  cpuSeconds: number,
+): string {
   const { seeds, violations, unknown, simulatedSeconds, acknowledged, reads } = summary;
   const { faults, rareStates, failures, halts, unchecked } = summary;
   const injected = Object.values(faults).reduce((sum, times) => sum + times, 0);
@@ -101,6 +114,7 @@ function textOf(summary: Summary, never: readonly string[], cpuSeconds: number):
     `  operations  ${acknowledged} acknowledged appends, ${reads} answered reads`,
     `  faults      ${injected} of ${Object.keys(faults).length} kinds`,
     ...countLines("fault", faults),
+    ...tableLines(strikes),
     `  rare states ${Object.keys(rareStates).length} reached`,
     ...countLines("state", rareStates),
     `  never       ${never.join(", ") || "none: every named state was reached"}`,
@@ -110,6 +124,15 @@ function textOf(summary: Summary, never: readonly string[], cpuSeconds: number):
       ({ name, message, replay }) => `  VIOLATION   ${name}: ${message}\n    ${replay}`,
     ),
   ].join("\n");
+}
+
+function tableLines(rows: Table): readonly string[] {
+  const width = (column: number): number =>
+    Math.max(...rows.map((row) => row[column]?.length ?? 0));
+  return rows.map(([name = "", ...counts]) => {
+    const cells = counts.map((count, at) => count.padStart(width(at + 1)));
+    return `    ${[name.padEnd(width(0)), ...cells].join("  ")}`;
+  });
 }
 
 function countLines(what: string, counts: Readonly<Record<string, number>>): readonly string[] {

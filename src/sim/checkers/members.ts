@@ -1,8 +1,9 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { TraceEvent } from "../../common/trace.ts";
-import type { RunRecord } from "../observations/history.ts";
+import type { Fault, RunRecord } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
+import { isExcused } from "./excuses.ts";
 import { LEADERSHIP_ENDS } from "./leaders.ts";
 
 /** The members that one entry of the log names, as a node traced them. */
@@ -107,13 +108,12 @@ export const members = defineCheck({
     "Members change one after another, successive majorities have a common voter on the same " +
     "disk, no removed node wins an election, and only removed nodes end because of it.",
   skips: ({ trace }) => (tellsCommits(trace) ? [] : ["no trace says what is committed"]),
-  check({ nodes, trace }, found) {
+  check({ faults = [], nodes, trace }, found) {
     if (!tellsCommits(trace)) return;
     const logs = new MemberLogs(nodes);
     const leading = new Set<NodeId>();
     const committed = new Map<NodeId, number>();
-    const known = new Set(nodes);
-    const removed = new Set<NodeId>();
+    const removals = new Removals(nodes, faults);
     for (const event of trace) {
       const { node, time, facts } = event;
       if (event.event === "election.won") {
@@ -121,20 +121,24 @@ export const members = defineCheck({
         checkWinner(logs.of(node), committed.get(node) ?? 0, event, found);
       } else if (LEADERSHIP_ENDS.has(event.event)) leading.delete(node);
       if (event.event === "node.started") committed.delete(node);
-      if (event.event === "node.halted" && facts["kind"] === "removed" && !removed.has(node))
+      if (
+        event.event === "node.halted" &&
+        facts["kind"] === "removed" &&
+        !removals.mayEnd(node, time)
+      )
         found.add(`${node} ends because it was removed, and it was not`, {
           timeMs: time,
           nodes: [node],
         });
       if (event.event === "entry.committed") {
         committed.set(node, factOf(event, "index") ?? 0);
-        noteRemoved(logs.of(node), committed.get(node) ?? 0, known, removed);
+        removals.committed(logs.of(node), event);
       }
       const before = logs.of(node);
       logs.follow(event);
       if (event.event !== "members.changed") continue;
       const after = logs.of(node);
-      for (const name of namesIn(after)) known.add(name);
+      removals.named(after);
       if (!leading.has(node)) continue;
       if (after.index <= before.index) continue;
       if (before.index > (committed.get(node) ?? 0))
@@ -171,16 +175,40 @@ function checkWinner(
   });
 }
 
-/** Adds to `removed` the nodes that a committed configuration does not name. */
-function noteRemoved(
-  seen: SeenMembers,
-  committed: number,
-  known: ReadonlySet<NodeId>,
-  removed: Set<NodeId>,
-): void {
-  if (seen.index === 0 || seen.index > committed || removed.size === known.size) return;
-  const named = namesIn(seen);
-  for (const node of known) if (!named.has(node)) removed.add(node);
+/** Tracks which nodes were removed. A name may be used again, so a removal does not last. */
+class Removals {
+  readonly #faults: readonly Fault[];
+  /** For each name, the index of the newest committed configuration without it, or 0. */
+  readonly #absentAt: Map<NodeId, number>;
+  /** For each node, the newest configuration with it that the node knew to be committed. */
+  readonly #present = new Map<NodeId, { readonly index: number; readonly timeMs: number }>();
+
+  constructor(founders: readonly NodeId[], faults: readonly Fault[]) {
+    this.#faults = faults;
+    this.#absentAt = new Map(founders.map((name) => [name, 0]));
+  }
+
+  named(seen: SeenMembers): void {
+    for (const name of namesIn(seen)) if (!this.#absentAt.has(name)) this.#absentAt.set(name, 0);
+  }
+
+  committed(seen: SeenMembers, event: TraceEvent): void {
+    const { index } = seen;
+    if (index === 0 || index > (factOf(event, "index") ?? 0)) return;
+    const names = namesIn(seen);
+    for (const [name, before] of this.#absentAt)
+      if (!names.has(name)) this.#absentAt.set(name, Math.max(before, index));
+    if (names.has(event.node) && index >= (this.#present.get(event.node)?.index ?? 0))
+      this.#present.set(event.node, { index, timeMs: event.time });
+  }
+
+  /** Whether the node was removed, and its disk does not know that it was added again. */
+  mayEnd(node: NodeId, atMs: number): boolean {
+    const { index = 0, timeMs = 0 } = this.#present.get(node) ?? {};
+    const since = this.#faults.filter((fault) => fault.atMs >= timeMs);
+    const knownIndex = isExcused(since, "lost entries", node, atMs) ? 0 : index;
+    return (this.#absentAt.get(node) ?? 0) > knownIndex;
+  }
 }
 
 function namesIn({ electorates, learners }: SeenMembers): ReadonlySet<NodeId> {

@@ -20,6 +20,7 @@ import { SimulatedEncryption } from "./encryption.ts";
 import { type SimHost, SimProcess } from "./host.ts";
 import { SimNetwork } from "../network/network.ts";
 import { nodeOptions, type SimulationOptions } from "../options.ts";
+import type { FaultName } from "../observations/fault-kinds.ts";
 import type { CatalogueChange } from "../observations/history.ts";
 import { rolesText } from "../observations/named-logs-record.ts";
 import type { MisdirectedCall } from "../observations/programs-record.ts";
@@ -38,6 +39,8 @@ export interface Watcher extends LogWatcher {
   ending?(host: SimHost, how: Ending): void;
   /** Called when a process is about to end just before or after the disk operation `label`. */
   crashing?(host: SimHost, side: BoundarySide, label: string): void;
+  /** Called when an injected fault has done what its kind is named for. */
+  struck?(kind: FaultName): void;
   /** Called after wall clocks were shifted. */
   clocksShifted?(): void;
   /** Called after a host whose process is down got an empty disk. */

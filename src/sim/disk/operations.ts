@@ -280,6 +280,8 @@ export interface Fault {
   readonly times?: number;
   /** True if a user's test has chosen the fault. `clear` does not remove it. */
   readonly isHeld?: boolean;
+  /** Called whenever the fault affects an operation. */
+  readonly struck?: () => void;
 }
 
 /** Faults that wait for an operation, oldest first. */
@@ -298,6 +300,7 @@ class Faults {
     const found = this.#waiting[at];
     if (found === undefined) return undefined;
     if (--found.left === 0) this.#waiting.splice(at, 1);
+    found.fault.struck?.();
     return found.fault;
   }
 

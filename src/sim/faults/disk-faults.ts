@@ -59,7 +59,7 @@ function addFaults(
   faults: readonly DiskFault[],
   facts: FaultFacts,
 ): void {
-  for (const fault of faults) host.disk.fault(fault);
+  for (const fault of faults) injection.faultDisk(host, fault);
   const end = injection.begin(facts, () => host.disk.clearFaults());
   injection.after(durationMs(injection.random), end);
 }
@@ -112,6 +112,7 @@ function fullDisk(injection: FaultInjection): void {
   });
   if (atOnce) leaveFree(host, randomInteger(random, 0, 4096));
   else runLow(injection, host);
+  injection.struck();
   injection.after(randomInteger(random, 500, atOnce ? 6000 : 20_000), end);
 }
 
@@ -167,7 +168,8 @@ function stuckDisk(injection: FaultInjection): void {
 /** Hangs the leader's disk until all faults end: the others must elect a new leader. */
 function lastingStuckDisk(injection: FaultInjection): void {
   const leader = injection.simulation.running.find(isLeader);
-  if (leader !== undefined) hang(injection, leader, { lasting: true, stuck: [leader.nodeId] });
+  if (leader === undefined) return injection.skip();
+  hang(injection, leader, { lasting: true, stuck: [leader.nodeId] });
 }
 
 /**
@@ -176,7 +178,7 @@ function lastingStuckDisk(injection: FaultInjection): void {
  */
 export function hang(injection: FaultInjection, host: SimHost, facts: FaultFacts): () => void {
   for (const operation of ["sync", "write"] as const)
-    host.disk.fault({ operation, effect: "hang", times: 10_000 });
+    injection.faultDisk(host, { operation, effect: "hang", times: 10_000 });
   return injection.begin(facts, () => {
     host.disk.clearFaults();
     if (!host.process.alive) return;

@@ -196,6 +196,7 @@ export function parseMix(text: string): Mix {
   const features: Feature[] = [];
   if (kinds.some(({ changesMembers }) => changesMembers === true)) features.push("members");
   if (kinds.some(({ logs, trigger }) => logs === true || trigger === true)) features.push("logs");
+  if (kinds.some(({ remoteStorage }) => remoteStorage === true)) features.push("remote storage");
   if (kinds.some(({ backlog }) => backlog === true)) features.push("queues");
   if (kinds.some(({ keyIndex }) => keyIndex === true)) features.push("key index");
   if (kinds.some(({ permanent }) => permanent === true)) features.push("small limits");

@@ -1,7 +1,12 @@
 import type { NodeId } from "../../common/brand.ts";
 import { type Random, randomInteger, seededRandom } from "../../common/ports.ts";
 import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
-import { type BoundarySide, type OperationRecord, randomFates } from "../disk/index.ts";
+import {
+  type BoundarySide,
+  type Fault as DiskFault,
+  type OperationRecord,
+  randomFates,
+} from "../disk/index.ts";
 import type { FaultName } from "../observations/fault-kinds.ts";
 import type { Fault, Link } from "../observations/history.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
@@ -315,6 +320,7 @@ export class FaultInjection {
     this.#hasStruck = true;
     const { strikes } = this.#nemesis;
     strikes[this.#kind] = (strikes[this.#kind] ?? 0) + 1;
+    for (const watcher of this.simulation.watchers) watcher.struck?.(this.#kind);
   }
 
   /** Calls `run` later, unless all faults have ended by then. */
@@ -431,6 +437,11 @@ export class FaultInjection {
       end();
       this.restartSoon(host);
     });
+  }
+
+  /** Adds a fault to the host's disk. It strikes when it meets an operation. */
+  faultDisk({ disk }: SimHost, fault: DiskFault): void {
+    disk.fault({ ...fault, struck: () => this.struck() });
   }
 
   /** Stops all messages on these links until the returned function is called. */

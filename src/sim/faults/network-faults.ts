@@ -42,14 +42,26 @@ export const NETWORK_FAULTS: readonly FaultKind[] = [
 
 function cutFor(injection: FaultInjection, links: readonly Link[]): void {
   if (links.length === 0) return injection.skip();
-  injection.after(durationMs(injection.random), injection.cutLinks(links));
+  injection.after(durationMs(injection.random), cut(injection, links));
 }
 
 /** Cuts one direction of one link, or of all links of a node, until all faults end. */
 function lastingCut(injection: FaultInjection): void {
   const links = around(injection, injection.random.next() < 0.5 ? "in" : "out");
-  const some = injection.random.next() < 0.5 ? links.slice(0, 1) : links;
-  if (some.length > 0) injection.cutLinks(some);
+  const first = betweenMembers(injection.simulation, links).slice(0, 1);
+  if (first.length === 0) return injection.skip();
+  cut(injection, injection.random.next() < 0.5 ? first : links);
+}
+
+/** Cuts the links until the returned function is called. Links of spare hosts are no strike. */
+function cut(injection: FaultInjection, links: readonly Link[]): () => void {
+  if (betweenMembers(injection.simulation, links).length > 0) injection.struck();
+  return injection.cutLinks(links);
+}
+
+function betweenMembers({ members }: Simulation, links: readonly Link[]): readonly Link[] {
+  const names = members.map(({ nodeId }) => nodeId);
+  return links.filter(({ from, to }) => names.includes(from) && names.includes(to));
 }
 
 type Direction = "both" | "in" | "out";
@@ -73,15 +85,15 @@ export function linksOf(
 
 function onePair(injection: FaultInjection): readonly Link[] {
   const one = injection.victim();
-  const others = injection.simulation.hosts.filter((host) => host !== one);
+  const others = injection.simulation.members.filter((host) => host !== one);
   const other = pick(injection.random, others);
   if (one === undefined || other === undefined) return [];
   return bothWays(one.nodeId, other.nodeId);
 }
 
-/** Returns the links to cut so that each node receives only from the node before it. */
+/** Returns the links to cut so that each member receives only from the member before it. */
 function ring({ simulation }: FaultInjection): readonly Link[] {
-  const names = simulation.hosts.map(({ nodeId }) => nodeId);
+  const names = simulation.members.map(({ nodeId }) => nodeId);
   const next = (at: number) => (at + 1) % names.length;
   return names.flatMap((from, at) =>
     names.filter((to, toAt) => to !== from && toAt !== next(at)).map((to) => ({ from, to })),
@@ -105,7 +117,7 @@ function flap(injection: FaultInjection): void {
   if (links.length === 0) return injection.skip();
   const times = randomInteger(random, 3, 8);
   const once = (left: number): void => {
-    const end = injection.cutLinks(links);
+    const end = cut(injection, links);
     injection.after(randomInteger(random, 20, 400), () => {
       end();
       if (left > 1) injection.after(randomInteger(random, 20, 400), () => once(left - 1));
@@ -117,9 +129,10 @@ function flap(injection: FaultInjection): void {
 /** Closes all connections of one node. */
 function breakStreams(injection: FaultInjection): void {
   const { simulation, random } = injection;
-  const nodeId = pick(random, simulation.hosts)?.nodeId;
+  const nodeId = pick(random, simulation.members)?.nodeId;
   simulation.network.closeStreams((leader, follower) => leader === nodeId || follower === nodeId);
   injection.begin({})();
+  injection.struck();
 }
 
 function delay(injection: FaultInjection): void {
@@ -132,6 +145,7 @@ function changeConditions(injection: FaultInjection, change: Partial<NetworkCond
   const names = Object.keys(change) as (keyof NetworkConditions)[];
   const before = Object.fromEntries(names.map((name) => [name, network.conditions[name]]));
   network.conditions = { ...network.conditions, ...change };
+  injection.struck();
   const end = injection.begin({ hinders: true, lingersMs: change.delayMsMax }, () => {
     network.conditions = { ...network.conditions, ...before };
   });
@@ -158,6 +172,7 @@ export function narrowLinksTo(
     .map((host) => simulation.network.links.of(host.nodeId, reader.nodeId));
   const bytesPerMs = pick(random, [0.5, 2, 10]) ?? 2;
   for (const link of links) link.bytesPerMs = bytesPerMs;
+  injection.struck();
   return injection.begin({ hinders: true, ...facts }, () => {
     for (const link of links) link.bytesPerMs = undefined;
   });

@@ -45,6 +45,7 @@ export function throttle(
   const { simulation } = injection;
   const before = host.processorShare;
   simulation.throttle(host, share);
+  injection.struck();
   return injection.begin({ hinders: true, target: host.nodeId, ...facts }, () => {
     // The old CPU share is restored only if no test has set another share meanwhile.
     if (host.processorShare === share) simulation.throttle(host, before);
@@ -66,6 +67,7 @@ function victims(injection: FaultInjection): readonly SimHost[] {
 function pause(injection: FaultInjection): void {
   const hosts = victims(injection);
   for (const { process } of hosts) process.pause();
+  injection.struck();
   const end = injection.begin({ stopped: hosts.map(({ nodeId }) => nodeId) }, () => {
     for (const { process } of hosts) process.resume();
   });
@@ -85,6 +87,7 @@ function restart(injection: FaultInjection): void {
   for (const host of hosts) {
     injection.endProcess(host, "kill");
     injection.restartSoon(host);
+    injection.struck();
   }
   const isOpen = (host: SimHost): boolean =>
     simulation.logs.every((log) => log.on(host)?.recoveredReplica !== undefined);
@@ -105,7 +108,9 @@ function slowDown(injection: FaultInjection): void {
  * makes extra calls of the kind `excess`.
  */
 function excessCalls(excess: Excess): FaultKind {
-  const inject = (injection: FaultInjection): void =>
+  const inject = (injection: FaultInjection): void => {
     injection.after(randomInteger(injection.random, 3000, 8000), injection.begin({ excess }));
+    injection.struck();
+  };
   return { name: `overload-${excess}`, weight: 2, trigger: true, inject };
 }

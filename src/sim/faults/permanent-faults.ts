@@ -37,6 +37,7 @@ function queueFault(trouble: QueueTrouble, begin?: FaultKind["inject"]): FaultKi
   const inject = (injection: FaultInjection): void => {
     begin?.(injection);
     injection.begin({ trouble });
+    injection.struck();
   };
   return { name: trouble, weight: 1, permanent: true, logs: true, backlog: true, inject };
 }
@@ -49,7 +50,9 @@ function onNode(begin: (injection: FaultInjection, host: SimHost) => void): Faul
   return (injection) => {
     const { membership, running } = injection.simulation;
     const host = injection.victim();
-    const others = running.filter((one) => one !== host && one.node?.defaultLog.status().voter);
+    const others = running.filter(
+      (one) => one !== host && !one.wiped && membership.voters.includes(one.nodeId),
+    );
     if (host === undefined || 2 * others.length <= membership.voters.length)
       return injection.skip();
     injection.simulation.record("stays broken", host);
@@ -59,10 +62,12 @@ function onNode(begin: (injection: FaultInjection, host: SimHost) => void): Faul
 
 function die(injection: FaultInjection, host: SimHost): void {
   injection.endProcess(host, injection.random.next() < 0.5 ? "kill" : "power loss");
+  injection.struck();
 }
 
 function pause(injection: FaultInjection, { nodeId, process }: SimHost): void {
   process.pause();
+  injection.struck();
   injection.begin({ stopped: [nodeId] }, () => process.resume());
 }
 
@@ -76,6 +81,7 @@ function cutOff(injection: FaultInjection, { nodeId }: SimHost): void {
   const peers = simulation.members.filter((host) => host.nodeId !== nodeId);
   const only = random.next() < 0.3 ? pick(random, peers)?.nodeId : undefined;
   injection.cutLinks(links.filter(({ from, to }) => [from, to].includes(only ?? nodeId)));
+  injection.struck();
 }
 
 /**
@@ -90,7 +96,7 @@ function slowDown(injection: FaultInjection, host: SimHost): void {
   const graceMs = host.leads.size > 0 ? SLOW_LINK_FOUND_MS : 0;
   if (random.next() < 0.6) return void narrowLinksTo(injection, host, { graceMs });
   const delayMs = pick(random, [50, 200, 800]) ?? 50;
-  failAlways(host, ["sync", "syncDirectory", "write"], { effect: "slow", delayMs });
+  failAlways(injection, host, ["sync", "syncDirectory", "write"], { effect: "slow", delayMs });
   injection.begin({ hinders: true });
 }
 
@@ -121,6 +127,7 @@ function fillDisk(injection: FaultInjection, host: SimHost, free = FREE.withoutA
     host.disk.capacityBytes = Number.POSITIVE_INFINITY;
   });
   refill();
+  injection.struck();
 }
 
 function fillAllDisks(injection: FaultInjection): void {
@@ -134,7 +141,7 @@ function fillAllDisks(injection: FaultInjection): void {
 function breakLog(injection: FaultInjection, host: SimHost): void {
   const { random, simulation } = injection;
   const { disk, nodeId } = host;
-  const opened = simulation.liveLogs.filter((one) => one.on(host)?.healthy === true);
+  const opened = simulation.liveLogs.filter((one) => one.on(host)?.recoveredReplica !== undefined);
   const log = pick(random, opened);
   if (log === undefined) return injection.skip();
   injection.endProcess(host, "power loss");
@@ -143,6 +150,7 @@ function breakLog(injection: FaultInjection, host: SimHost): void {
   const intact = new Map(paths.map((path) => [path, disk.readFile(path)]));
   for (const [path, { length }] of intact) disk.patch(path, 0, new Uint8Array(length).fill(0xa5));
   simulation.record("files overwritten", host, { files: paths.join(" ") });
+  injection.struck();
   injection.begin({ unusableLog: { nodeId, logId: log.id } }, () => {
     if (host.process.alive) injection.endProcess(host, "kill");
     for (const [path, bytes] of intact) if (disk.files().includes(path)) disk.put(path, bytes);
@@ -155,7 +163,7 @@ function breakLog(injection: FaultInjection, host: SimHost): void {
  * also restarts the node, to empty the node's cache of those files.
  */
 function failKeys(injection: FaultInjection, host: SimHost): void {
-  failAlways(host, ["create", "open", "read"], { effect: "fail", path: /\/keys\// });
+  failAlways(injection, host, ["create", "open", "read"], { effect: "fail", path: /\/keys\// });
   injection.begin({});
   if (injection.random.next() < 0.7) return;
   injection.endProcess(host, "kill");
@@ -163,11 +171,13 @@ function failKeys(injection: FaultInjection, host: SimHost): void {
 }
 
 function failAlways(
-  { disk }: SimHost,
+  injection: FaultInjection,
+  host: SimHost,
   operations: readonly DiskFault["operation"][],
   fault: Omit<DiskFault, "operation">,
 ): void {
-  for (const operation of operations) disk.fault({ ...fault, operation, times: Infinity });
+  for (const operation of operations)
+    injection.faultDisk(host, { ...fault, operation, times: Infinity });
 }
 
 const STALLED_TAILS = 3;
@@ -191,6 +201,7 @@ function stallReaders(injection: FaultInjection): void {
         tail.next().catch(() => undefined);
       }
   reader.process.pause();
+  injection.struck();
   injection.begin({ clientsOnly: true }, () => reader.process.end());
 }
 
@@ -208,5 +219,6 @@ function flood(injection: FaultInjection): void {
   const { network } = injection.simulation;
   const before = network.conditions;
   network.conditions = { ...before, ...FLOODED_LINKS };
+  injection.struck();
   injection.begin({ flooded: injection.anyLog().id }, () => (network.conditions = before));
 }

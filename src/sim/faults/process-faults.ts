@@ -26,6 +26,7 @@ function stopOne(injection: FaultInjection, how: "power loss" | "kill"): void {
   const host = injection.victim();
   if (host === undefined) return injection.skip();
   injection.endProcess(host, how);
+  injection.struck();
   injection.restartSoon(host);
 }
 
@@ -34,6 +35,7 @@ function stopAll(injection: FaultInjection, how: "power loss" | "kill"): void {
   if (hosts.length === 0) return injection.skip();
   for (const host of hosts) {
     injection.endProcess(host, how);
+    injection.struck();
     injection.restartSoon(host);
   }
 }
@@ -50,6 +52,7 @@ function restartOne(injection: FaultInjection): void {
   if (host === undefined) return injection.skip();
   injection.begin({})();
   injection.simulation.start(host);
+  injection.struck();
 }
 
 /**
@@ -61,6 +64,7 @@ export function pauseFor(injection: FaultInjection, ms: number): void {
   if (host === undefined) return injection.skip();
   const { process } = host;
   process.pause();
+  injection.struck();
   const end = injection.begin({ stopped: [host.nodeId] }, () => process.resume());
   // The next process on the host is not paused (seed 44163).
   process.onEnd.add(end);
@@ -69,10 +73,11 @@ export function pauseFor(injection: FaultInjection, ms: number): void {
 
 function jumpClock(injection: FaultInjection): void {
   const { simulation, random } = injection;
-  const host = pick(random, simulation.hosts);
-  if (host === undefined) return;
+  const host = pick(random, simulation.members);
+  if (host === undefined) return injection.skip();
   const reach = pick(random, [1000, 60_000, 3_600_000]) ?? 1000;
   simulation.shiftClocks([host], randomInteger(random, -reach, reach));
+  injection.struck();
   injection.begin({})();
 }
 
@@ -89,11 +94,14 @@ function transferLeadership(injection: FaultInjection): void {
   const { simulation, random } = injection;
   const log = injection.anyLog();
   const leader = simulation.running.find((host) => log.isLedBy(host));
-  const to = random.next() < 0.5 ? undefined : pick(random, simulation.hosts)?.nodeId;
+  const to = random.next() < 0.5 ? undefined : pick(random, simulation.members)?.nodeId;
   const transfer = leader && log.on(leader)?.recoveredReplica?.transfer;
   if (transfer === undefined) return injection.skip();
   // The leader may refuse, or end before it answers.
-  void transfer.request(to).catch(() => undefined);
+  void transfer.request(to).then(
+    () => injection.struck(),
+    () => undefined,
+  );
   injection.begin({})();
 }
 
@@ -110,6 +118,7 @@ function resign(injection: FaultInjection): void {
     injection.restartSoon(host);
   });
   void host.node.resign().then(() => injection.after(0, end));
+  injection.struck();
 }
 
 /** Faults that end a process at a certain point in its own work instead of at a certain time. */
@@ -221,6 +230,7 @@ function shiftFor(
   if (simulation.hosts.some(({ wallSkewMs }) => Math.abs(wallSkewMs) > DAY_MS / 2))
     return injection.skip();
   simulation.shiftClocks(hosts, byMs);
+  injection.struck();
   const end = injection.begin({}, () => simulation.shiftClocks(hosts, -byMs));
   injection.after(forMs, end);
 }

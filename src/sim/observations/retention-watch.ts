@@ -136,7 +136,8 @@ export class RetentionWatch implements Watcher {
 
   #trimmed({ time: timeMs, facts }: TraceEvent, host: SimHost): void {
     const logStartOffset = Number(facts["logStartOffset"]);
-    const cause = this.#causes.get(logStartOffset);
+    const isCommitted = logStartOffset <= this.#model.logStartOffset;
+    const cause = isCommitted ? this.#causes.get(logStartOffset) : this.#causeAt(timeMs);
     const segments = segmentsOn(host);
     // Each node traces a trim, and does so again after a restart.
     if (cause === undefined || segments.length === 0) return;
@@ -203,7 +204,7 @@ export class RetentionWatch implements Watcher {
     const mayGo = isJudged && oldest !== segments.at(-1) && !this.#awaitsConsumers(oldest);
     const mustCompact = compacts(settings) && settings.minCleanableDirtyRatio === 0;
     const covered = segments.filter(
-      ({ lastIndex, state }) => state === "sealed" && lastIndex <= snapshotIndex,
+      ({ file, lastIndex }) => file.endsWith(".log") && lastIndex <= snapshotIndex,
     );
     return [
       {

@@ -54,8 +54,8 @@ export function boundsOf(
 
 /**
  * Reads every running node's log through the node's own interface. `unread` lists the members where
- * that fails, with the reason. It is undefined without a remote store, because then only corruption
- * can cause a failure, and other checks cover that.
+ * that fails, with the reason. It is undefined if a corrupt disk may explain that, which other
+ * checks cover.
  */
 export async function readLogs(
   simulation: Simulation,
@@ -88,12 +88,14 @@ export async function readLogs(
   // A node that has not heard of its removal may have an old log, which by itself proves no loss.
   const isOfMember = (read: ReadLog) =>
     simulation.members.some((one) => one.nodeId === read.nodeId);
-  return { logs: logs.some(isOfMember) ? logs : [], unread: simulation.remoteStore && unread };
+  const isExcused =
+    simulation.remoteStore === undefined && simulation.hosts.some(({ disk }) => disk.corrupt);
+  return { logs: logs.some(isOfMember) ? logs : [], unread: isExcused ? undefined : unread };
 }
 
-/** Returns the named producers and groups that each node knows. */
-export function namesOf({ running }: Simulation, log: SimLog): readonly KnownNames[] {
-  return running.flatMap((host) => {
+/** Returns the named producers and groups that each member knows. */
+export function namesOf({ members }: Simulation, log: SimLog): readonly KnownNames[] {
+  return members.flatMap((host) => {
     const { nodeId } = host;
     const node = log.on(host);
     const { appliedIndex } = node?.status().raft ?? {};

@@ -9,7 +9,13 @@ import { confirmReads } from "./reads.ts";
 import { followConfiguration } from "./reconfiguration.ts";
 import { backtrackIndex, replicateTo, sendHeartbeats } from "./replication.ts";
 import { type Entry, firstConflict, followerCommit, matches } from "./rules/matching.ts";
-import { counts, type FollowedLeader, type LeaderState, type RaftState } from "./state.ts";
+import {
+  counts,
+  type FollowedLeader,
+  type LeaderState,
+  type RaftState,
+  truncateFrom,
+} from "./state.ts";
 import { followLeader } from "./transitions.ts";
 import type { Configuration, TermRun } from "./types.ts";
 
@@ -99,11 +105,8 @@ function overlapOf(log: RaftLog, { prevLogIndex, entries }: AppendEntries): read
   return overlap;
 }
 
-function truncateConflict({ commitIndex, log, outbox }: RaftState, from: LogIndex): void {
-  if (from > log.lastIndex) return;
-  assert(from > commitIndex, `entry ${from} is committed here and another one at its leader`);
-  log.truncateSuffix(from);
-  outbox.push({ type: "truncateSuffix", from });
+function truncateConflict(state: RaftState, from: LogIndex): void {
+  if (from <= state.log.lastIndex) truncateFrom(state, from);
 }
 
 function append(

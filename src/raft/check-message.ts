@@ -9,8 +9,11 @@ import type {
   RequestVote,
   RequestVoteResult,
 } from "./messages.ts";
-import { leaderIdOf, type RaftState } from "./state.ts";
+import { knownCommit, leaderIdOf, type RaftState } from "./state.ts";
 import type { EntryId, TermRun } from "./types.ts";
+
+/** A reason, alone or with the sender's entry that contradicts one that is committed here. */
+type Refusal = string | { readonly reason: string; readonly conflict: EntryId };
 
 /**
  * Returns the reason why no correct member could have sent `message`, or undefined if this node
@@ -23,7 +26,7 @@ export function checkMessage(
   state: RaftState,
   from: NodeId,
   message: ReceivedMessage,
-): string | undefined {
+): Refusal | undefined {
   if (!hasRoom(message)) return "a number in it is too large";
   switch (message.type) {
     case "RequestVote":
@@ -100,7 +103,7 @@ function checkAppendEntries(
   state: RaftState,
   from: NodeId,
   message: AppendEntries,
-): string | undefined {
+): Refusal | undefined {
   const { entries, leaderId, prevLogIndex, prevLogTerm, term } = message;
   if (leaderId !== from) return "it speaks for another leader";
   if (term < state.hardState.currentTerm) return undefined;
@@ -145,7 +148,7 @@ function checkHeld(
   term: Term,
   prev: EntryId,
   entries: readonly TermRun[],
-): string | undefined {
+): Refusal | undefined {
   const shared = smaller(sharedIndex(state, from, term), state.log.lastIndex);
   if (prev.index <= shared && differs(state, prev)) return otherEntry(state, prev);
   let first = next(prev.index);
@@ -165,24 +168,23 @@ function checkHeld(
 function sharedIndex(state: RaftState, from: NodeId, term: Term): LogIndex {
   const { hardState, role } = state;
   const leader = role.role === "follower" ? role.leader : undefined;
-  if (leader?.leaderId !== from || term !== hardState.currentTerm) return committedIndex(state);
-  return larger(committedIndex(state), leader.verifiedIndex);
+  if (leader?.leaderId !== from || term !== hardState.currentTerm) return knownCommit(state);
+  return larger(knownCommit(state), leader.verifiedIndex);
 }
 
-function committedIndex({ commitIndex, settledIndex }: RaftState): LogIndex {
-  return larger(commitIndex, settledIndex);
-}
-
-/** Whether this log has an entry with a different term at that index. */
+/** Whether this log has, or had before its start was deleted, another term at that index. */
 function differs({ log }: RaftState, { index, term }: EntryId): boolean {
+  if (index < log.prev.index) return term > log.prev.term;
   const held = log.termAt(index);
   return held !== undefined && held !== term;
 }
 
-function otherEntry(state: RaftState, { index, term }: EntryId): string {
-  const committed = index <= committedIndex(state);
-  const why = committed ? "committed here" : "what the same leader sent before";
-  return `it has entry ${index} of term ${term}, and ${index}@${state.log.termAt(index)} is ${why}`;
+function otherEntry(state: RaftState, entry: EntryId): Refusal {
+  const index = larger(entry.index, state.log.prev.index);
+  const ours = `${index}@${state.log.termAt(index)}`;
+  const both = `it has entry ${entry.index} of term ${entry.term}, and ${ours}`;
+  if (index > knownCommit(state)) return `${both} is what the same leader sent before`;
+  return { reason: `${both} is committed here`, conflict: entry };
 }
 
 /**
@@ -211,12 +213,12 @@ function checkInstallSnapshot(
   state: RaftState,
   from: NodeId,
   { last, leaderId, term }: InstallSnapshot,
-): string | undefined {
+): Refusal | undefined {
   if (last.index < 1 || last.term < 1 || last.term > term || last.index > MAX_RECEIVED_NUMBER)
     return `no snapshot of term ${term} ends with ${last.index}@${last.term}`;
   // `recvInstallSnapshot` decides about entries that a follower returns.
   if (leaderId !== from || term < state.hardState.currentTerm) return undefined;
-  const committed = committedIndex(state);
+  const committed = knownCommit(state);
   const committedTerm = state.log.termAt(committed) ?? 0;
   if (last.index > committed && last.term < committedTerm)
     return `it ends with term ${last.term}, and term ${committedTerm} is committed before that`;

@@ -43,6 +43,8 @@ export type Effect =
       readonly from: NodeId;
       readonly message: ReceivedMessage["type"];
       readonly reason: string;
+      /** The sender's entry that contradicts a committed one. If it is real, tell the operator. */
+      readonly conflict?: EntryId;
     }
   /**
    * A message claims that `peer` is in `term`, which is far above this node's term. Ask the peer at

@@ -31,9 +31,17 @@ function isSame(some: readonly NodeId[], others: readonly NodeId[]): boolean {
  * majority of the other, so a change of voters needs a joint configuration first (section 6).
  */
 export function follows(present: Membership, next: Membership): boolean {
-  if (!isMembership(next)) return false;
+  if (!isMembership(next) || !keepsDisks(present, next)) return false;
   if (present.outgoing === undefined) return isSame(present.voters, next.outgoing ?? next.voters);
   return next.outgoing === undefined && isSame(present.voters, next.voters);
+}
+
+/** A voter is a disk. Another disk takes over its name only after the voter has been removed. */
+function keepsDisks(present: Membership, { nodes = [] }: Membership): boolean {
+  return nodes.every(({ nodeId, diskId }) => {
+    const known = present.nodes?.find((node) => node.nodeId === nodeId)?.diskId;
+    return known === undefined || known === diskId || !isVoterOf(present, nodeId);
+  });
 }
 
 /**
@@ -66,6 +74,26 @@ export class Configurations {
     const current = this.#known.at(-1);
     assert(current !== undefined, "a log has a configuration");
     return current;
+  }
+
+  /** A leader appends a configuration only when the one before it is committed. */
+  get committedIndex(): LogIndex {
+    return (this.#known.at(-2) ?? this.#founding).index;
+  }
+
+  /**
+   * Returns the voters of which a majority had to store the entry at `index` to commit it. A change
+   * that began later could not commit it without them, and a change that had begun earlier needs a
+   * majority of the new voters from its first entry to its last.
+   *
+   * Returns undefined if their names may stand for other disks by now, which takes two later
+   * configurations, or if this node joined later and does not know them.
+   */
+  votersOf(index: LogIndex): readonly NodeId[] | undefined {
+    const mayHideChange = this.#unread.some((unread) => unread < this.current.index);
+    if (index <= this.committedIndex || mayHideChange) return undefined;
+    const { voters } = this.at(index).membership;
+    return voters.length > 0 ? voters : undefined;
   }
 
   /** Returns the newest configuration at or before `index`. */

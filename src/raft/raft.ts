@@ -27,7 +27,7 @@ import { DiskWatch, Outbox } from "./outbox.ts";
 import { excuse } from "./patience.ts";
 import { expireForwardedReads, recvReadIndex, recvReadIndexResult, requestRead } from "./reads.ts";
 import { finishChange, followConfiguration } from "./reconfiguration.ts";
-import { faultyChanged, recordMissing } from "./repair.ts";
+import { faultyChanged, isProvenUncommitted, recordMissing } from "./repair.ts";
 import { firstProbe, isStorageFull, recordSent, sendHeartbeats } from "./replication.ts";
 import { heardAtRest, leaderRests, restIfIdle, wake } from "./rest.ts";
 import {
@@ -101,6 +101,11 @@ export class Raft {
   /** Whether a write has made no progress for longer than `limitMs`. */
   isDiskStalled(nowMs: number, limitMs: number): boolean {
     return this.#state.installing === undefined && this.#state.disk.stalled(nowMs, limitMs);
+  }
+
+  /** Whether a leader with this log could cut off the entry, if these nodes do not have it. */
+  mayDiscard(index: LogIndex, deniedBy: readonly NodeId[]): boolean {
+    return isProvenUncommitted(this.#state, { index, deniedBy: new Set(deniedBy) });
   }
 
   /** Whether this node leads, and would reject the proposal for lack of disk space. */
@@ -262,12 +267,13 @@ function start(state: RaftState): void {
 function receive(state: RaftState, from: NodeId, message: ReceivedMessage): void {
   const { outbox, peers } = state;
   if (!peers.has(from) && !comesFromNewMember(message)) return ignore(state, message);
-  const reason = checkMessage(state, from, message);
+  const refusal = checkMessage(state, from, message);
   const { term, type } = message;
-  if (reason === undefined && isNearTerm(state, term)) return dispatch(state, from, message);
+  if (refusal === undefined && isNearTerm(state, term)) return dispatch(state, from, message);
   ignore(state, message);
-  if (reason === undefined) outbox.push({ type: "confirmTerm", peer: from, term });
-  else outbox.push({ type: "refuseMessage", from, message: type, reason });
+  if (refusal === undefined) return outbox.push({ type: "confirmTerm", peer: from, term });
+  const why = typeof refusal === "string" ? { reason: refusal } : refusal;
+  outbox.push({ type: "refuseMessage", from, message: type, ...why });
 }
 
 /**

@@ -6,7 +6,14 @@ import { next } from "./log.ts";
 import { majorityOf } from "../common/membership.ts";
 import { followConfiguration } from "./reconfiguration.ts";
 import { replicateToAll, sendHeartbeats } from "./replication.ts";
-import { counts, type LeaderState, type RaftState, type Repair } from "./state.ts";
+import {
+  counts,
+  knownCommit,
+  type LeaderState,
+  type RaftState,
+  type Repair,
+  truncateFrom,
+} from "./state.ts";
 
 /**
  * Begins the term of a new leader with its no-op. If the log has a corrupt entry, the leader first
@@ -60,28 +67,24 @@ export function recordMissing(state: RaftState, { peer, term, entry }: EntryMiss
   const { index, term: ofTerm } = entry;
   if (role.role !== "leader" || role.repair === undefined) return;
   if (term !== hardState.currentTerm || !counts(state, peer)) return;
-  // The voter may have a snapshot in place of a committed entry.
-  if (index <= state.commitIndex) return;
   if (index !== log.firstFaulty || ofTerm !== log.termAt(index)) return;
   if (role.repair.index !== index) role.repair = { index, deniedBy: new Set() };
   role.repair.deniedBy.add(peer);
-  if (!isDeniedByEveryMajority(state, role.repair)) return;
+  if (!isProvenUncommitted(state, role.repair)) return;
   outbox.push({ type: "trace", event: "entry.discarded", facts: { index, ofTerm } });
-  log.truncateSuffix(index);
-  outbox.push({ type: "truncateSuffix", from: index });
+  truncateFrom(state, index);
   followConfiguration(state);
   resume(state, role);
 }
 
 /**
- * Whether no majority can have stored the entry. The voters that matter are those in effect when
- * the entry was appended. A change that began later could not commit the entry without a majority
- * of them, and a change that had begun earlier needs a majority of the new voters from its first
- * entry to its last.
+ * Whether no majority can have stored the entry, given the nodes that do not have it. A denial is
+ * evidence only from the disk that would have had to store the entry. In doubt the entry stays.
  */
-function isDeniedByEveryMajority({ log }: RaftState, { deniedBy, index }: Repair): boolean {
-  const { voters } = log.configurations.at(index).membership;
-  const others = voters.filter((voter) => !deniedBy.has(voter));
+export function isProvenUncommitted(state: RaftState, { deniedBy, index }: Repair): boolean {
+  const voters = state.log.configurations.votersOf(index);
+  if (voters === undefined || index <= knownCommit(state)) return false;
+  const others = voters.filter((voter) => !deniedBy.has(voter) || !counts(state, voter));
   return others.length < majorityOf(voters);
 }
 

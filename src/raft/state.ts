@@ -1,8 +1,8 @@
-import { unreachable } from "../common/assert.ts";
+import { assert, unreachable } from "../common/assert.ts";
 import type { LogIndex, NodeId, Term } from "../common/brand.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import { withLowDisk } from "./handicap.ts";
-import { type RaftLog, previous } from "./log.ts";
+import { larger, type RaftLog, previous } from "./log.ts";
 import type { DiskWatch, Outbox } from "./outbox.ts";
 import type { Progress } from "./progress.ts";
 import { hasMajority } from "../common/membership.ts";
@@ -167,6 +167,24 @@ export function leaderIdOf(state: RaftState): NodeId | undefined {
     default:
       return unreachable(role);
   }
+}
+
+/**
+ * Returns the last index that this node knows to be committed. After a start that is more than
+ * commitIndex, which waits for a leader.
+ */
+export function knownCommit({ commitIndex, log, settledIndex }: RaftState): LogIndex {
+  return larger(larger(commitIndex, settledIndex), log.configurations.committedIndex);
+}
+
+/** Deletes the entries from `from` on. Every cut of the log's end passes this check. */
+export function truncateFrom(state: RaftState, from: LogIndex): void {
+  assert(
+    from > knownCommit(state),
+    `entry ${from} is committed here and another one at its leader`,
+  );
+  state.log.truncateSuffix(from);
+  state.outbox.push({ type: "truncateSuffix", from });
 }
 
 /** Returns the members in the log's newest configuration, committed or not (section 6). */

@@ -113,6 +113,8 @@ export const EVENT_TEXTS: EventTexts = {
     `${text(peer)} lost entries that it acknowledged, up to index ${text(matchIndex)}: it does ` +
     "not count until it has them again",
   "disk.forgot": ({ reason }) => `does not vote any more: ${text(reason)}`,
+  "log.conflict": ({ index, peer }) =>
+    `does not follow ${text(peer)}, which lacks the committed entry ${text(index)}`,
   "disk.low": ({ freeBytes, freeInodes }) =>
     freeInodes === undefined
       ? `the disk is almost full (${sizeText(amount(freeBytes))} free): appends are refused`

@@ -326,6 +326,7 @@ export class LogNode implements NodeApi {
     const slow = "its link was much slower than those between the other nodes when it last led";
     const { isShort, lostShare } = this.#context.budgets.processor;
     const own = problemsOf({
+      conflict: this.#named.conflict,
       processorShort: isShort ? lateText(lostShare) : undefined,
       linkSlow: this.#default.validation.link.isSlow ? slow : undefined,
       remoteDelayed: this.#eraser.delay,
@@ -346,13 +347,15 @@ export class LogNode implements NodeApi {
         clusterId: cluster.clusterId,
       });
     handshakes.start();
+    // The recovery may need a file from a member that only the log names.
+    const introduced = this.#bootstrap.introduce(cluster).catch(this.#context.fail);
     this.#wait(RECOVERING);
     const replica = await this.#default.start();
     if (replica === undefined) return;
     this.#space.start();
     this.#followCluster(replica);
     this.#default.changed();
-    await this.#bootstrap.introduce(cluster);
+    await introduced;
     handshakes.start();
   }
 
@@ -488,21 +491,12 @@ export class LogNode implements NodeApi {
     this.#default.wait(reason);
   }
 
-  /**
-   * Whether this is a one-node cluster. An empty list of peers does not prove that. Until the log
-   * is recovered, the list lacks the voters that joined after the cluster was formed. So this also
-   * checks `marks`, which is what this node has stored about the other voters' disks.
-   */
-  get #isAlone(): boolean {
-    const { marks } = this.#directory.disks.current;
-    return this.#context.members.peers.length === 0 && marks.size === 0;
-  }
-
   #halt(thrown: unknown): void {
     if (this.#halted || this.#closed) return;
     this.#halted = true;
+    const { isAlone } = this.#default.validation.marks;
     const error =
-      thrown instanceof CorruptionError && this.#isAlone ? thrown.withoutPeers() : asFatal(thrown);
+      thrown instanceof CorruptionError && isAlone ? thrown.withoutPeers() : asFatal(thrown);
     this.#stop(new LogError("UNAVAILABLE", `${this.nodeId} has halted`));
     this.#context.tracer.trace("node.halted", { kind: error.kind, reason: error.message });
     this.#ports.halt(error);

@@ -16,6 +16,8 @@ export interface CheckedLog {
   readonly isResting: boolean;
   /** Does the periodic work. Returns true if work is pending, so the next check must be soon. */
   check(): boolean;
+  /** Begins to write down what is committed. Returns false if the disk has that already. */
+  saveCommit(): boolean;
 }
 
 interface Schedule {
@@ -35,6 +37,7 @@ export class PeriodicChecks {
   readonly #scheduler: Scheduler;
   readonly #logs = new Map<CheckedLog, Schedule>();
   #round = 0;
+  #saveTurn = 0;
   #cancel: Cancel | undefined;
 
   constructor(scheduler: Scheduler) {
@@ -71,7 +74,15 @@ export class PeriodicChecks {
       }
       this.#planRound();
       this.#check(due);
+      this.#saveOneCommit();
     });
+  }
+
+  /** The logs take turns, so that many logs cost no more syncs than one. */
+  #saveOneCommit(): void {
+    const logs = [...this.#logs.keys()];
+    for (let left = logs.length; left > 0; left--)
+      if (logs[this.#saveTurn++ % logs.length]?.saveCommit() === true) return;
   }
 
   #check(logs: readonly CheckedLog[]): void {

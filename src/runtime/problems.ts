@@ -23,6 +23,12 @@ export const PROBLEM_KINDS = {
       "give the log a majority and this node free space; if the compaction is only slow, raise " +
       "`log.cleaner.io.max.bytes.per.second` in the node's file, or allow a longer lag",
   },
+  conflict: {
+    severity: "critical",
+    fix:
+      "stop the writers and copy every data directory; then choose one of the two histories " +
+      "(docs/guide/troubleshooting.md#two-histories)",
+  },
   diskSlow: { severity: "warning", fix: "see what else uses this disk, or replace it" },
   diskStalled: { severity: "critical", fix: "repair or replace this disk" },
   fileCorrupt: { severity: "warning", fix: "start the other nodes: one of them may have the file" },

@@ -78,6 +78,22 @@ export interface KnownDisks {
    * The value from the earliest such start is kept, so that a later start cannot hide a loss.
    */
   readonly before: ReadonlyMap<NodeId, DiskProgress>;
+  /**
+   * The same as `before`, for every node that this record does not name. This disk has not been
+   * compared with such a node since it held this, unless it is an older copy that has forgotten so.
+   */
+  readonly beforeUnknown?: DiskProgress | undefined;
+  /** The nodes that this disk has been compared with since the last start. */
+  readonly compared?: readonly NodeId[] | undefined;
+  readonly conflict?: Conflict | undefined;
+}
+
+/** The finding that a leader has another entry in the place of one that is committed here. */
+export interface Conflict {
+  readonly leader: NodeId;
+  readonly index: LogIndex;
+  /** The term of this log's last entry at that time. */
+  readonly lastTerm: Term;
 }
 
 /** The term, the vote and the manifest, which says which segments must exist. */
@@ -91,6 +107,8 @@ export interface HardStateRecord {
   readonly activeSegment: SegmentRef | undefined;
   /** The last entry of the newest durable snapshot. Entries up to it may be removed. */
   readonly snapshot: EntryId | undefined;
+  /** An entry that was committed. It says nothing about a log that does not have this entry. */
+  readonly committed?: EntryId | undefined;
   /** The last index that the compacted log covers, or 0 before the first compaction. */
   readonly compactedTo: LogIndex;
   /** Set while the log is being reset to `snapshot`. The old segments are then ignored. */

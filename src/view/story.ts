@@ -177,6 +177,7 @@ const TROUBLE: ReadonlySet<string> = new Set([
   "disk.low",
   "disk.stalled",
   "disk.forgot",
+  "log.conflict",
 ]);
 
 /**

@@ -37,6 +37,7 @@ const EVENTS: Decisions = {
   "corruption: balsa_raft_damaged": "entry.damaged entry.unrepaired leader.repairing",
   "corruption: balsa_log_closed": "log.closed",
   "groups: balsa_group_lost_records": "log.trimmed",
+  conflict: "log.conflict",
   diskSlow: "disk.slow",
   diskStalled: "disk.stalled",
   fileCorrupt: "snapshot.damaged",

@@ -10,6 +10,12 @@ function checked(count: number) {
     isResting: true,
     isUrgent: false,
     checks: 0,
+    hasCommits: false,
+    saves: 0,
+    saveCommit() {
+      if (this.hasCommits) this.saves++;
+      return this.hasCommits;
+    },
     check() {
       this.checks++;
       return this.isUrgent;
@@ -32,6 +38,13 @@ function checked(count: number) {
 }
 
 describe("the periodic checks of a node", () => {
+  it("let one log in each second save its commit, in turn", () => {
+    const { logs, checksIn } = checked(5);
+    for (const log of logs.slice(0, 3)) log.hasCommits = true;
+    checksIn(6);
+    expect(logs.map(({ saves }) => saves)).toEqual([2, 2, 2, 0, 0]);
+  });
+
   it("visit a quiet log every ten seconds, and as many logs in each second", () => {
     const { checksIn } = checked(100);
     expect(checksIn(1).filter((count) => count === 1)).toHaveLength(10);

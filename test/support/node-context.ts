@@ -87,17 +87,20 @@ export function testReplicaContext(given: ReplicaGiven = {}): ReplicaContext {
   const node = testContext(rest);
   const nothing = { faulty: [], segments: () => [], start: { last: { index: LogIndex(0) } } };
   const nothingCompacted = { corruption: [], segments: () => [], upTo: { index: LogIndex(0) } };
+  const marks = { isAlone: node.members.peers.length === 0 };
   const context = {
     ...node,
+    replay: { isOver: true },
     core: { post, status: () => raft as RaftStatus },
     leader: new Leadership(node.members),
-    validation: validation as ReplicaContext["validation"],
+    validation: { marks, ...validation } as ReplicaContext["validation"],
     time: time as ReplicaContext["time"],
-    directory: directory as ReplicaContext["directory"],
+    directory: { disks: { current: {} }, ...directory } as ReplicaContext["directory"],
     log: (log ?? nothing) as ReplicaContext["log"],
     compacted: (compacted ?? nothingCompacted) as ReplicaContext["compacted"],
     remote: new RemoteLog(() => []),
     state: (state ?? new LogState()) as LogState,
   };
-  return { ...context, unrepaired: new Unrepaired({ ...context, unread: [] }) };
+  const core = { mayDiscard: () => false };
+  return { ...context, unrepaired: new Unrepaired({ ...context, core, marks, unread: [] }) };
 }

@@ -251,7 +251,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "storage/log/index-entry-writer.ts",
-        find: "    const knownCommit = Math.min(this.#contents.committed, last);\n",
+        find: "    const knownCommit = Math.min(this.#contents.knownCommit, last);\n",
         replace: "    const knownCommit = this.#contents.committed;\n",
       },
     ],

@@ -149,7 +149,7 @@ export class ClosedLog implements LogApi {
     return {
       what: `its copy of the log ${this.name} is closed: ${this.#cause}`,
       fix: `a restart of ${this.nodeId} tries again; otherwise ${this.#fix()}`,
-      isLost: this.#defaultLog.context.members.peers.length === 0,
+      isLost: this.#defaultLog.validation.marks.isAlone,
       stopsLog: true,
     };
   }

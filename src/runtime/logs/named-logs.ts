@@ -211,7 +211,15 @@ export class NamedLogs {
    */
   #isDeleted(id: LogId): boolean {
     const cannotWait = this.#isDiskLow || this.#unopened.has(id);
-    return hasDeleted(this.#catalogue, id) || (cannotWait && hasDeleted(this.#heard, id));
+    const mayTrust = cannotWait && this.#defaultLog.recoveredReplica?.conflict === undefined;
+    const known = mayTrust ? [this.#catalogue, this.#heard] : [this.#catalogue];
+    return known.some((catalogue) => hasDeleted(catalogue, id) && !isDisplaced(catalogue, id));
+  }
+
+  /** Names a log of this disk whose committed creation the cluster has lost, if there is one. */
+  get conflict(): string | undefined {
+    const id = this.#listed().find((one) => isDisplaced(this.#catalogue, one));
+    return id && `the cluster has lost the log with the id ${id}: this node may have its last copy`;
   }
 
   #listed(): readonly LogId[] {
@@ -519,6 +527,15 @@ export class NamedLogs {
   #keyIds(): readonly string[] {
     return this.#defaultLog.recoveredReplica?.state.encryptionKeys.map(({ keyId }) => keyId) ?? [];
   }
+}
+
+/**
+ * Whether another log has the sequence number of this one. No deletion leads to that: the catalogue
+ * comes from a history that never had the log.
+ */
+function isDisplaced(catalogue: CatalogueIds, id: LogId): boolean {
+  if (!hasDeleted(catalogue, id)) return false;
+  return catalogue.logs.some((other) => sequenceOf(other.id) === sequenceOf(id));
 }
 
 function byCreation(one: NamedLog, other: NamedLog): number {

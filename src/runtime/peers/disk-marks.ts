@@ -88,6 +88,17 @@ export class DiskMarks {
   }
 
   /**
+   * Whether this node is the only member. An empty list of peers does not prove that, because only
+   * the log names the later members, and it may be unread, corrupt or not copied yet.
+   */
+  get isAlone(): boolean {
+    if (this.#context.members.peers.length > 0 || !this.ownDiskIsVoter) return false;
+    const founders = this.#identity.current.cluster?.voters ?? [];
+    const marked = [...this.#disks.current.marks.keys()];
+    return marked.every((nodeId) => founders.some((founder) => founder.nodeId === nodeId));
+  }
+
+  /**
    * Works like {@link ownDiskIsVoter}, except that if the newest configuration removes this node,
    * the previous configuration decides. The removal may not be committed yet, and the others may
    * need this node's vote.
@@ -191,8 +202,10 @@ export class DiskMarks {
     if (peer === undefined) return false;
     if (!this.#isVotersDisk(peer)) return true;
     // An older release has no boot id and does not compare disks.
-    const hasCompared = peer.bootId === undefined || this.#compared.get(nodeId) === peer.bootId;
-    return hasCompared && this.#comparedWith.has(nodeId);
+    if (peer.bootId === undefined) return this.#comparedWith.has(nodeId);
+    // A running process can get a new disk id, of which the mark under its name says nothing.
+    const isMarked = this.of(nodeId)?.diskId === peer.diskId;
+    return isMarked && this.#compared.get(nodeId) === peer.bootId && this.#comparedWith.has(nodeId);
   }
 
   /**
@@ -227,18 +240,18 @@ export class DiskMarks {
     this.#events.askSoon(nodeId);
   }
 
-  /** Deletes the marks of nodes whose removal is committed. */
+  /**
+   * Deletes the marks of nodes whose removal is committed. A newer configuration of the log may
+   * name further members, whose marks stay.
+   */
   async membersCommitted(membership: Membership): Promise<void> {
     const founders = this.#identity.current.cluster?.voters ?? [];
-    const kept = membersOf(membership);
+    const { members } = this.#context;
+    const kept = new Set([...membersOf(membership), ...members.peers]);
     for (const { nodeId } of founders) kept.add(nodeId);
     await this.#disks.update((disks) => onlyOf(kept, disks));
     // A node that was added again in the meantime has lost its mark, so it needs a new handshake.
-    for (const nodeId of this.#compared.keys()) {
-      if (kept.has(nodeId)) continue;
-      this.#compared.delete(nodeId);
-      this.#events.askSoon(nodeId);
-    }
+    for (const nodeId of members.peers) if (!kept.has(nodeId)) this.#events.askSoon(nodeId);
   }
 
   /**
@@ -247,7 +260,8 @@ export class DiskMarks {
    */
   #heldBefore(nodeId: NodeId): DiskProgress | undefined {
     if (this.#comparedWith.has(nodeId)) return undefined;
-    return this.#disks.current.before.get(nodeId) ?? this.#held;
+    const { before, beforeUnknown } = this.#disks.current;
+    return before.get(nodeId) ?? beforeUnknown ?? this.#held;
   }
 
   get #enforced(): boolean {
@@ -301,10 +315,11 @@ export class DiskMarks {
 function afterComparison(disks: KnownDisks, theirs: Handshake, isKnown: boolean): KnownDisks {
   const { nodeId } = theirs.identity;
   const marked = isKnown && theirs.compared === true ? withProgressOf(theirs, disks) : disks;
-  if (!disks.before.has(nodeId)) return marked;
+  const { compared = [] } = disks;
+  if (compared.includes(nodeId)) return marked;
   const before = new Map(disks.before);
   before.delete(nodeId);
-  return { ...marked, before };
+  return { ...marked, before, compared: [...compared, nodeId] };
 }
 
 function withProgressOf({ identity, term }: Handshake, disks: KnownDisks): KnownDisks {
@@ -333,10 +348,14 @@ function withMark(disks: KnownDisks, nodeId: NodeId, mark: DiskMark): KnownDisks
 }
 
 function onlyOf(nodes: ReadonlySet<NodeId>, disks: KnownDisks): KnownDisks {
-  const { before, marks } = disks;
-  if ([...marks.keys(), ...before.keys()].every((nodeId) => nodes.has(nodeId))) return disks;
+  const { before, compared = [], marks } = disks;
+  const named = [...marks.keys(), ...before.keys(), ...compared];
+  if (named.every((nodeId) => nodes.has(nodeId))) return disks;
   return {
     ...disks,
+    // A forgotten node may return with a mark of any start up to this one.
+    beforeUnknown: undefined,
+    compared: compared.filter((nodeId) => nodes.has(nodeId)),
     marks: new Map([...marks].filter(([nodeId]) => nodes.has(nodeId))),
     before: new Map([...before].filter(([nodeId]) => nodes.has(nodeId))),
   };

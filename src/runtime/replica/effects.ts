@@ -10,6 +10,7 @@ import type { Sender } from "../inflight-windows.ts";
 import { memberFacts } from "../tracer.ts";
 import type { ProposalQueue } from "./appends/proposals.ts";
 import type { Applier } from "./applier.ts";
+import { conflictOf } from "./conflict.ts";
 import { Deadline } from "./deadline.ts";
 import type { LeadershipTransfer } from "./members/transfer.ts";
 import type { PeerMessages } from "./peer-messages.ts";
@@ -75,7 +76,7 @@ export class Effects implements Sender {
       case "send":
         return this.#send(effect);
       case "refuseMessage":
-        return payload.refused?.(effect.reason);
+        return this.#refuseMessage(effect, payload);
       case "confirmTerm":
         return this.#parts.messages.confirmations.confirmTerm(effect.peer, effect.term);
       case "sendEntries":
@@ -133,6 +134,16 @@ export class Effects implements Sender {
   #sendMessage(to: NodeId, message: PeerMessage): void {
     this.#context.metrics.peers.sent(to, message);
     this.#context.transport.send(to, message);
+  }
+
+  #refuseMessage(
+    { conflict, from, reason }: EffectOf<"refuseMessage">,
+    payload: EventPayload,
+  ): void {
+    // The connection to a real leader stays open, because the other logs share it.
+    if (conflict !== undefined && conflictOf(this.#context) !== undefined) return;
+    if (conflict !== undefined) this.#parts.messages.confirmations.confirmConflict(from, conflict);
+    payload.refused?.(reason);
   }
 
   #trace(effect: EffectOf<"trace">): void {

@@ -87,8 +87,8 @@ export function keyNamedIn(entries: readonly StampInput[]): string | undefined {
 }
 
 /**
- * Checks that this node has the keys of all entries that it holds or will receive, because it could
- * not serve them otherwise. Records before `trimmedTo` need no key, because nobody reads them.
+ * Checks that this node has the keys of its records before offset `next`, because it could not
+ * serve them otherwise. Records before `trimmedTo` need no key, because nobody reads them.
  * @throws FatalError("config") if a key is missing
  */
 export function needKeys(
@@ -100,14 +100,15 @@ export function needKeys(
     remote,
   }: Pick<ReplicaContext, "compacted" | "encryption" | "log" | "logRef" | "remote">,
   keys: readonly KeyInForce[],
-  trimmedTo = 0,
+  trimmedTo: number,
+  next: number,
 ): void {
   const { baseOffset = log.start.nextOffset } = remote.segments()[0] ?? {};
   const first = Math.max(trimmedTo, Math.min(baseOffset, log.start.nextOffset));
   const held = encryption?.keyIds ?? [];
   const needed = [
     ...compacted.segments().map(({ baseOffset: from, keyId }) => ({ from, keyId })),
-    ...keysBetween(keys, first, Number.POSITIVE_INFINITY),
+    ...keysBetween(keys, first, next),
   ];
   const missing = needed.find(({ keyId }) => keyId !== undefined && !held.includes(keyId));
   if (missing === undefined) return;

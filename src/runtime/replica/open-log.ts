@@ -31,16 +31,14 @@ interface RecoveredLog {
 export async function recoverReplica(
   context: LogContext,
   directory: LogDirectory,
+  isAlone: boolean,
   listener: LogListener,
   corruptFileFound: () => void,
 ): Promise<RecoveredLog> {
-  const { options, fileSystem, members } = context;
+  const { options, fileSystem } = context;
   const log = await directory.openLog(listener);
   const notes: string[] = [];
-  const { checkpoints, disks, identity } = directory;
-  // Members that were added later are named only in the log, which has not been read yet. Their
-  // disk marks show that they exist.
-  const hasPeers = members.peers.length > 0 || disks.current.marks.size > 0;
+  const { checkpoints, identity } = directory;
   const offsetAfter = (index: LogIndex) =>
     index <= log.start.last.index ? log.start.nextOffset : log.offsetAfter(index);
   const compacted = await CompactedLog.open({
@@ -53,11 +51,11 @@ export async function recoverReplica(
     workers: context.compactionWorkers,
     notes,
     // Only another node can repair the compacted log.
-    peerRepair: hasPeers ? { offsetAfter } : undefined,
+    peerRepair: isAlone ? undefined : { offsetAfter },
     // Corruption is reported even without peers, because peers may be added while the node runs.
     corruptionFound: corruptFileFound,
   });
-  await fetchStartCheckpoint(context, log, checkpoints);
+  if (!isAlone) await fetchStartCheckpoint(context, log, checkpoints);
   const restored = await restoreState(log, checkpoints, originOf(identity.current));
   return { log, compacted, restored, notes: [...directory.notes, ...notes] };
 }

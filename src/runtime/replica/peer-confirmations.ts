@@ -1,7 +1,11 @@
 import type { NodeId, Term } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
 import { decodeFrame } from "../../common/frame.ts";
+import type { EntryId } from "../../raft/index.ts";
+import { decodeCheckpoint } from "../../storage/snapshots/checkpoint-file.ts";
 import type { FetchRequest } from "../../transport/peer-transport.ts";
+import { recordConflict } from "./conflict.ts";
+import { fetchWhole } from "./repair/compacted-repair.ts";
 import { isSameEntry } from "./repair/entry-repair.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 
@@ -12,9 +16,9 @@ const ASK_EVERY_MS = 1000;
 
 /**
  * Confirms claims that would do lasting harm if they were false, because anyone who reaches this
- * node's port can use a peer's name. There are two such claims: a term far above this node's, and
- * an entry that differs from the same entry here. This node asks the peer itself, over a connection
- * that it opens to the configured address.
+ * node's port can use a peer's name. There are three such claims: a term far above this node's, an
+ * entry that differs from the same entry here, and an entry in the place of a committed one. This
+ * node asks the peer itself, over a connection that it opens to the configured address.
  */
 export class PeerConfirmations {
   readonly #context: ReplicaContext;
@@ -55,6 +59,26 @@ export class PeerConfirmations {
         .catch(() => undefined);
       scheduler.after(ASK_TIMEOUT_MS, () => this.#diverged(peer, entry));
     });
+  }
+
+  /** Asks `peer` whether it really has `entry`, in whose place this node has committed another. */
+  confirmConflict(peer: NodeId, entry: EntryId): void {
+    this.#ask(`conflict with ${peer}`, async () => {
+      if (!(await this.#has(peer, entry)) || this.#stopped) return;
+      await recordConflict(this.#context, peer, entry.index).catch(this.#context.fail);
+    });
+  }
+
+  /** Whether `peer` has the entry in its log, or as the end of a snapshot. */
+  async #has(peer: NodeId, { index, term }: EntryId): Promise<boolean> {
+    const { transport } = this.#context;
+    // The chain is unknown. A peer that has the entry with another chain says that it holds it.
+    const answer = await transport.fetch(peer, { index, term, chain: 0 }, ASK_TIMEOUT_MS);
+    if (answer.kind === "dontHave") return false;
+    if (answer.kind === "have" || answer.isHeld === true) return true;
+    const bytes = await fetchWhole(transport, peer, { kind: "checkpoint", index });
+    const decoded = bytes && decodeCheckpoint(bytes);
+    return decoded?.kind === "valid" && decoded.checkpoint.start.last.term === term;
   }
 
   /** Checks for a divergence when `peer` requests `entry`, because the peer may have found one. */

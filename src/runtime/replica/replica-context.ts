@@ -33,9 +33,23 @@ export interface ReplicaContext extends LogContext {
   readonly compacted: CompactedLog;
   readonly remote: RemoteLog;
   readonly state: LogState;
+  readonly replay: Replay;
   readonly unrepaired: Unrepaired;
   /** Undefined unless a test has given the node a hook for failpoints. */
   readonly appendMoments?: AppendMoments | undefined;
+}
+
+/**
+ * Tells whether the applied state may still be an old one. After a start, a replica applies its own
+ * log again, and then what it has missed. On the way it passes through members, keys and settings
+ * that later entries replace. Nothing may be deleted, demanded or forgotten because of those.
+ */
+export interface Replay {
+  /**
+   * True once the replica has applied an entry of its leader's term, and all that a leader first
+   * reported as committed. It then stays true.
+   */
+  isOver: boolean;
 }
 
 /** The consensus core, as the other parts of its replica use it. */

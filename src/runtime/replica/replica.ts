@@ -20,6 +20,7 @@ import { ignoredLag, ignoredRetention } from "./appends/log-beginning.ts";
 import { ProposalQueue } from "./appends/proposals.ts";
 import { AppendMoments } from "./append-moments.ts";
 import { Applier } from "./applier.ts";
+import { conflictOf } from "./conflict.ts";
 import { CoreLoop } from "./core-loop.ts";
 import { Effects } from "./effects.ts";
 import { awaitedKey, needKeys } from "./encryption.ts";
@@ -106,7 +107,8 @@ export class Replica implements ReplicaApi {
   #configuration: Configuration | undefined;
   #wasMember: boolean;
   /** The log's keys, as of the last check that this node has them all. */
-  #encryptionKeys: readonly KeyInForce[] = [];
+  #encryptionKeys: readonly KeyInForce[] | undefined;
+  #tracedKey: KeyInForce | undefined;
   /** The corruption that was last traced as not repaired. */
   #unrepaired: string | undefined;
   #onApplied: (() => void) | undefined;
@@ -119,7 +121,7 @@ export class Replica implements ReplicaApi {
     this.#context = context;
     const { changes: _changes, ...kept } = restored;
     this.#restored = kept;
-    this.#encryptionKeys = restored.state.encryptionKeys;
+    this.#tracedKey = restored.state.encryptionKeys.at(-1);
     this.core = core;
     this.leader = context.leader;
     this.rest = context.rest;
@@ -192,13 +194,15 @@ export class Replica implements ReplicaApi {
     const { log, compacted, restored, notes } = await recoverReplica(
       node,
       directory,
+      validation.marks.isAlone,
       events,
       repairFile,
     );
     traceCorrupt(tracer, log.faulty);
     const { keys, state, trimmedTo } = restored;
     const remote = remoteLogOf(node, directory, state);
-    needKeys({ ...node, compacted, log, remote }, keys, trimmedTo);
+    // The last key of this log may be retired by now, so only the stored records need theirs.
+    needKeys({ ...node, compacted, log, remote }, keys, trimmedTo, log.tail.nextOffset);
     const configuration = restored.configurations.at(-1);
     if (configuration !== undefined) members.changed(configuration);
     const ignored = members.ignoredVoters;
@@ -208,7 +212,8 @@ export class Replica implements ReplicaApi {
     const config = { ...options, mayVote, membership: founding };
     const time = new LogTime(node, validation);
     const rest = new Rest(node, time, validation.marks);
-    const core = new CoreLoop(node, new Raft(config, random), rest);
+    const raft = new Raft(config, random);
+    const core = new CoreLoop(node, raft, rest);
     const context: ReplicaContext = {
       ...node,
       core,
@@ -224,9 +229,12 @@ export class Replica implements ReplicaApi {
       compacted,
       remote,
       state,
+      replay: { isOver: false },
       appendMoments: events.appendMoments,
       unrepaired: new Unrepaired({
         ...node,
+        core: raft,
+        marks: validation.marks,
         compacted,
         directory,
         log,
@@ -262,7 +270,7 @@ export class Replica implements ReplicaApi {
       log: { ...log.terms(), configurations, unread },
       firstFaulty: log.faulty[0]?.index,
       committed: this.#restored.committed?.index,
-      settled: log.segments().findLast(({ state }) => state === "sealed")?.lastIndex,
+      settled: log.knownCommit,
     });
     this.snapshotReceiver.start();
     this.compactedKeys.applied();
@@ -308,6 +316,15 @@ export class Replica implements ReplicaApi {
     return urgent.includes(true);
   }
 
+  saveCommit(): boolean {
+    return this.#context.log.saveCommit() !== undefined;
+  }
+
+  /** Says why this log cannot follow its leader without losing committed entries, if that is so. */
+  get conflict(): string | undefined {
+    return conflictOf(this.#context);
+  }
+
   /** Calls `listener` whenever `state` may have changed. The listener must be cheap. */
   onApplied(listener: () => void): void {
     this.#onApplied = listener;
@@ -331,6 +348,7 @@ export class Replica implements ReplicaApi {
 
   /** The reason why this node cannot store the entries that the others have committed, if any. */
   get standstill(): string | undefined {
+    if (this.conflict !== undefined) return this.conflict;
     // Returning a reason makes this node refuse reads, so return one only if the node is behind the
     // leader's commit index. If the disks of all nodes are full, nothing new is committed and no
     // node falls behind. The nodes then keep serving, so that a client can trim the log.
@@ -342,6 +360,7 @@ export class Replica implements ReplicaApi {
     // Clocks and keys are the same for all logs, so only the default log's leader reports them.
     const leadsCluster = this.#context.policy.managesCluster && this.leader.role === "leader";
     const own = problemsOf({
+      conflict: this.conflict,
       diskStalled: this.core.diskStall,
       fileCorrupt: this.fileRepair.awaited,
       retentionHeld: this.maintenance.lastingHold,
@@ -532,7 +551,8 @@ export class Replica implements ReplicaApi {
       // copy the new settings.
       this.#context.budgets.checks.alert();
     }
-    this.#followKeys();
+    if (term === leader.term) this.#endReplayIfCaughtUp();
+    if (this.#context.replay.isOver) this.#followKeys();
     this.#followVersion(state.clusterVersion);
     this.#allowRest(state.clusterVersion);
     this.#followMembers(state.configuration);
@@ -547,6 +567,15 @@ export class Replica implements ReplicaApi {
     this.consumers.applied();
     this.proposals.openSoon();
     this.#onApplied?.();
+  }
+
+  /** Does the work that had to wait for the present state. */
+  #endReplayIfCaughtUp(): void {
+    const { leader, replay } = this.#context;
+    if (replay.isOver || (leader.role !== "leader" && !this.messages.hasCaughtUp)) return;
+    replay.isOver = true;
+    this.#forgetRemovedDisks();
+    this.#cleaner.wake();
   }
 
   /** Reports corruption that the other nodes could not repair, whenever that changes. */
@@ -579,11 +608,12 @@ export class Replica implements ReplicaApi {
     const { fail, state, tracer } = this.#context;
     const keys = state.encryptionKeys;
     if (keys === this.#encryptionKeys) return;
-    const before = this.#encryptionKeys.at(-1);
+    const before = this.#tracedKey;
     const newest = keys.at(-1);
     this.#encryptionKeys = keys;
+    this.#tracedKey = newest;
     try {
-      needKeys(this.#context, keys);
+      needKeys(this.#context, keys, state.logStartOffset, Number.POSITIVE_INFINITY);
       // Compare the encryption keys by value, because installing a snapshot replaces the list even
       // if the keys are the same, or if there are none.
       const isSame = newest?.keyId === before?.keyId && newest?.from === before?.from;
@@ -599,9 +629,13 @@ export class Replica implements ReplicaApi {
     this.#wasMember ||= this.#isMember();
     this.members.applied();
     this.members.advance();
-    this.#context.validation.marks
-      .membersCommitted(configuration.membership)
-      .catch(this.#context.fail);
+    this.#forgetRemovedDisks();
+  }
+
+  #forgetRemovedDisks(): void {
+    const { fail, replay, state, validation } = this.#context;
+    if (replay.isOver && state.configuration !== undefined)
+      validation.marks.membersCommitted(state.configuration.membership).catch(fail);
   }
 
   /**

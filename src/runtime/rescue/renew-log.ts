@@ -8,7 +8,9 @@ import type { LogState } from "../../statemachine/log-state.ts";
 import { findCompactedLog } from "../../storage/compaction/open-compacted-log.ts";
 import { withFile } from "../../storage/disk/file-system.ts";
 import { join, LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
+import { forgetCommit } from "../../storage/log/forget-commit.ts";
 import { stampBlock } from "../../storage/log/log-tail.ts";
+import { SegmentFiles } from "../../storage/log/segment-files.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { decodeCheckpoint } from "../../storage/snapshots/checkpoint-file.ts";
 import { isIntact } from "../../storage/snapshots/checkpoints.ts";
@@ -54,6 +56,7 @@ export async function repairEntries(
   }
   const cutAt = lostEnd(opened.log, unreadable);
   const wasSealed = cutAt !== undefined && (await unsealBefore(opened, cutAt, unreadable));
+  if (cutAt !== undefined) await giveUpCommit(opened, cutAt.index);
   const { log } = opened;
   if (cutAt !== undefined) log.truncateSuffix(cutAt.index);
   if (unreadable.some((entry) => entry !== cutAt)) await checkpointSealed(opened);
@@ -166,6 +169,18 @@ async function unsealBefore(
   });
   Object.assign(opened, await openLog(ports, place));
   return true;
+}
+
+/** Removes the proof that the entries from `from` on are committed, which forbids their cut. */
+async function giveUpCommit(opened: OpenedLog, from: LogIndex): Promise<void> {
+  const { data, log, place, ports } = opened;
+  if (log.knownCommit < from) return;
+  await data.hardState.update({ committed: undefined });
+  await data.close();
+  const files = new SegmentFiles(ports.fileSystem, join(place.path, LOG_DIRECTORY));
+  for (const { file, lastIndex } of log.segments())
+    if (lastIndex >= from) await forgetCommit(files, file.replace(/\.log$/, ""), from);
+  Object.assign(opened, await openLog(ports, place));
 }
 
 async function repairFrom(

@@ -3,9 +3,7 @@ import { FatalError, LogError } from "../../common/errors.ts";
 import type { Membership } from "../../common/membership.ts";
 import type { EntryId } from "../../raft/types.ts";
 import { corruptionIn } from "../../storage/disk/corruption.ts";
-import { type FileSystem, withFile } from "../../storage/disk/file-system.ts";
-import { join, LOG_DIRECTORY } from "../../storage/disk/layout.ts";
-import { scanIndexEntries } from "../../storage/log/index-scan.ts";
+import type { FileSystem } from "../../storage/disk/file-system.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { type SnapshotFile, snapshotFiles } from "../../storage/recovery/list.ts";
 import type { DiskIdentity, FaultyEntry } from "../../storage/types.ts";
@@ -122,7 +120,7 @@ async function describe(
   return {
     last,
     nextOffset,
-    committed: Math.max(committed, await knownCommit(fileSystem, path, log)) as LogIndex,
+    committed: Math.max(committed, log.knownCommit) as LogIndex,
     newestRecordMs: await newestRecordMs(log),
     corrupt: log.faulty,
     corruptFiles: compacted.filter(isCorrupt).map((file) => file.path),
@@ -135,28 +133,6 @@ async function newestRecordMs(log: WriteAheadLog): Promise<number | undefined> {
   const { nextOffset } = log.tail;
   if (nextOffset <= log.logStartOffset) return undefined;
   return (await log.locate(Offset(nextOffset - 1))).timestamp;
-}
-
-/**
- * Returns the highest commit index that an index entry records. Sealed segments count as committed
- * too.
- */
-async function knownCommit(
-  fileSystem: FileSystem,
-  path: string,
-  log: WriteAheadLog,
-): Promise<number> {
-  let known = 0;
-  for (const { file, lastIndex, state } of log.segments()) {
-    if (state === "sealed") known = lastIndex;
-    if (state === "sealed") continue;
-    const index = join(join(path, LOG_DIRECTORY), file.replace(/log$/, "index"));
-    const entries = await withFile(fileSystem, index, "read", (opened) =>
-      scanIndexEntries(index, opened, undefined),
-    );
-    known = Math.max(known, entries.knownCommit);
-  }
-  return known;
 }
 
 /**

@@ -21,9 +21,9 @@ export interface StoredHardState {
 
 /**
  * The format of the hard state. The body is `{currentTerm, votedFor?, incarnation, firstSegment?,
- * activeSegment?, snapshot?, compactedTo?, reset?, journal?, recent?, trusted}`. A log with `reset`
- * begins after the entry `snapshot`. `journal` is the id of the journal that may have the newest
- * entries. Earlier releases set `recent` to 1 instead.
+ * activeSegment?, snapshot?, committed?, compactedTo?, reset?, journal?, recent?, trusted}`. A log
+ * with `reset` begins after the entry `snapshot`. `journal` is the id of the journal that may have
+ * the newest entries. Earlier releases set `recent` to 1 instead.
  */
 export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
   name: HARD_STATE_FILE,
@@ -45,6 +45,8 @@ export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
     );
     return {
       ...record,
+      // A reset replaces the entry, and the sector has no room for both.
+      committed: reset === undefined ? record.committed : undefined,
       snapshot,
       compactedTo: compactedTo === 0 ? undefined : compactedTo,
       reset: reset && { nextOffset, chain, timestamp },
@@ -67,8 +69,9 @@ export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
     if (firstSegment === "wrong" || activeSegment === "wrong" || snapshot === "wrong")
       return undefined;
     const reset = logStart(body["reset"], snapshot);
-    if (!isCount(compactedTo) || reset === "wrong") return undefined;
-    const manifest = { firstSegment, activeSegment, snapshot };
+    const committed = entryId(body["committed"]);
+    if (!isCount(compactedTo) || reset === "wrong" || committed === "wrong") return undefined;
+    const manifest = { firstSegment, activeSegment, snapshot, committed };
     const term = Term(currentTerm);
     const prefix = { compactedTo: LogIndex(compactedTo), reset };
     const journal = { journalId, oldJournal: recent === 1 };

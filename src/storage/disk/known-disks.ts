@@ -1,15 +1,17 @@
-import { type NodeId, Term } from "../../common/brand.ts";
+import { LogIndex, type NodeId, Term } from "../../common/brand.ts";
 import { FIRST_CLUSTER_VERSION } from "../../common/cluster-version.ts";
 import type { DiskProgress } from "../../common/disk-mark.ts";
 import { isCount, isPlainObject, isText, type JsonFields } from "../../common/json-fields.ts";
-import type { DiskIdentity, KnownDisks } from "../types.ts";
+import type { Conflict, DiskIdentity, KnownDisks } from "../types.ts";
 import type { FileSystem } from "./file-system.ts";
 import { KNOWN_DISKS_FILE } from "./layout.ts";
 import { PairedRecord, type RecordFormat, type RecordPair, winnerOf } from "./paired-record.ts";
 
 /**
  * The format of the disk marks. The body is `{clusterVersion, marks: [{nodeId, diskId, term,
- * incarnation, forgot?}], before: [{nodeId, term, incarnation}]}`.
+ * incarnation, forgot?}], before: [{nodeId, term, incarnation}], beforeUnknown?: {term,
+ * incarnation}, compared?: [nodeId], conflict?: {leader, index, lastTerm}}`. Earlier releases drop
+ * the last three.
  */
 export const KNOWN_DISKS_FORMAT: RecordFormat<KnownDisks> = {
   name: KNOWN_DISKS_FILE,
@@ -17,12 +19,12 @@ export const KNOWN_DISKS_FORMAT: RecordFormat<KnownDisks> = {
   version: 1,
   // This size leaves room for more voters than a cluster should have.
   fileBytes: 4096,
-  encode: ({ clusterVersion, marks, before }) => ({
-    clusterVersion,
+  encode: ({ marks, before, ...plain }) => ({
+    ...plain,
     marks: [...marks].map(([nodeId, mark]) => ({ nodeId, ...mark })),
     before: [...before].map(([nodeId, progress]) => ({ nodeId, ...progress })),
   }),
-  decode({ clusterVersion, marks, before }) {
+  decode({ clusterVersion, marks, before, beforeUnknown, compared, conflict }) {
     if (!isCount(clusterVersion)) return undefined;
     const known = byNode(marks, (fields) => {
       const { diskId, forgot } = fields;
@@ -31,7 +33,15 @@ export const KNOWN_DISKS_FORMAT: RecordFormat<KnownDisks> = {
       return { ...progress, diskId, forgot: isText(forgot) ? forgot : undefined };
     });
     const held = byNode(before, progressOf);
-    return known && held && { clusterVersion, marks: known, before: held };
+    if (known === undefined || held === undefined) return undefined;
+    return {
+      clusterVersion,
+      marks: known,
+      before: held,
+      beforeUnknown: isPlainObject(beforeUnknown) ? progressOf(beforeUnknown) : undefined,
+      compared: Array.isArray(compared) ? compared.filter(isText) : undefined,
+      conflict: isPlainObject(conflict) ? conflictOf(conflict) : undefined,
+    };
   },
 };
 
@@ -41,6 +51,11 @@ export const WITHOUT_KNOWN_DISKS = "the node asks the other voters again what th
 function progressOf({ term, incarnation }: JsonFields): DiskProgress | undefined {
   if (!isCount(term) || !isCount(incarnation)) return undefined;
   return { term: Term(term), incarnation };
+}
+
+function conflictOf({ leader, index, lastTerm }: JsonFields): Conflict | undefined {
+  if (!isText(leader) || !isCount(index) || !isCount(lastTerm)) return undefined;
+  return { leader, index: LogIndex(index), lastTerm: Term(lastTerm) };
 }
 
 /** Converts a list to a map by node id. Returns undefined if any item is invalid. */
@@ -60,43 +75,56 @@ function byNode<T>(
 }
 
 /**
- * Opens `disks.0` and `disks.1`, before the incarnation is increased for this start. For each other
- * voter, the record stores `held` as this disk's state before the start, unless it already has an
- * older state that is still to be compared with that voter.
+ * Returns the record for a new start. For each other node, known or not, it stores `held` as this
+ * disk's state before the start, unless it has an older state that is still to be compared.
  * @param held The term and incarnation on this disk, before the increase.
- * @param notes Receives one sentence for each problem that was found.
  */
-export async function openKnownDisks(
-  fileSystem: FileSystem,
-  pair: RecordPair<KnownDisks>,
+export function startedWith(
+  found: KnownDisks | undefined,
   { nodeId, cluster }: DiskIdentity,
   held: DiskProgress,
-  notes: string[],
-): Promise<PairedRecord<KnownDisks>> {
-  const found = winnerOf(pair)?.value;
-  const { marks, before } = found ?? NOTHING_KNOWN;
+): KnownDisks {
+  const { marks, before, beforeUnknown, compared = [], conflict } = found ?? NOTHING_KNOWN;
   const founders = cluster?.voters.map((voter) => voter.nodeId) ?? [];
-  const others = new Set([...founders, ...marks.keys(), ...before.keys()]);
+  const others = new Set([...founders, ...marks.keys(), ...before.keys(), ...compared]);
   others.delete(nodeId);
-  const opened: KnownDisks = {
+  return {
     clusterVersion: Math.max(
       cluster?.initialVersion ?? FIRST_CLUSTER_VERSION,
       found?.clusterVersion ?? 0,
     ),
     marks,
     before: new Map([...others].map((other) => [other, before.get(other) ?? held])),
+    beforeUnknown: beforeUnknown ?? held,
+    conflict,
   };
+}
+
+/**
+ * Opens `disks.0` and `disks.1`, and records the start in them before the incarnation is increased.
+ * @param notes Receives one sentence for each problem that was found.
+ */
+export async function openKnownDisks(
+  fileSystem: FileSystem,
+  pair: RecordPair<KnownDisks>,
+  identity: DiskIdentity,
+  held: DiskProgress,
+  notes: string[],
+): Promise<PairedRecord<KnownDisks>> {
+  const found = winnerOf(pair)?.value;
+  const opened = startedWith(found, identity, held);
   if (found === undefined && pair.files.some(({ kind }) => kind === "corrupt"))
     notes.push(
       `neither ${pair.paths[0]} nor ${pair.paths[1]} holds a valid record: what this node ` +
         "knew of the other voters' disks is gone, and it asks them again",
     );
   const record = await PairedRecord.open(fileSystem, pair, opened);
-  if (found !== undefined && !isSame(before, opened.before)) await record.save(opened);
+  const isUnchanged = found?.beforeUnknown !== undefined && isSame(found.before, opened.before);
+  if (found !== undefined && !isUnchanged) await record.save(opened);
   return record;
 }
 
-const NOTHING_KNOWN: Pick<KnownDisks, "marks" | "before"> = { marks: new Map(), before: new Map() };
+const NOTHING_KNOWN: Omit<KnownDisks, "clusterVersion"> = { marks: new Map(), before: new Map() };
 
 function isSame(one: KnownDisks["before"], other: KnownDisks["before"]): boolean {
   return one.size === other.size && [...other.keys()].every((nodeId) => one.has(nodeId));

@@ -71,11 +71,12 @@ export class IndexEntryWriter {
     assert(files !== undefined, "index entries follow frames into a segment that exists");
     // An entry is recorded as committed only if it was synced here. Otherwise its loss in a power
     // failure would look like corruption, although this node never acknowledged it.
-    const knownCommit = Math.min(this.#contents.committed, last);
+    const knownCommit = Math.min(this.#contents.knownCommit, last);
     const indexEntries = segment.indexEntries.encode(first, last, knownCommit);
     await files.index.writeAndSync([indexEntries], indexEntryPosition(segment.start, first));
     const left = extentOf(this.#writing);
     if (left === undefined) return;
+    this.#contents.savedCommit = Math.max(this.#contents.savedCommit, knownCommit) as LogIndex;
     this.persisted(left.last);
   }
 

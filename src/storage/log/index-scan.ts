@@ -67,7 +67,13 @@ export async function scanIndexEntries(
   const rest = bytes.subarray(Math.min(INDEX_HEADER_BYTES, filled), filled);
   const window = new IndexWindow(file, start, rest, windowSlots);
   const slots = Math.floor(Math.max(0, fileBytes - INDEX_HEADER_BYTES) / INDEX_ENTRY_BYTES);
-  return { path, start, headerFault: fault, fileBytes, ...(await checkSlots(window, slots)) };
+  return {
+    path,
+    start,
+    headerFault: fault,
+    fileBytes,
+    ...(await checkSlots(window, slots, start)),
+  };
 }
 
 function faultWords(fault: "cut" | "corrupt", absent: boolean): string {
@@ -82,6 +88,7 @@ function slotPosition(at: number): number {
 async function checkSlots(
   window: IndexWindow,
   slots: number,
+  { firstIndex }: SegmentStart,
 ): Promise<Omit<IndexEntryScan, "path" | "start" | "headerFault" | "fileBytes">> {
   /** Holds 1 for each slot whose index entry is intact. */
   const intact = new Uint8Array(slots);
@@ -90,7 +97,9 @@ async function checkSlots(
     if (!window.holds(at)) await window.load(at);
     if (!window.isIntact(at)) continue;
     intact[at] = 1;
-    knownCommit = Math.max(knownCommit, window.knownCommit(at));
+    // A slot knows of later commits only within its own write. If a later slot of that write knows
+    // less, the rescue of an earlier release has cut the log there and has written another entry.
+    knownCommit = Math.max(Math.min(knownCommit, firstIndex + at - 1), window.knownCommit(at));
   }
   const isIntact = (at: number): boolean => intact[at] === 1;
   return {

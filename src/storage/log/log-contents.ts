@@ -29,6 +29,10 @@ export class LogContents {
   /** The last entry whose frame and index entry are synced. */
   durable: LogIndex;
   committed = 0 as LogIndex;
+  /** The last entry that the files showed to be committed at the start. */
+  committedAtStart = 0 as LogIndex;
+  /** The last entry that the files are known to show as committed now. */
+  savedCommit = 0 as LogIndex;
   /** Counts truncations of the log's end. Data read before a truncation may have left the log. */
   cuts = 0;
   /** Counts repairs. An entry that was corrupt when read may have been repaired since. */
@@ -53,6 +57,11 @@ export class LogContents {
     this.tail = this.#currentTail();
     this.durable = this.tail.last.index;
     this.cache = new TailCache(this.durable, this.tail.chain, cacheBytes);
+  }
+
+  /** The last entry that this process or an earlier one knew to be committed. */
+  get knownCommit(): LogIndex {
+    return Math.max(this.committed, this.committedAtStart) as LogIndex;
   }
 
   /** Adds the frames from..to-1 of `frames` to the active segment. The cache already has them. */
@@ -93,6 +102,8 @@ export class LogContents {
     this.tail = this.#currentTail();
     this.cache.truncate(from, this.tail.chain);
     this.durable = Math.min(this.durable, from - 1) as LogIndex;
+    // The removed index entries may have been the only ones that recorded the commit.
+    this.savedCommit = 0 as LogIndex;
     this.cuts++;
     this.faults.cut(from);
     return { dropped, kept };

@@ -169,7 +169,7 @@ export class SegmentFiles {
     return (snapshot ?? this.#named().current.snapshot)?.index ?? (0 as LogIndex);
   }
 
-  async record(recorded: PrefixRemoval): Promise<void> {
+  async record(recorded: PrefixRemoval & { readonly committed?: EntryId }): Promise<void> {
     await this.#named().update(recorded);
   }
 

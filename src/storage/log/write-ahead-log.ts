@@ -113,6 +113,11 @@ export class WriteAheadLog {
     return this.#contents.durable;
   }
 
+  /** The last entry that this or an earlier process knew as committed. No cut reaches it. */
+  get knownCommit(): LogIndex {
+    return this.#contents.knownCommit;
+  }
+
   get logStartOffset(): Offset {
     return this.#contents.start.nextOffset;
   }
@@ -206,7 +211,7 @@ export class WriteAheadLog {
 
   truncateSuffix(from: LogIndex): void {
     if (from > this.#contents.tail.last.index || this.#halt.stopped) return;
-    assert(from > this.#contents.committed, "a committed entry is never truncated");
+    assert(from > this.knownCommit, "a committed entry is never truncated");
     const { dropped, kept } = this.#contents.cut(from);
     this.#writer.cut({ from, dropped, kept, keptBytes: kept.indexEntries.frameBytes });
   }
@@ -234,6 +239,7 @@ export class WriteAheadLog {
    * `recorded` goes into the same write of the hard state.
    */
   reset(start: LogStart, recorded?: ResetRecord): Promise<void> {
+    assert(start.last.index >= this.knownCommit, "a snapshot covers the committed entries");
     return this.#halt.unlessHalted(() => this.#startMover.reset(start, recorded));
   }
 
@@ -257,6 +263,21 @@ export class WriteAheadLog {
     if (index <= this.#contents.committed || this.#halt.stopped) return;
     this.#contents.committed = index;
     this.#sealer.sealNext();
+  }
+
+  /**
+   * Writes the known commit to the hard state, unless the index files have it. They lack it for the
+   * newest entries, and for all entries in the journal. A failure goes to the listener.
+   * @returns undefined if there is nothing to write
+   */
+  saveCommit(): Promise<void> | undefined {
+    const { durable, knownCommit, savedCommit, start, terms } = this.#contents;
+    const index = Math.min(knownCommit, durable) as LogIndex;
+    if (index <= Math.max(savedCommit, start.last.index) || this.#halt.failed) return undefined;
+    this.#contents.savedCommit = index;
+    return this.#files
+      .record({ committed: { index, term: terms.termAt(index) } })
+      .catch((thrown: unknown) => this.#halt.failWriting(thrown));
   }
 
   /**
@@ -394,6 +415,7 @@ export class WriteAheadLog {
     // running and serves its other logs.
     if (this.#halt.isCorrupt) await this.#halt.orWritingFailed(this.#writer.idle());
     await this.#sealer.stop();
+    await this.saveCommit();
     await this.#sealedRepair.idle();
     await this.#scrubber.idle();
     if (this.#halt.failed && !this.#halt.isCorrupt) return;

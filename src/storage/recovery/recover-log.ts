@@ -38,6 +38,7 @@ interface RecoveryOptions extends LookOptions {
   /** Receives one sentence for each repair. */
   readonly notes: string[];
   readonly cacheBytes: number;
+  readonly committed: HardStateRecord["committed"];
 }
 
 /**
@@ -66,7 +67,11 @@ async function recoverLog(options: RecoveryOptions): Promise<LogContents> {
     }
     await dropEmptyActive(options, segments);
     const start = startOf(options, segments);
-    return new LogContents(start, segments, termsOf(start, parts), faulty, options.cacheBytes);
+    const terms = termsOf(start, parts);
+    const contents = new LogContents(start, segments, terms, faulty, options.cacheBytes);
+    contents.committedAtStart = knownCommitOf(contents, parts, options.committed);
+    contents.savedCommit = contents.committedAtStart;
+    return contents;
   } catch (thrown) {
     for (const file of opened) await file.close().catch(() => undefined);
     throw thrown;
@@ -142,6 +147,23 @@ function startOf({ chainSeed, origin }: RecoveryOptions, segments: readonly Segm
     chain: prevChain,
     timestamp: origin?.timestamp ?? 0,
   };
+}
+
+/** Returns the last entry that a footer, an index entry or the hard state shows as committed. */
+function knownCommitOf(
+  { start, tail, terms }: LogContents,
+  parts: readonly Part[],
+  saved: HardStateRecord["committed"],
+): LogIndex {
+  const isHeld = saved !== undefined && terms.idAt(saved.index)?.term === saved.term;
+  let known: number = isHeld ? saved.index : start.last.index;
+  for (const part of parts) {
+    // A segment is sealed only when the entry after it is committed.
+    const shown =
+      part.kind === "sealed" ? part.segment.lastIndex + 1 : part.scan.indexEntries.knownCommit;
+    known = Math.max(known, shown);
+  }
+  return Math.min(known, tail.last.index) as LogIndex;
 }
 
 function termsOf(start: LogStart, parts: readonly Part[]): TermRuns {
@@ -354,6 +376,7 @@ export async function openSegmentedLog(options: SegmentedLogOptions): Promise<Wr
       fileSystem,
       directory,
       manifest: hardState.current,
+      committed: hardState.current.committed,
       chainSeed,
       origin: await startOfLog(hardState.current, checkpoints),
       disk,

@@ -7,6 +7,7 @@ import { PeerValidation } from "../../../src/runtime/peers/peer-validation.ts";
 import { upgradeProblem } from "../../../src/runtime/peers/peer-versions.ts";
 import type { DataDirectory } from "../../../src/storage/data-directory.ts";
 import type { DiskIdentity, HardStateRecord, KnownDisks } from "../../../src/storage/types.ts";
+import { startedWith } from "../../../src/storage/disk/known-disks.ts";
 import { testContext } from "../../support/node-context.ts";
 
 const VOTERS = ["n1", "n2", "n3"];
@@ -43,12 +44,8 @@ class Node {
 
   constructor(nodeId: NodeId, { progress, disks }: Disk = NEW_DISK) {
     this.#identity = { nodeId, diskId: `disk-${nodeId}`, cluster: CLUSTER };
-    const others = new Set([...VOTERS, ...disks.marks.keys(), ...disks.before.keys()]);
-    others.delete(nodeId);
-    const known = [...others].map((other) => [other, disks.before.get(other) ?? progress] as const);
-    const before = new Map(known);
     this.#held = progress;
-    this.#disks = { ...disks, before };
+    this.#disks = startedWith(disks, this.#identity, progress);
     this.#progress = { ...progress, incarnation: progress.incarnation + 1 };
     const context = testContext({ options: { nodeId }, random: seededRandom(++boots) });
     this.members = context.members;
@@ -124,6 +121,11 @@ class Node {
       ) as unknown as DataDirectory["disks"],
     };
   }
+}
+
+function restarted(node: Node, times: number): Node {
+  if (times === 0) return node;
+  return restarted(new Node(node.validation.ours().nodeId, node.disk), times - 1);
 }
 
 function peer(changes: Partial<ReturnType<PeerValidation["ours"]>> = {}) {
@@ -296,22 +298,45 @@ describe("a voter that was added later", () => {
     const n4 = new Node("n4");
     const backup = n1.disk;
     n1 = new Node("n1", new Node("n1", backup).disk);
-    n1.reachTerm(9);
     for (const node of [n1, n4]) node.follows(...now);
     await compareAll(n1, n4);
-    const restored = new Node("n1", backup);
+    const restored = restarted(new Node("n1", backup), 5);
     restored.follows(...now);
     await n4.meets(restored);
     expect(n4.counts(restored)).toBe(false);
     await restored.meets(n4);
-    expect(restored.accused).toMatch(/n4 knows this disk from term 9/);
+    expect(restored.accused).toMatch(/n4 knows this disk from term 0, start 3/);
+  });
+
+  it("accuses no node that has met it without knowing it, or has forgotten it", async () => {
+    let n1 = restarted(new Node("n1"), 2);
+    const n4 = new Node("n4");
+    n4.follows(...now);
+    for (const forgets of [false, true, false]) {
+      await compareAll(n4, n1);
+      expect([n4.counts(n1), n1.accused]).toEqual([true, undefined]);
+      if (forgets) await n1.validation.marks.membersCommitted({ voters: VOTERS });
+      n1 = restarted(n1, 2);
+    }
+  });
+
+  it("counts for nothing on a new disk id until that disk has a mark", async () => {
+    const [n1, n4] = [new Node("n1"), new Node("n4")];
+    for (const node of [n1, n4]) node.follows(...now);
+    await compareAll(n1, n4);
+    n1.validation.heard({ ...n4.validation.ours(), diskId: "new" }, true);
+    const nodes = [{ nodeId: "n4", diskId: "new", peerAddress: "n4" }];
+    n1.members.changed({ index: LogIndex(9), membership: { voters: now, nodes } });
+    expect(n1.counts(n4)).toBe(false);
   });
 
   it("loses its mark once its removal is committed, unlike a founder", async () => {
     const [n1, n4] = [new Node("n1"), new Node("n4")];
     for (const node of [n1, n4]) node.follows(...now);
     await compareAll(n1, n4);
+    await n1.validation.marks.membersCommitted({ voters: ["n1", "n2"] });
     expect([...n1.disk.disks.marks.keys()]).toEqual(["n4"]);
+    n1.follows("n1", "n2");
     await n1.validation.marks.membersCommitted({ voters: ["n1", "n2"] });
     expect([...n1.disk.disks.marks.keys()]).toEqual([]);
     expect([...n1.disk.disks.before.keys()]).toEqual(["n2", "n3"]);
@@ -322,8 +347,10 @@ describe("a voter that was added later", () => {
     const [n1, n4] = [new Node("n1"), new Node("n4")];
     for (const node of [n1, n4]) node.follows(...now);
     await compareAll(n1, n4);
+    n1.follows("n1", "n2");
     await n1.validation.marks.membersCommitted({ voters: ["n1", "n2"] });
     n1.follows(...now);
+    n1.validation.heard(n4.validation.ours(), true);
     let delivered = false;
     n1.validation.marks.whenMarked("n4", Term(1), () => (delivered = true));
     expect([delivered, n1.validation.marks.isSettled("n4")]).toEqual([false, false]);

@@ -167,7 +167,8 @@ describe("the keys that a node needs at its start", () => {
     logRef: DEFAULT_LOG,
     remote: inStore,
   };
-  const start = (trimmedTo = 0) => needKeys(context as unknown as ReplicaContext, keys, trimmedTo);
+  const start = (trimmedTo = 0) =>
+    needKeys(context as unknown as ReplicaContext, keys, trimmedTo, Infinity);
 
   it("include the keys of the records in the remote storage", () => {
     expect(() => start()).toThrow(old);

@@ -50,7 +50,7 @@ async function coldLog({ leaps = false } = {}) {
     frames.push(...append(opened.log, 1, inputs, LARGE_SEGMENTS, nowMs));
   }
   await opened.heard.until(() => opened.log.durable === frames.length);
-  opened.log.committed(frames.length as LogIndex);
+  opened.log.committed((frames.length - 10) as LogIndex);
   const segments = opened.log.segments().length;
   await opened.heard.until(() => opened.heard.sealed.length === segments - 1);
   await opened.data.close();

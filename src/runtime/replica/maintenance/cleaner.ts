@@ -178,7 +178,7 @@ export class Cleaner {
   }
 
   async #pass(): Promise<void> {
-    const { compacted, state } = this.#context;
+    const { budgets, compacted, replay, state } = this.#context;
     const start = state.logStartOffset;
     if (compacted.segments().some(({ nextOffset }) => nextOffset <= start))
       await compacted.trim(start);
@@ -189,7 +189,9 @@ export class Cleaner {
       this.#isDeleting = false;
     }
     await this.#pruneCheckpoints();
-    await this.#compact();
+    // A replay may pass through a policy or a key that no longer applies. But on a full disk it may
+    // not end before a compaction has made room.
+    if (replay.isOver || budgets.lowDisk.isLow) await this.#compact();
     if (this.#compressor !== undefined) await this.#compress(this.#compressor);
   }
 

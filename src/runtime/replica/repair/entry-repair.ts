@@ -129,7 +129,8 @@ export class EntryRepair {
     const { transport, members, leader, nodeId, fail } = this.#context;
     const { index, term, chain } = entry;
     // The corrupt entry may change the membership, so the leader may not be a known member.
-    const peers = new Set([...members.peers, leader.leaderId ?? nodeId]);
+    const known = members.peers.length > 0 ? members.peers : members.contacts;
+    const peers = new Set([...known, leader.leaderId ?? nodeId]);
     peers.delete(nodeId);
     const { promise, resolve } = deferred<void>();
     const asked = [...peers].map(async (peer) => {
@@ -151,20 +152,22 @@ export class EntryRepair {
     entry: FaultyEntry,
     answers: readonly (readonly [NodeId, FetchAnswer | undefined])[],
   ): Promise<void> {
-    const { log, remote, unrepaired } = this.#context;
+    const { log, remote, unrepaired, validation } = this.#context;
     if (this.#stopped || !log.faulty.includes(entry)) return;
     const unanswered: string[] = [];
-    const corruptAt: NodeId[] = [];
+    const deniedBy: NodeId[] = [];
     for (const [peer, answer] of answers) {
       if (answer === undefined) unanswered.push(peer);
-      else if (answer.kind === "haveFaulty" && answer.isHeld === true) corruptAt.push(peer);
+      else if (answer.kind === "dontHave") deniedBy.push(peer);
       // The peer has sent the entry, or has a snapshot in its place.
-      else if (answer.kind !== "dontHave") return unrepaired.searched(entry, undefined);
+      else if (answer.kind === "have" || answer.isHeld !== true)
+        return unrepaired.searched(entry, undefined);
     }
+    if (answers.length === 0 && !validation.marks.isAlone) unanswered.push("the other members");
     if (remote.holdsEntry(entry.index) && !this.#corruptInStore.has(entry))
       unanswered.push(REMOTE_STORE);
     const records = await log.locateEntry(entry.index).catch(unlessLogError);
-    unrepaired.searched(entry, records && { unanswered, corruptAt, records });
+    unrepaired.searched(entry, records && { unanswered, deniedBy, records });
   }
 
   /** Repairs an entry from the remote store, which may have a copy of its segment. */

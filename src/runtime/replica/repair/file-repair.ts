@@ -47,7 +47,7 @@ export class FileRepair {
     if (this.#stopped) return;
     for (const { file, position, what } of this.#context.compacted.corruption)
       this.#traceOnce("snapshot.damaged", { file, reason: `byte ${position}: ${what}` });
-    if (this.#context.members.peers.length > 0 && this.#isNeeded()) this.#task.wake();
+    if (!this.#context.validation.marks.isAlone && this.#isNeeded()) this.#task.wake();
   }
 
   stop(): void {
@@ -70,9 +70,8 @@ export class FileRepair {
    * has the file, because the status then reports the corruption.
    */
   get awaited(): string | undefined {
-    const { compacted, members, unrepaired } = this.#context;
-    if (members.peers.length === 0 || !this.#isNeeded() || unrepaired.areFilesLost)
-      return undefined;
+    const { compacted, unrepaired, validation } = this.#context;
+    if (validation.marks.isAlone || !this.#isNeeded() || unrepaired.areFilesLost) return undefined;
     const file = compacted.corruption[0]?.file ?? "the checkpoint at the start of the log";
     return `${file} is corrupt or missing, and not repaired yet`;
   }
@@ -124,7 +123,7 @@ export class FileRepair {
       }
       if (this.#stopped) return false;
     }
-    this.#noteRefusals(refusals === members.peers.length);
+    this.#noteRefusals(refusals > 0 && refusals === members.peers.length);
     return false;
   }
 
@@ -161,10 +160,11 @@ export async function fetchStartCheckpoint(
 ): Promise<void> {
   const { members, scheduler, stopped } = context;
   const { index } = log.start.last;
-  if (members.peers.length === 0 || index === 0) return;
+  if (index === 0) return;
   if ((await newestInLog(checkpoints, log)) !== undefined) return;
   for (let round = 1; round <= START_ROUNDS && !stopped.aborted; round++) {
-    for (const peer of members.peers)
+    // The log's members are unknown without the checkpoint, and its founders may all be gone.
+    for (const peer of members.contacts)
       if (await fetchCheckpoint(context, log, checkpoints, peer, index)) return;
     if (round < START_ROUNDS)
       await sleep(scheduler, START_PAUSE_MS, stopped).catch(() => undefined);

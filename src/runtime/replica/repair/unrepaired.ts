@@ -3,7 +3,7 @@ import { LogError } from "../../../common/errors.ts";
 import { listed } from "../../../common/event-text.ts";
 import { costToHistories, namingLog } from "../../../common/log-hints.ts";
 import type { LogRef } from "../../../common/log-id.ts";
-import { majorityOf } from "../../../common/membership.ts";
+import type { Raft } from "../../../raft/index.ts";
 import type { LogState } from "../../../statemachine/log-state.ts";
 import type { CompactedLog } from "../../../storage/compaction/index.ts";
 import type { LogDirectory } from "../../../storage/log-directory.ts";
@@ -12,19 +12,21 @@ import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
 import type { RemoteLog } from "../../../storage/remote/remote-log.ts";
 import type { FaultyEntry, RecordLocation } from "../../../storage/types.ts";
 import type { ClusterMembers } from "../../cluster-members.ts";
+import type { DiskMarks } from "../../peers/disk-marks.ts";
 import type { CorruptionStatus } from "../replica-api.ts";
 
 /** The result of a search for a corrupt entry that found no intact copy. */
 export interface FailedSearch {
   /** The nodes that did not answer, and the remote store if it did not. They may have the entry. */
   readonly unanswered: readonly string[];
-  /** The other nodes whose copy is corrupt, too. */
-  readonly corruptAt: readonly NodeId[];
+  /** The other nodes that do not have the entry. */
+  readonly deniedBy: readonly NodeId[];
   readonly records: Pick<RecordLocation, "baseOffset" | "recordCount">;
 }
 
 interface Parts {
-  readonly nodeId: NodeId;
+  readonly core: Pick<Raft, "mayDiscard">;
+  readonly marks: Pick<DiskMarks, "isAlone">;
   readonly logRef: LogRef;
   readonly policy: { readonly pathPrefix: string };
   readonly members: ClusterMembers;
@@ -92,13 +94,13 @@ export class Unrepaired {
 
   /** Returns the error for a read that begins at the corrupt entry `index`. */
   async entryError(index: LogIndex, cause: LogError): Promise<LogError> {
-    const { log, members, remote } = this.#parts;
+    const { log, marks, remote } = this.#parts;
     const entry = log.faulty.find((one) => one.index === index);
     let search = entry && this.#searches.get(entry);
     // If there is nobody to ask, even the first reader gets the final error and need not retry.
-    if (entry && !search && members.peers.length === 0 && !remote.holdsEntry(index)) {
+    if (entry && !search && marks.isAlone && !remote.holdsEntry(index)) {
       const records = await log.locateEntry(index);
-      search = records && { unanswered: [], corruptAt: [], records };
+      search = records && { unanswered: [], deniedBy: [], records };
     }
     if (entry && search) return errorOf(this.#describe(entry, search), cause);
     return new LogError("UNAVAILABLE", `entry ${index} is corrupt here and being repaired`, {
@@ -127,7 +129,7 @@ export class Unrepaired {
   }
 
   get #areFilesLost(): boolean {
-    return this.areFilesLost || this.#parts.members.peers.length === 0;
+    return this.areFilesLost || this.#parts.marks.isAlone;
   }
 
   /** Whether the log continues without the entry. */
@@ -181,14 +183,13 @@ export class Unrepaired {
   }
 
   /** Whether the entry is not known to be committed, and no majority of the voters stored it. */
-  #mayBeCut({ index }: FaultyEntry, { corruptAt }: FailedSearch): boolean {
-    const { log, members, nodeId, state, unread } = this.#parts;
+  #mayBeCut({ index }: FaultyEntry, { deniedBy }: FailedSearch): boolean {
+    const { core, log, members, unread } = this.#parts;
     // Only a leader can cut off the entry. With two voters there will be none, because this node
     // may not campaign and the other node's log is too short.
     const mayCampaign = !log.faulty.some((one) => unread.includes(one.index));
     if (!mayCampaign && members.voters.length === 2) return false;
-    const stored = members.voters.filter((voter) => voter === nodeId || corruptAt.includes(voter));
-    return index > state.appliedIndex && stored.length < majorityOf(members.voters);
+    return core.mayDiscard(index, deniedBy);
   }
 
   #endOfSegment({ index }: FaultyEntry): Offset {

@@ -15,6 +15,7 @@ import type {
   SnapshotSink,
   StagedSnapshot,
 } from "../../../transport/peer-transport.ts";
+import { conflictOf } from "../conflict.ts";
 import type { Cleaner } from "../maintenance/cleaner.ts";
 import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
@@ -319,6 +320,8 @@ export class SnapshotReceiver {
     if (this.#stopped) throw new LogError("CLOSED", "the node is stopping");
     if (this.#installing)
       throw new LogError("BACKPRESSURE", "another snapshot is being installed here");
+    const conflict = conflictOf(this.#context);
+    if (conflict !== undefined) throw new LogError("UNAVAILABLE", conflict);
   }
 
   #refused(from: NodeId, error: LogError): LogError {

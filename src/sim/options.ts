@@ -54,6 +54,8 @@ export interface SimulationOptions {
   readonly remoteStorage?: boolean | undefined;
   /** If true, the clients include named producers and consumer groups. */
   readonly names?: boolean | undefined;
+  /** If true, the default log has as few clients as a named log. */
+  readonly fewClients?: boolean | undefined;
   /** If true, named logs are created, used and deleted. */
   readonly logs?: boolean | undefined;
   /** If true, the clients include the workers and the operator of a queue. */

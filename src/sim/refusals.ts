@@ -154,7 +154,7 @@ export async function refusalsWithoutMajority(simulation: Simulation): Promise<r
   return refusals;
 }
 
-function appendTo(node: NodeApi): Promise<void> {
+export function appendTo(node: NodeApi): Promise<void> {
   const batch = { payload: payloadOf("refused"), recordCount: 1, producer: undefined };
   const { proposals } = node.defaultLog.replica();
   return new Promise((resolve, reject) =>
@@ -165,7 +165,7 @@ function appendTo(node: NodeApi): Promise<void> {
 /**
  * Waits for a call, and returns `ok` or its error code. An unknown outcome is noted after the code.
  */
-async function outcomeOf(simulation: Simulation, call: Promise<unknown>): Promise<string> {
+export async function outcomeOf(simulation: Simulation, call: Promise<unknown>): Promise<string> {
   let outcome = UNANSWERED;
   call.then(
     () => (outcome = "ok"),

@@ -7,6 +7,9 @@ import { parseMix } from "./faults/mixes.ts";
 import { comesLast, type FaultKind, Nemesis } from "./faults/nemesis.ts";
 import { repairClosedLogs } from "./faults/closed-logs.ts";
 import { CLOCK_FAULTS } from "./faults/process-faults.ts";
+import { copyDisksOfPast } from "./faults/disk-copies.ts";
+import { recordFork } from "./fork.ts";
+import { CutWatch } from "./observations/cut-watch.ts";
 import { outlastFault } from "./lasting.ts";
 import type { Recovery, Refusal, RunRecord } from "./observations/history.ts";
 import type { SimHost } from "./cluster/host.ts";
@@ -107,6 +110,8 @@ export async function runSimulation(
   const simulation = createSimulation(options, planted);
   const maintenance = simulation.options.maintenance === true;
   const rareStates = new RareStates(simulation);
+  const cutWatch = new CutWatch(simulation);
+  copyDisksOfPast(simulation);
   watch(simulation);
   for (const host of simulation.members) simulation.start(host);
   const workload = new Workload(simulation);
@@ -119,6 +124,8 @@ export async function runSimulation(
   const nemesis = await beginFaults(workload, options);
   rareStates.watchFaults(nemesis.faults);
   const endured = await endureFaults(nemesis, workload, options);
+  if (nemesis.faults.some(({ forks }) => forks === true))
+    return resultOf(options, await recordFork(nemesis, workload, cutWatch), nemesis, rareStates);
   const { recovered, refusals, mustRecover } = await recoverOrRefuse(nemesis, workload);
   const isEqual = recovered.equalMs !== undefined;
   const namedLogs =
@@ -153,6 +160,7 @@ export async function runSimulation(
     sealed: sealedFiles(simulation, simulation.defaultLog),
     trace: simulation.trace,
     faults: nemesis.faults.filter(({ clientsOnly }) => clientsOnly !== true),
+    disks: { cuts: cutWatch.cuts, unnoticed: simulation.witnesses.unnoticed },
     refusals,
     recovery: mustRecover
       ? { ...recovered, unrepaired, unread, unanswered: calls.unanswered, pauses }

@@ -3,6 +3,7 @@ import { aborted, dirtyRead, duplicate, gap, lost, phantom } from "./appends.ts"
 import { bounds, retention, unprocessedKept } from "./bounds.ts";
 import { type Check, type CheckLabel, defineCheck, type Violation } from "./check.ts";
 import { compaction, purged } from "./compaction.ts";
+import { committedKept, oldCopies } from "./disks.ts";
 import { durability } from "./durability.ts";
 import { chain, divergence, prefix } from "./equal-logs.ts";
 import { exceptions } from "./exceptions.ts";
@@ -113,6 +114,8 @@ export const ALL_CHECKS: readonly Check[] = [
   chain,
   oneLeader,
   durability,
+  committedKept,
+  oldCopies,
   liveness,
   progress,
   overload,
@@ -149,6 +152,9 @@ export const ALL_CHECKS: readonly Check[] = [
   exceptions,
 ];
 
+/** The checks that still hold when a restored disk may have begun a second history. */
+const FORK_CHECKS: ReadonlySet<Check> = new Set([committedKept, oldCopies, exceptions]);
+
 /** A part of a check that could not be carried out. */
 export interface Skipped extends CheckLabel {
   readonly reason: string;
@@ -170,10 +176,16 @@ export function judge(record: RunRecord, checks: readonly Check[] = ALL_CHECKS):
       return { ...violation, logId: log.id, message: `${titleOf(log)}: ${violation.message}` };
     }),
   );
+  const applies = (check: Check) => record.disks?.fork === undefined || FORK_CHECKS.has(check);
+  const skipsOf = (check: Check) =>
+    applies(check) ? check.skips(record) : ["a restored disk may have forked the history"];
   return {
-    violations: [...checks.flatMap((check) => check.violations(record)), ...ofNamedLogs],
+    violations: [
+      ...checks.filter(applies).flatMap((check) => check.violations(record)),
+      ...ofNamedLogs,
+    ],
     skipped: checks.flatMap((check) =>
-      check.skips(record).map((reason) => ({ check: check.id, name: check.name, reason })),
+      skipsOf(check).map((reason) => ({ check: check.id, name: check.name, reason })),
     ),
   };
 }

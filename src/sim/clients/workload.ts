@@ -62,9 +62,10 @@ export class Workload {
     const calls = (this.calls = new SingleCalls(simulation, log.id));
     this.prefix = isDefault ? "" : `${partitionOf(log.name).topic}${sequenceOf(log.id)}.`;
     const pace = new Pace(simulation.fork(), simulation.time);
-    const clients = isDefault
-      ? [...this.#createPrograms(pace), ...this.#createCareless(pace)]
-      : this.#createFew(pace);
+    const clients =
+      isDefault && simulation.options.fewClients !== true
+        ? [...this.#createPrograms(pace), ...this.#createCareless(pace)]
+        : this.#createFew(pace);
     this.queue =
       simulation.options.queues === true ? (parent?.queue ?? new QueueWork(operations)) : undefined;
     const others = [...this.#createQueuePrograms(), ...this.#createForKeyIndex(pace)];

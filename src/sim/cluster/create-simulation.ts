@@ -49,6 +49,8 @@ const FLOODED_UNCOMMITTED_BYTES = 32 << 10;
  * has room for so few records that a commit waits until dozens of logs have synced their segments.
  */
 const OVERLOADED_JOURNAL_BYTES = 256 << 10;
+/** In this fraction of the runs of a light mix, no segment gets full. */
+const ONE_SEGMENT_SHARE = 2 / 3;
 
 /**
  * Creates the cluster of a run, with the features of its fault mix and the sizes drawn from its
@@ -56,7 +58,7 @@ const OVERLOADED_JOURNAL_BYTES = 256 << 10;
  */
 export function createSimulation(run: RunOptions, planted: Planted = {}): Simulation {
   const { seed, nodes, faults } = run;
-  const { kinds, features = [], drawn: some = [], partitionsShare = 0 } = parseMix(faults);
+  const { kinds, features = [], drawn: some = [], partitionsShare = 0, isLight } = parseMix(faults);
   const chosen = [...features, ...drawFeatures(seededRandom(seed ^ 0x0fea_7e5), some)];
   const has = (feature: Feature): boolean => chosen.includes(feature);
   const mayDivide = !has("logs") && !("logs" in planted);
@@ -92,6 +94,8 @@ export function createSimulation(run: RunOptions, planted: Planted = {}): Simula
     ...(kinds.some(({ trigger }) => trigger === true) && {
       journalBytes: Math.max(journalBytes(drawn), OVERLOADED_JOURNAL_BYTES),
     }),
+    ...(isLight && random.next() < ONE_SEGMENT_SHARE && { segmentBytes: 1 << 20 }),
+    fewClients: isLight,
     compression: has("compression"),
     encryption: has("encryption"),
     names: has("names"),

@@ -32,6 +32,8 @@ export interface SimHost {
    * members.
    */
   joins: boolean;
+  /** True if the node starts with the flags that it had as a single node, which name no other. */
+  startsAlone?: boolean;
   /** The difference between the host's wall clock and the simulation's. */
   wallSkewMs: number;
   /**

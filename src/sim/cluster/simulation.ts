@@ -16,6 +16,7 @@ import type { Listener } from "../calls/connection.ts";
 import { SimCallNetwork } from "../calls/network.ts";
 import { type BoundarySide, type CrashPolicy, SimDisk } from "../disk/index.ts";
 import { PauseWatch } from "../observations/pause-watch.ts";
+import { Witnesses } from "../observations/witnesses.ts";
 import { SimulatedEncryption } from "./encryption.ts";
 import { type SimHost, SimProcess } from "./host.ts";
 import { SimNetwork } from "../network/network.ts";
@@ -75,6 +76,7 @@ export class Simulation {
   /** The running programs that faults may hit. */
   readonly programs = new Set<ClientProcess>();
   readonly pauses = new PauseWatch();
+  readonly witnesses: Witnesses;
   readonly misdirected: MisdirectedCall[] = [];
   /** Undefined if old segments stay on the nodes. */
   readonly remoteStore: SimRemoteStore | undefined;
@@ -114,6 +116,7 @@ export class Simulation {
       options.encryption === true ? new SimulatedEncryption(options.past) : undefined;
     this.random = seededRandom(seed);
     this.network = new SimNetwork(this.time, this.fork());
+    this.witnesses = new Witnesses(this);
     const delays = seededRandom(seed ^ 0x0ca1_15);
     this.calls = new SimCallNetwork(this.time, delays, (address) => this.listenerAt(address));
     if (options.remoteStorage === true)
@@ -252,7 +255,12 @@ export class Simulation {
     const others = [...membersOf(this.membership)].filter((nodeId) => nodeId !== host.nodeId);
     // Once the members have changed, those that founded the cluster may all be gone.
     const join = host.joins || this.defaultLog.configuration.index > 0 ? others : undefined;
-    const options = nodeOptions(host.nodeId, founders, join, this.options);
+    const options = nodeOptions(
+      host.nodeId,
+      founders,
+      host.startsAlone === true ? undefined : join,
+      this.options,
+    );
     LogNode.start(options, this.#portsOf(host, halt)).then(
       (node) => {
         if (!process.alive) return;

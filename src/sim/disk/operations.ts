@@ -121,6 +121,7 @@ export class Operations {
   #frozen = false;
   /** Operations that change the disk do not begin until all of these promises have resolved. */
   readonly #holds = new Set<Promise<void>>();
+  readonly #unfinished = new Set<Operation<unknown>>();
 
   /** @param count The number of earlier operations on this disk. */
   constructor(timing: Timing | undefined, count: number) {
@@ -137,6 +138,10 @@ export class Operations {
     return this.#records;
   }
 
+  get isIdle(): boolean {
+    return this.#unfinished.size === 0 && this.#holds.size === 0 && !this.#frozen;
+  }
+
   get frozen(): boolean {
     return this.#frozen;
   }
@@ -151,6 +156,7 @@ export class Operations {
   }
 
   thaw(): void {
+    this.#unfinished.clear();
     this.#frozen = false;
     this.#stop = undefined;
   }
@@ -178,6 +184,7 @@ export class Operations {
     while (this.#holds.size > 0) await Promise.all(this.#holds);
     if (!by.alive || this.#frozen) return never();
     const record = this.#record(operation);
+    this.#unfinished.add(operation);
     if (this.#stopsHere(record, "before")) return never();
     const fault = this.faults.take(operation.kind, operation.path);
     if (fault?.effect === "fail") operation.fail?.(record);
@@ -199,6 +206,7 @@ export class Operations {
   }
 
   #finish<T>(operation: Operation<T>): T {
+    this.#unfinished.delete(operation);
     const result = operation.finish();
     const { kind, path, detail } = operation;
     this.observer?.({ kind, path, detail: detail?.() });

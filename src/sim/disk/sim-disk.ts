@@ -86,6 +86,11 @@ export class SimDisk {
     return this.#operations.count;
   }
 
+  /** Whether every change that the running process has begun has succeeded. */
+  get isIdle(): boolean {
+    return this.#operations.isIdle;
+  }
+
   /** Whether the disk has stopped at a boundary, until `kill` or `crash`. */
   get frozen(): boolean {
     return this.#operations.frozen;

@@ -1,9 +1,22 @@
 import { randomInteger } from "../../common/ports.ts";
 import type { SimHost } from "../cluster/host.ts";
-import { hasLostDisk, isRepairable, mayEndForGood } from "./corruption-rules.ts";
+import {
+  claimFrames,
+  hasLostDisk,
+  isRepairable,
+  mayCorrupt,
+  mayEndForGood,
+} from "./corruption-rules.ts";
 import { JOURNAL_CORRUPTION } from "./journal-faults.ts";
 import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 import { withBackup } from "./operator-backup.ts";
+import { canStopAll, outage, shuffled } from "./outage.ts";
+
+export const DAMAGE_BESIDE_LAGGARD: FaultKind = {
+  name: "damage-beside-laggard",
+  weight: 2,
+  inject: corruptBesideLaggard,
+};
 
 /**
  * Faults that change, delete or truncate stored files. Checksums detect this, and copies on other
@@ -13,7 +26,7 @@ export const CORRUPTION_FAULTS: readonly FaultKind[] = [
   { name: "bit-rot", weight: 3, inject: corruptFile },
   { name: "missing-file", weight: 1, inject: removeFile },
   { name: "truncated-file", weight: 1, inject: truncateFile },
-  { name: "damage-beside-laggard", weight: 2, inject: corruptBesideLaggard },
+  DAMAGE_BESIDE_LAGGARD,
   ...JOURNAL_CORRUPTION,
 ];
 
@@ -48,7 +61,7 @@ interface FoundFile {
 
 /** Picks a file that this simulation is allowed to corrupt. */
 function findFile({ simulation, random }: FaultInjection, which: RegExp): FoundFile | undefined {
-  const host = pick(random, simulation.hosts);
+  const host = pick(random, simulation.members);
   if (host === undefined) return undefined;
   const mayUse = (file: string) => which.test(file) && isRepairable(simulation, host, file);
   const path = pick(random, host.disk.files().filter(mayUse));
@@ -81,6 +94,7 @@ function removeFile(injection: FaultInjection): void {
 function lose(injection: FaultInjection, found: FoundFile | undefined): void {
   if (found === undefined) return injection.skip();
   withBackup(found.host, found.path, () => found.host.disk.remove(found.path));
+  injection.struck();
   injection.simulation.record("file lost", found.host, { file: found.path });
   injection.begin({ mayHalt: [found.host.nodeId] })();
 }
@@ -91,54 +105,49 @@ function truncateFile(injection: FaultInjection): void {
   const { host, path } = found;
   const length = randomInteger(injection.random, 0, host.disk.readFile(path).length);
   withBackup(host, path, () => host.disk.cut(path, length));
+  injection.struck();
   injection.simulation.record("file cut", host, { file: path, length });
   injection.begin({ mayHalt: [host.nodeId] })();
 }
 
 /**
- * Corrupts the newest entries of one of the two nodes that have them. This node then runs beside
- * the third one, which lacks the entries, while the other is down. If these two counted as a
- * majority that does not have the entries, acknowledged records would be lost.
+ * Corrupts entries of one member during an outage. This node then usually runs beside nodes that
+ * lack the entries, while the others are down. If those counted as a majority that does not have
+ * the entries, acknowledged records would be lost.
  */
 function corruptBesideLaggard(injection: FaultInjection): void {
   const { simulation, random } = injection;
-  const areRunning = (hosts: readonly SimHost[]) => hosts.every(({ process }) => process.alive);
-  const laggard = pick(random, simulation.running);
-  const others = simulation.hosts.filter((host) => host !== laggard);
-  if (laggard === undefined || others.length !== 2 || !areRunning(others)) return injection.skip();
-  injection.endProcess(laggard, "kill");
-  const startLaggard = injection.keepDown(laggard);
-  injection.after(randomInteger(random, 800, 4000), () => {
-    const startLaggardSoon = () => injection.after(randomInteger(random, 1, 200), startLaggard);
-    if (!areRunning(others)) return startLaggardSoon();
-    const order = randomInteger(random, 0, 1) === 0 ? [0, 1] : [1, 0];
-    const starts = others.map((host) => {
-      injection.endProcess(host, "kill");
-      return injection.keepDown(host);
-    });
-    const corrupt = order.find((at) => corruptNewestEntries(injection, others[at] as SimHost));
-    startLaggardSoon();
-    const soon = corrupt === undefined ? starts : starts.filter((_, at) => at === corrupt);
-    const later = starts.filter((start) => !soon.includes(start));
-    for (const start of soon) injection.after(randomInteger(random, 1, 200), start);
-    for (const start of later) injection.after(randomInteger(random, 3000, 7000), start);
+  const isPossible = mayCorrupt(simulation) && simulation.members.length > 2;
+  if (!isPossible || !canStopAll(injection)) return injection.skip();
+  outage(injection, (laggards) => {
+    const others = simulation.members.filter((host) => !laggards.includes(host));
+    return shuffled(random, others).find((host) => corruptEntries(injection, host));
   });
 }
 
-/** The newest entries lie in about this many bytes at the end of a segment. */
-const NEWEST_BYTES = 400;
+/** A few entries take about this many bytes. */
+const FEW_ENTRIES_BYTES = 400;
 
-/** Corrupts one of the host's newest entries. Returns false if this node's log must stay intact. */
-function corruptNewestEntries(injection: FaultInjection, host: SimHost): boolean {
-  const path = injection
-    .anyLog()
-    .filesOn(host)
-    .findLast((file) => file.endsWith(".log"));
-  if (path === undefined || !isRepairable(injection.simulation, host, path)) return false;
+/**
+ * Corrupts the host's newest entries, the first that another member lacks, or any others. Returns
+ * false if these must stay intact on this node.
+ */
+function corruptEntries(injection: FaultInjection, host: SimHost): boolean {
+  const { random, simulation } = injection;
+  const log = injection.anyLog();
+  const segmentsOn = (one: SimHost) => log.filesOn(one).filter((file) => file.endsWith(".log"));
+  const paths = segmentsOn(host);
+  const other = pick(random, simulation.members) ?? host;
+  const isAnywhere = random.next() < 0.25;
+  const path = isAnywhere ? pick(random, paths) : segmentsOn(other).at(-1);
+  if (path === undefined || !paths.includes(path)) return false;
   const size = host.disk.readFile(path).length;
-  if (size === 0) return false;
-  const first = Math.max(0, size - NEWEST_BYTES);
-  injection.corrupt(host, path, randomInteger(injection.random, first, size - 1));
+  if (size === 0 || !claimFrames(simulation, host, path)) return false;
+  // An entry has the same position on all nodes.
+  const from = isAnywhere ? randomInteger(random, 0, size) : other.disk.readFile(path).length;
+  const end = Math.min(size, from + FEW_ENTRIES_BYTES);
+  const byte = randomInteger(random, Math.max(0, end - FEW_ENTRIES_BYTES), end - 1);
+  withBackup(host, path, () => injection.corrupt(host, path, byte));
   return true;
 }
 

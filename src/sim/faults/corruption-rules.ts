@@ -21,11 +21,47 @@ export function isRepairable(simulation: Simulation, host: SimHost, path: string
   // Every node is needed to form the cluster, so identity files stay intact until then.
   if (stem === IDENTITY_FILE && !isFormed(simulation)) return false;
   if (kind === "0" || kind === "1") return kind === `${draw(simulation, host.nodeId) & 1}`;
-  const chosen = isScattered(simulation)
-    ? draw(simulation, stem) >>> 1
-    : draw(simulation, "victim");
-  const file = (draw(simulation, stem) & 1) === 0 ? "log" : "index";
-  return kind === file && simulation.hosts[chosen % simulation.hosts.length] === host;
+  const { files } = choicesOf(simulation);
+  if (!files.has(stem)) files.set(stem, (draw(simulation, stem) & 1) === 0 ? "log" : "index");
+  return kind === files.get(stem) && victimFor(simulation, stem) === host;
+}
+
+/** Works like `isRepairable` for a `.log` file, but makes all open choices in favour of it. */
+export function claimFrames(simulation: Simulation, host: SimHost, path: string): boolean {
+  const stem = nameOf(path).replace(/\.log$/, "");
+  const { files } = choicesOf(simulation);
+  if (!files.has(stem)) files.set(stem, "log");
+  return victimFor(simulation, stem, host) === host && isRepairable(simulation, host, path);
+}
+
+/** What may be corrupted. Each choice is made when a fault first needs it. */
+interface Choices {
+  /** The member for each segment, or for all of them. */
+  readonly victims: Map<string, SimHost | undefined>;
+  readonly files: Map<string, "log" | "index">;
+}
+
+const CHOICES = new WeakMap<Simulation, Choices>();
+const ALL_SEGMENTS = "victim";
+
+function choicesOf(simulation: Simulation): Choices {
+  const choices = CHOICES.get(simulation) ?? { victims: new Map(), files: new Map() };
+  CHOICES.set(simulation, choices);
+  return choices;
+}
+
+/**
+ * Returns the member whose copy of a segment may be corrupted. Another is chosen once it has left,
+ * because a majority of the others had the log when they committed its removal.
+ */
+function victimFor(simulation: Simulation, stem: string, wanted?: SimHost): SimHost | undefined {
+  const { members } = simulation;
+  const { victims } = choicesOf(simulation);
+  const key = isScattered(simulation) ? stem : ALL_SEGMENTS;
+  const number = draw(simulation, key) >>> (key === ALL_SEGMENTS ? 0 : 1);
+  if (!members.some((host) => host === victims.get(key)))
+    victims.set(key, wanted ?? members[number % members.length]);
+  return victims.get(key);
 }
 
 function isFormed({ trace }: Simulation): boolean {
@@ -51,15 +87,12 @@ export function mayEndForGood(simulation: Simulation, host: SimHost): boolean {
 }
 
 function isVictim(simulation: Simulation, host: SimHost): boolean {
-  return (
-    !isScattered(simulation) &&
-    simulation.hosts[draw(simulation, "victim") % simulation.hosts.length] === host
-  );
+  return !isScattered(simulation) && victimFor(simulation, ALL_SEGMENTS) === host;
 }
 
 /** Returns true if the node's disk may be so corrupt that the node halts permanently. */
 export function isPerhapsLost(simulation: Simulation, host: SimHost): boolean {
-  return isVictim(simulation, host) && host.disk.corrupt;
+  return host.disk.corrupt && isVictim(simulation, host);
 }
 
 /**

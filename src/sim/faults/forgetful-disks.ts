@@ -1,14 +1,15 @@
-import { type DiskProgress, isBehind } from "../../common/disk-mark.ts";
 import { DEFAULT_LOG, isDefaultLog } from "../../common/log-id.ts";
 import { randomInteger } from "../../common/ports.ts";
 import { HARD_STATE_FORMAT } from "../../storage/disk/hard-state.ts";
-import { KNOWN_DISKS_FORMAT } from "../../storage/disk/known-disks.ts";
 import { LOG_LIST_FILE, nameOf, pairOf } from "../../storage/disk/layout.ts";
-import { decodeRecord, type RecordFormat } from "../../storage/disk/paired-record.ts";
+import { decodeRecord } from "../../storage/disk/paired-record.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
 import { LOGS_PATH, type SimLog } from "../cluster/sim-log.ts";
+import type { Simulation } from "../cluster/simulation.ts";
+import { copyDisk, type DiskCopy, pastCopies, restoreCopy } from "./disk-copies.ts";
 import { canLoseDisk } from "./maintenance-faults.ts";
 import { type FaultFacts, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
+import { canStopAll, outage, votersOf } from "./outage.ts";
 
 /**
  * Gives a follower an older copy of its disk from the same term and the same start, so that nothing
@@ -22,13 +23,22 @@ export const OLD_BACKUP: FaultKind = {
   inject: restoreBackup,
 };
 
+/** Restores a copy of a disk whose age every other voter must notice. */
+export const OLDER_START: FaultKind = { name: "older-start", weight: 1, inject: restoreOlderDisk };
+
+/**
+ * Restores any copy of a disk, whether or not a node can notice that in time. The history may then
+ * fork, so only a few checks apply to the run.
+ */
+export const ANY_COPY: FaultKind = { name: "any-copy", weight: 1, inject: restoreAnyCopy };
+
 /**
  * Faults in which a disk loses data in a way that other nodes can notice. The node cannot vote
  * until it gets a new disk id. All other nodes are then needed, so only one disk of a simulation
  * may lose its data.
  */
 export const FORGETTING_FAULTS: readonly FaultKind[] = [
-  { name: "older-start", weight: 1, inject: restoreOlderDisk },
+  OLDER_START,
   { name: "lost-hard-state", weight: 1, inject: loseHardState },
 ];
 
@@ -44,10 +54,10 @@ function restoreBackup(injection: FaultInjection): void {
   const { simulation, random } = injection;
   const host = pick(
     random,
-    simulation.running.filter((running) => !isLeader(running)),
+    runningVoters(injection).filter((running) => !isLeader(running)),
   );
-  if (host === undefined) return injection.skip();
-  const backup = filesOf(host);
+  const copy = host && copyDisk(simulation, host);
+  if (host === undefined || copy === undefined) return injection.skip();
   const { liveLogs } = simulation;
   injection.after(randomInteger(random, 2000, 12_000), () => {
     // No node would notice if a leader lost data, or if a node forgot its first vote in a log.
@@ -55,17 +65,44 @@ function restoreBackup(injection: FaultInjection): void {
     if (isLeader(host) || hasLed || simulation.liveLogs.some((log) => !liveLogs.includes(log)))
       return;
     injection.endProcess(host, "kill");
-    restore(host, backup);
+    restoreCopy(simulation, copy);
+    injection.struck();
     simulation.record("old backup put in place", host);
     injection.begin({ wentBack: [host.nodeId] })();
     injection.restartSoon(host);
   });
 }
 
+function runningVoters(injection: FaultInjection): readonly SimHost[] {
+  return votersOf(injection).filter(({ process }) => process.alive);
+}
+
+/** Copies the disk of a voter now, or takes one of the `older` copies. */
+function drawCopy(injection: FaultInjection, older: readonly DiskCopy[]): DiskCopy | undefined {
+  const { random, simulation } = injection;
+  const host = pick(random, runningVoters(injection));
+  if (older.length > 0 && random.next() < 0.5) return pick(random, older);
+  return host && copyDisk(simulation, host);
+}
+
 function restoreOlderDisk(injection: FaultInjection): void {
-  const host = pick(injection.random, injection.simulation.running);
-  if (host === undefined || !canLoseDisk(injection.simulation)) return injection.skip();
-  restoreOlderStart(injection, host);
+  const older = pastCopies(injection.simulation).filter(({ leadsAlone }) => !leadsAlone);
+  restoreOlderStart(injection, drawCopy(injection, older));
+}
+
+function restoreAnyCopy(injection: FaultInjection): void {
+  const { random, simulation } = injection;
+  const copy = drawCopy(injection, pastCopies(simulation));
+  if (copy === undefined || !areDisksIntact(simulation) || !canStopAll(injection))
+    return injection.skip();
+  const { host, leadsAlone } = copy;
+  const restore = (): SimHost | undefined => {
+    if (!areDisksIntact(simulation)) return undefined;
+    host.startsAlone = leadsAlone;
+    return putBack(injection, copy, { forks: true });
+  };
+  if (random.next() < OUTAGE_SHARE) outage(injection, restore);
+  else injection.after(randomInteger(random, 100, 3000), restore);
 }
 
 /**
@@ -75,54 +112,69 @@ function restoreOlderDisk(injection: FaultInjection): void {
 function restoreOlderLog(injection: FaultInjection): void {
   const { simulation, random } = injection;
   const log = pick(random, simulation.liveLogs);
-  const host = pick(random, simulation.running);
-  const isOpen = host !== undefined && log?.on(host)?.recoveredReplica !== undefined;
-  if (log === undefined || !isOpen || !canLoseDisk(simulation)) return injection.skip();
-  if (random.next() < 0.5) return restoreOlderStart(injection, host, log);
+  const host = pick(random, runningVoters(injection));
+  if (log === undefined || host === undefined || !canLoseDisk(simulation)) return injection.skip();
+  const copyAndRestore = () => restoreOlderStart(injection, copyDisk(simulation, host, log));
+  if (random.next() < 0.5) return copyAndRestore();
   injection.endProcess(host, "kill");
   injection.restartSoon(host);
   injection.atNextIn(
     log,
-    ({ event, node }) => event === "log.opened" && node === host.nodeId,
-    () => canLoseDisk(simulation) && restoreOlderStart(injection, host, log),
+    ({ event, node }) => event === "node.ready" && node === host.nodeId,
+    copyAndRestore,
   );
 }
 
+/** This fraction of the copies is put back while all nodes are down. */
+const OUTAGE_SHARE = 0.7;
+
 /**
- * Copies a disk, and restores the copy as soon as its age can be noticed: all other voters have met
- * a newer process of the node, or the copy of a log names a journal that was replaced.
- * @param only The log whose directory is restored. If omitted, the whole disk is restored.
+ * Restores a copy as soon as its age must be noticed: all other voters have met a newer process of
+ * the node, or the copy of a log names a journal that was replaced. The members may change between
+ * the copy and its return.
  */
-function restoreOlderStart(injection: FaultInjection, host: SimHost, only?: SimLog): void {
+function restoreOlderStart(injection: FaultInjection, copy: DiskCopy | undefined): void {
   const { simulation, random } = injection;
-  const backup = filesOf(host, only);
-  const logs = only === undefined ? simulation.logs : [only];
-  const held = new Map(logs.map((log) => [log, progressOf(host, log)]));
-  if ([...held.values()].includes(undefined)) return injection.skip();
+  const { time, witnesses } = simulation;
+  if (copy === undefined || copy.leadsAlone || !areDisksIntact(simulation)) return injection.skip();
+  const { atMs, host, logs, only } = copy;
   const journalId = only && journalIdOf(host, only);
-  const isProven = (): boolean => {
-    if (journalId !== undefined && journalId !== journalIdOf(host, simulation.defaultLog))
-      return true;
-    const { hosts, membership } = simulation;
-    const voters = hosts.filter(({ nodeId }) => membership.voters.includes(nodeId));
-    const others = (only === undefined ? hosts : voters).filter((other) => other !== host);
-    return simulation.logs.every((log) => {
-      const progress = held.get(log);
-      return progress === undefined || others.every((one) => knowsMore(one, host, log, progress));
-    });
-  };
+  const isEvident = (): boolean =>
+    (journalId !== undefined && journalId !== journalIdOf(host, simulation.defaultLog)) ||
+    logs.every((log) => log.deletedMs !== undefined || witnesses.haveAllMet(host, log, atMs));
+  const isPossible = (): boolean =>
+    areDisksIntact(simulation) &&
+    only?.deletedMs === undefined &&
+    votersOf(injection).includes(host);
   const tryAgain = (): void => {
-    if (!canLoseDisk(simulation) || only?.deletedMs !== undefined) return;
-    if (!isProven()) return injection.after(randomInteger(random, 200, 1000), tryAgain);
-    if (host.process.alive) injection.endProcess(host, "kill");
-    restore(host, backup, only);
-    noteLoss(injection, host, "older backup put in place", lossOf(host, only));
+    if (!isPossible()) return;
+    if (!isEvident() || !canLoseDisk(simulation) || !canStopAll(injection))
+      return injection.after(randomInteger(random, 200, 1000), tryAgain);
+    if (random.next() >= OUTAGE_SHARE) return void putBack(injection, copy);
+    const settledMs = time.nowMs;
+    outage(injection, () =>
+      isPossible() && witnesses.changedMs < settledMs ? putBack(injection, copy) : undefined,
+    );
   };
   injection.after(randomInteger(random, 100, 3000), () => {
-    if (host.process.alive) injection.endProcess(host, "kill");
-    injection.restartSoon(host);
+    if (host.process.alive && isPossible() && !isEvident()) {
+      injection.endProcess(host, "kill");
+      injection.restartSoon(host);
+    }
     injection.after(randomInteger(random, 200, 1000), tryAgain);
   });
+}
+
+export function areDisksIntact({ members }: Simulation): boolean {
+  return members.every(({ disk, wiped }) => !wiped && !disk.corrupt);
+}
+
+function putBack(injection: FaultInjection, copy: DiskCopy, facts: FaultFacts = {}): SimHost {
+  const { host, only } = copy;
+  if (host.process.alive) injection.endProcess(host, "kill");
+  restoreCopy(injection.simulation, copy);
+  noteLoss(injection, host, "older backup put in place", { ...lossOf(host, only), ...facts });
+  return host;
 }
 
 /** Removes the hard state of a log: term, vote and manifest. */
@@ -181,7 +233,10 @@ function loseLogList(injection: FaultInjection): void {
  */
 function stopForLoss(injection: FaultInjection, log: SimLog): SimHost | undefined {
   const { simulation, random } = injection;
-  const host = pick(random, simulation.running);
+  const host = pick(
+    random,
+    simulation.members.filter(({ process }) => process.alive),
+  );
   const hasLog = (one: SimHost) => isDefaultLog(log) || log.on(one)?.recoveredReplica;
   if (host === undefined || !canLoseDisk(simulation) || !hasLog(host)) {
     injection.skip();
@@ -205,42 +260,16 @@ function noteLoss(injection: FaultInjection, host: SimHost, what: string, loss: 
   host.wiped = true;
   injection.simulation.record(what, host, logId === undefined ? undefined : { logId });
   injection.begin(loss)();
+  injection.struck();
   injection.restartSoon(host);
 }
 
-/** Whether the disk of `other` proves that `host` has lost data. */
-function knowsMore(other: SimHost, host: SimHost, log: SimLog, held: DiskProgress): boolean {
-  const mark = readNewest(other, log, KNOWN_DISKS_FORMAT)?.marks.get(host.nodeId);
-  return mark !== undefined && isBehind(held, mark);
-}
-
-function progressOf(host: SimHost, log: SimLog): DiskProgress | undefined {
-  const record = readNewest(host, log, HARD_STATE_FORMAT)?.record;
-  return record && { term: record.currentTerm, incarnation: record.incarnation };
-}
-
-function journalIdOf(host: SimHost, log: SimLog): number | undefined {
-  return readNewest(host, log, HARD_STATE_FORMAT)?.record.journalId;
-}
-
-/** Reads the newest record that a power loss would leave. */
-function readNewest<T>({ disk }: SimHost, log: SimLog, format: RecordFormat<T>): T | undefined {
-  const files = pairOf(format.name).map((name) => `${log.directory}/${name}`);
+/** Returns the journal that the log's hard state would name after a power loss. */
+function journalIdOf({ disk }: SimHost, log: SimLog): number | undefined {
+  const files = pairOf(HARD_STATE_FORMAT.name).map((name) => `${log.directory}/${name}`);
   const records = files
     .filter((path) => disk.files().includes(path))
-    .map((path) => decodeRecord(format, disk.readDurable(path)))
+    .map((path) => decodeRecord(HARD_STATE_FORMAT, disk.readDurable(path)))
     .filter((record) => record.kind === "valid");
-  return records.toSorted((a, b) => a.generation - b.generation)[0]?.value;
-}
-
-/** Returns the contents of the files as a power loss would leave them. */
-function filesOf(host: SimHost, only?: SimLog): ReadonlyMap<string, Uint8Array> {
-  const paths = only?.filesOn(host) ?? host.disk.files();
-  return new Map(paths.map((path) => [path, host.disk.readDurable(path)]));
-}
-
-function restore({ disk }: SimHost, backup: ReadonlyMap<string, Uint8Array>, only?: SimLog): void {
-  disk.removeDirectory(only?.directory ?? LOGS_PATH);
-  if (only === undefined) for (const path of disk.files()) disk.remove(path);
-  for (const [path, bytes] of backup) disk.put(path, bytes);
+  return records.toSorted((a, b) => a.generation - b.generation)[0]?.value.record.journalId;
 }

@@ -33,7 +33,7 @@ export const JOURNAL_FAULTS: readonly FaultKind[] = [
  */
 function corruptOneCopy(injection: FaultInjection): void {
   const { simulation, random } = injection;
-  const host = pick(random, simulation.hosts);
+  const host = pick(random, simulation.members);
   const newest = host && newestSlot(host.disk);
   if (host === undefined || newest === undefined) return injection.skip();
   const slot = randomInteger(random, 0, Math.min(newest.sequence, newest.slots - 1));
@@ -82,6 +82,7 @@ function corruptExtent(injection: FaultInjection): void {
     for (let slot = first; slot <= last; slot++)
       host.disk.patch(JOURNAL_PATH, positionOf(slot), bytes);
   });
+  injection.struck();
   simulation.record("bit rot", host, { file: JOURNAL_PATH, byte: positionOf(first) });
   injection.begin({ mayHalt: [host.nodeId] })();
 }
@@ -133,6 +134,7 @@ function slowMove(injection: FaultInjection): void {
   if (host === undefined) return injection.skip();
   const delayMs = randomInteger(random, 500, 3000);
   delaySync(injection, host, injection.anyLog(), random.next() < 0.7 ? "log" : "index", delayMs);
+  injection.struck();
   if (random.next() < 0.5) return;
   const { process } = host;
   injection.after(randomInteger(random, 200, delayMs), () => {
@@ -171,6 +173,7 @@ function crashAfterTruncation(injection: FaultInjection): void {
   injection.atNextIn(log, isReplaced, () =>
     injection.after(0, () => {
       if (!process.alive) return;
+      injection.struck();
       injection.endProcess(host, injection.random.next() < 0.5 ? "power loss" : "kill");
       injection.restartSoon(host);
     }),

@@ -35,6 +35,7 @@ function corruptKeyFile(injection: FaultInjection): void {
     disk.patch(path, byte, extentOf(random.next() < 0.5 ? "zeros" : "garbage", length, random));
     simulation.record("bit rot", host, { file: path, byte });
   } else injection.flipBit(host, path, byte);
+  injection.struck();
   // The fault must not excuse corrupt entries on this disk.
   disk.corrupt = corrupt;
   if (restarts) injection.restartSoon(host);

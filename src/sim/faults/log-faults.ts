@@ -1,7 +1,7 @@
 import { randomInteger } from "../../common/ports.ts";
 import { noteChange } from "../clients/log-keeper.ts";
 import { isLeader } from "../cluster/host.ts";
-import { FORGOTTEN_LOG_FAULTS, removeLog } from "./forgetful-disks.ts";
+import { areDisksIntact, FORGOTTEN_LOG_FAULTS, removeLog } from "./forgetful-disks.ts";
 import { canLoseDisk } from "./maintenance-faults.ts";
 import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 import { crashAtOneOf } from "./process-faults.ts";
@@ -35,25 +35,26 @@ export const LOG_FAULTS: readonly FaultKind[] = [
  * led the old log.
  */
 function recreateUnseen(injection: FaultInjection): void {
-  const start = recreateWithout(injection);
+  const start = recreateWithout(injection, () => injection.struck());
   if (start !== undefined) injection.after(randomInteger(injection.random, 200, 4000), start);
 }
 
 /**
- * Lets two of three nodes write a new log. One of them then loses the log and meets only the third
- * node, which has no disk mark for it in that log. If these two counted as a majority, records
- * would be lost.
+ * Lets all nodes but one write a new log. One of them then loses the log while another is down, and
+ * meets the node that has no disk mark for it in that log. If these two counted as a majority of
+ * three, records would be lost.
  */
 function loseUnseenLog(injection: FaultInjection): void {
   const { random, simulation } = injection;
-  const isPossible = () => simulation.members.length === 3 && canLoseDisk(simulation);
-  if (!isPossible()) return injection.skip();
+  if (!canLoseDisk(simulation)) return injection.skip();
+  const settledMs = simulation.time.nowMs;
+  const isPossible = () => areDisksIntact(simulation) && simulation.witnesses.changedMs < settledMs;
   const known = simulation.liveLogs;
   const start = recreateWithout(injection);
   if (start === undefined) return;
   injection.after(randomInteger(random, 1000, 3000), () => {
     const log = simulation.liveLogs.find((one) => !known.includes(one));
-    const writers = simulation.running.filter(
+    const writers = simulation.members.filter(
       (host) => log?.on(host)?.recoveredReplica !== undefined,
     );
     const [loser, witness] = random.next() < 0.5 ? writers : writers.toReversed();
@@ -70,11 +71,14 @@ function loseUnseenLog(injection: FaultInjection): void {
  * Stops a follower, and replaces a log by a new one with the same name.
  * @returns A function that starts the follower again, or undefined if the fault is skipped.
  */
-function recreateWithout(injection: FaultInjection): (() => void) | undefined {
+function recreateWithout(
+  injection: FaultInjection,
+  created?: () => void,
+): (() => void) | undefined {
   const { random, simulation } = injection;
   const log = pick(random, simulation.liveLogs);
   const leader = simulation.running.find(isLeader);
-  const followers = simulation.running.filter((one) => one !== leader);
+  const followers = simulation.members.filter((one) => one.process.alive && one !== leader);
   const host = pick(random, followers);
   const catalogue = leader?.node?.catalogue;
   if (log === undefined || host === undefined || catalogue === undefined) {
@@ -85,7 +89,15 @@ function recreateWithout(injection: FaultInjection): (() => void) | undefined {
   const { id, name } = log;
   const create = () => noteChange(simulation, { name }, () => catalogue.create(name, {}));
   void noteChange(simulation, { id, name }, () => catalogue.delete(id))
-    .then(() => injection.after(0, () => void create().catch(() => undefined)))
+    .then(() =>
+      injection.after(
+        0,
+        () =>
+          void create()
+            .then(created)
+            .catch(() => undefined),
+      ),
+    )
     .catch(() => undefined);
   return injection.keepDown(host);
 }

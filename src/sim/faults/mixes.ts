@@ -1,7 +1,11 @@
 import { CLIENT_FAULTS } from "./client-faults.ts";
-import { CORRUPTION_FAULTS, SNAPSHOT_CORRUPTION } from "./corruption-faults.ts";
+import {
+  CORRUPTION_FAULTS,
+  DAMAGE_BESIDE_LAGGARD,
+  SNAPSHOT_CORRUPTION,
+} from "./corruption-faults.ts";
 import { DISK_FAULTS, FULL_DISK_FAULTS, LATE_SYNC, STUCK_DISK_FAULTS } from "./disk-faults.ts";
-import { FORGETTING_FAULTS, OLD_BACKUP } from "./forgetful-disks.ts";
+import { ANY_COPY, FORGETTING_FAULTS, OLD_BACKUP, OLDER_START } from "./forgetful-disks.ts";
 import { JOURNAL_CORRUPTION, JOURNAL_FAULTS } from "./journal-faults.ts";
 import { KEY_INDEX_FAULTS } from "./key-index-faults.ts";
 import { LOG_FAULTS } from "./log-faults.ts";
@@ -72,6 +76,11 @@ export interface Mix {
    * the feature `logs`, which never have such a topic.
    */
   readonly partitionsShare?: number;
+  /**
+   * If true, only a few clients run, and most runs have one large segment. Such runs are cheap, and
+   * no checkpoint hides the old entries from a node that starts.
+   */
+  readonly isLight?: true;
 }
 
 /** The named mixes of faults. `--faults` takes one of these names, or a list of single kinds. */
@@ -89,6 +98,20 @@ export const FAULT_MIXES = {
   /** A disk loses data while all process and network faults occur. */
   forgetting: { kinds: [...FORGETTING_FAULTS, ...PROCESSES, ...NETWORK_FAULTS] },
   damage: { kinds: [...PROCESS_FAULTS, ...CORRUPTION_FAULTS, ...SNAPSHOT_CORRUPTION] },
+  /** Entries are corrupted while all nodes are down, and the members change in between. */
+  outages: {
+    kinds: [{ ...DAMAGE_BESIDE_LAGGARD, weight: 60 }, ...MEMBER_CHANGES],
+    features: ["members"],
+    isLight: true,
+  },
+  /** A disk is set back to a copy whose age all other voters must notice. */
+  restores: {
+    kinds: [{ ...OLDER_START, weight: 100 }, ...MEMBER_CHANGES],
+    drawn: ["members", "small limits"],
+    isLight: true,
+  },
+  /** A disk is set back to any copy, so that the history may fork. */
+  forks: { kinds: [ANY_COPY], isLight: true },
   /** Every simulation has log maintenance, and nodes lose or miss parts of the log. */
   life: { kinds: [...MAINTENANCE_FAULTS, ...PROCESSES, ...NETWORK_FAULTS] },
   all: { kinds: ALL },
@@ -172,6 +195,7 @@ type FaultMix = keyof typeof FAULT_MIXES;
 
 export const FAULT_KINDS: readonly FaultKind[] = [
   ...EVERY_KIND,
+  ANY_COPY,
   THROTTLE,
   ...PERMANENT_FAULTS,
   ...OVERLOAD_TRIGGERS,

@@ -60,7 +60,7 @@ function handOver(injection: FaultInjection): void {
   onceSynced(injection, corrupt, endAll, () => {
     ends.push(injection.cutLinks([{ from: leader.nodeId, to: corrupt.nodeId }]));
     injection.after(SETTLED_MS, () => {
-      if (!simulation.hosts.every(({ process }) => process.alive)) return endAll();
+      if (!simulation.members.every(({ process }) => process.alive)) return endAll();
       ends.push(injection.cutLinks([{ from: corrupt.nodeId, to: leader.nodeId }]));
       ends.push(slowAnswers(injection, denier, corrupt));
       if (!restartCorrupt(injection, corrupt)) return endAll();
@@ -75,9 +75,10 @@ function handOver(injection: FaultInjection): void {
 }
 
 function chooseRoles({ simulation, random }: FaultInjection): Roles | undefined {
-  const { running, hosts } = simulation;
+  const { members } = simulation;
+  const running = members.filter(({ process }) => process.alive);
   const leader = running.find(isLeader);
-  if (leader === undefined || running.length < 5 || hosts.length !== 5 || busy.has(simulation))
+  if (leader === undefined || running.length < 5 || members.length !== 5 || busy.has(simulation))
     return undefined;
   const followers = running.filter((host) => host !== leader);
   const corrupt = pick(

@@ -69,6 +69,7 @@ export class SimTransport implements PeerTransport {
     const channel = this.#started.logs.open(logId, handler);
     return {
       ...channel,
+      meet: (peer, ours, timeoutMs) => this.#observed(logId, channel.meet(peer, ours, timeoutMs)),
       close: () => {
         channel.close();
         if (!this.#started.alive) return;
@@ -95,13 +96,14 @@ export class SimTransport implements PeerTransport {
   }
 
   meet(peer: NodeId, ours: Handshake, timeoutMs: number): Promise<Handshake> {
-    return this.#network.call(
+    const answer = this.#network.call(
       this.#started,
       peer,
       timeoutMs,
       ({ handler }) => handler.meet(ours),
       ours.linkProbe,
     );
+    return ours.linkProbe === undefined ? this.#observed(undefined, answer) : answer;
   }
 
   /** The simulated network has no addresses: it delivers by name. */
@@ -129,6 +131,14 @@ export class SimTransport implements PeerTransport {
     if (this.#endpoint?.alive === true) this.#network.detach(this.#nodeId);
     this.#endpoint?.logs.close();
     return Promise.resolve();
+  }
+
+  #observed(logId: LogId | undefined, answer: Promise<Handshake>): Promise<Handshake> {
+    answer.then(
+      (theirs) => this.#network.onHandshake(this.#nodeId, logId, theirs),
+      () => undefined,
+    );
+    return answer;
   }
 
   #callsOf(logId: LogId | undefined): LogCalls {

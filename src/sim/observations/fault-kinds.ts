@@ -73,6 +73,7 @@ export const EXCUSES = {
   // Disks that forget. The record of a named log has the loss of that log as `wiped`.
   "old-backup": ["lost entries"],
   "older-start": LOST_DISK,
+  "any-copy": LOST_DISK,
   "lost-hard-state": [...CORRUPT_FILE, "lost hard state"],
   wipe: LOST_DISK,
   "lost-unseen-log": LOST_DISK,

@@ -3,6 +3,7 @@ import type { FaultName } from "./fault-kinds.ts";
 import type { LogId, NamedLog } from "../../common/log-id.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import type { Backlog, MisdirectedCall, ProgramsRecord } from "./programs-record.ts";
+import type { DisksRecord } from "./disks-record.ts";
 import type { Excess, OverloadRecord } from "./overload-record.ts";
 import type { ProgressRecord, QueueTrouble, StreamPause } from "./progress-record.ts";
 import type { QueuesRecord } from "./queues-record.ts";
@@ -230,6 +231,8 @@ export interface Fault {
   readonly graceMs?: number | undefined;
   /** The nodes that got an older copy of their disk. Once that is noticed, they do not vote. */
   readonly wentBack?: readonly NodeId[] | undefined;
+  /** True if the nodes need not notice the loss before they have begun a second history. */
+  readonly forks?: boolean | undefined;
   /** Nodes whose disk did not answer during a lasting fault. */
   readonly stuck?: readonly NodeId[] | undefined;
   /** True for a lasting fault, during which an unaffected majority must make progress. */
@@ -371,6 +374,7 @@ export interface RunRecord {
   /** The events of all nodes, sorted by time. Empty if the nodes have no common clock. */
   readonly trace: readonly TraceEvent[];
   readonly faults?: readonly Fault[] | undefined;
+  readonly disks?: DisksRecord | undefined;
   readonly refusals?: readonly Refusal[] | undefined;
   readonly recovery?: Recovery | undefined;
   /** The progress of the clients during a permanent fault. Undefined if the run had none. */

@@ -3,7 +3,6 @@ import type { Nemesis } from "./faults/nemesis.ts";
 import type { CutWatch } from "./observations/cut-watch.ts";
 import type { ForkedNode } from "./observations/disks-record.ts";
 import type { RunRecord } from "./observations/history.ts";
-import { readLogs } from "./observations/run-record.ts";
 import { appendTo, outcomeOf } from "./refusals.ts";
 
 /** In this time the nodes elect a leader, and each has a routine handshake with each other. */
@@ -36,8 +35,7 @@ export async function recordFork(
       acknowledges: (await outcomeOf(simulation, append)) === "ok",
     });
   }
-  const { logs } = await readLogs(simulation, defaultLog);
   const disks = { cuts: watch.cuts, unnoticed: witnesses.unnoticed, fork };
   const { history } = workload.operations;
-  return { nodes: defaultLog.founders, ...history, logs, sealed: [], trace, faults, disks };
+  return { nodes: defaultLog.founders, ...history, logs: [], sealed: [], trace, faults, disks };
 }

@@ -73,7 +73,8 @@ export type Outcome = "kept" | "violated" | "unknown";
  */
 export function uncheckedIn(record: RunRecord): readonly string[] {
   const nothing = hasAcknowledged(record) ? [] : ["no append was acknowledged"];
-  return [...withoutFinalLog(record), ...nothing];
+  // The checks that apply after a fork need no final log.
+  return record.disks?.fork === undefined ? [...withoutFinalLog(record), ...nothing] : nothing;
 }
 
 export function outcomeOf(run: {

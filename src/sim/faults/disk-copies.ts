@@ -59,6 +59,6 @@ export function restoreCopy(simulation: Simulation, copy: DiskCopy): void {
   if (only === undefined) for (const path of disk.files()) disk.remove(path);
   for (const [path, bytes] of files) disk.put(path, bytes);
   // The copy may need a key that was retired since.
-  if (pastCopies(simulation).includes(copy)) simulation.encryption?.provide(host.nodeId);
+  if (pastCopies(simulation).includes(copy)) simulation.encryption?.provideRetired(host.nodeId);
   for (const log of logs) simulation.witnesses.restored(host, log, atMs);
 }

@@ -157,7 +157,8 @@ function restoreOlderStart(injection: FaultInjection, copy: DiskCopy | undefined
     );
   };
   injection.after(randomInteger(random, 100, 3000), () => {
-    if (host.process.alive && isPossible() && !isEvident()) {
+    const areAllUp = simulation.members.every(({ process }) => process.alive);
+    if (areAllUp && isPossible() && !isEvident()) {
       injection.endProcess(host, "kill");
       injection.restartSoon(host);
     }

@@ -105,11 +105,7 @@ export const FAULT_MIXES = {
     isLight: true,
   },
   /** A disk is set back to a copy whose age all other voters must notice. */
-  restores: {
-    kinds: [{ ...OLDER_START, weight: 100 }, ...MEMBER_CHANGES],
-    drawn: ["members", "small limits"],
-    isLight: true,
-  },
+  restores: { kinds: [OLDER_START], isLight: true },
   /** A disk is set back to any copy, so that the history may fork. */
   forks: { kinds: [ANY_COPY], isLight: true },
   /** Every simulation has log maintenance, and nodes lose or miss parts of the log. */

@@ -1,6 +1,6 @@
 import { type Random, randomInteger } from "../../common/ports.ts";
 import type { SimHost } from "../cluster/host.ts";
-import { type FaultInjection, pick } from "./nemesis.ts";
+import type { FaultInjection } from "./nemesis.ts";
 
 /** A process that lives this long has usually counted its start on its disk. */
 const FALSE_START_MS = 150;
@@ -27,12 +27,9 @@ export function outage(injection: FaultInjection, strike: Strike): void {
   const laggards = voters.slice(0, Math.floor((voters.length - 1) / 2));
   const starts = new Map(laggards.map((host) => [host, stop(injection, host)]));
   const lagMs = randomInteger(random, 800, 4000);
-  if (random.next() < 0.5)
-    injection.after((random.next() * lagMs) / 2, () => restartOne(injection));
-  let isOver = false;
+  if (random.next() < 0.4)
+    injection.after((random.next() * lagMs) / 4, () => restartRest(injection));
   const stopAll = (): void => {
-    if (isOver) return;
-    isOver = true;
     for (const host of simulation.members)
       if (!injection.isKeptDown(host)) starts.set(host, stop(injection, host));
     const struck = simulation.members.some(({ process }) => process.alive)
@@ -40,7 +37,7 @@ export function outage(injection: FaultInjection, strike: Strike): void {
       : strike(laggards);
     const early = [...(struck ? [struck] : []), ...(random.next() < 0.8 ? laggards : [])];
     const startAll = () => startInTurn(injection, starts, early);
-    if (struck === undefined || random.next() < 0.5) return startAll();
+    if (struck === undefined || random.next() < 0.3) return startAll();
     startFalsely(injection, struck, randomInteger(random, 1, MAX_FALSE_STARTS), startAll);
   };
   injection.after(lagMs, stopAll);
@@ -62,10 +59,9 @@ function stop(injection: FaultInjection, host: SimHost): () => void {
   return injection.keepDown(host);
 }
 
-/** Restarts a node, which then replays its log without hearing from the laggards. */
-function restartOne(injection: FaultInjection): void {
-  const host = pick(injection.random, injection.victims());
-  if (host !== undefined) injection.after(1, stop(injection, host));
+/** Restarts the running nodes, which then replay their logs without hearing from the laggards. */
+function restartRest(injection: FaultInjection): void {
+  for (const host of injection.victims()) injection.after(1, stop(injection, host));
 }
 
 /** Starts and kills a node several times while it can reach no other member. */

@@ -296,6 +296,23 @@ describe("a rescue", () => {
     expect(lines(await verify(gathered([ahead]), ahead.nodeId))).toEqual([]);
   });
 
+  it("cuts among entries that a node got at once, and that node starts again", async () => {
+    const cluster = await SmallCluster.started(17, {}, { segmentBytes: 1 << 20 });
+    const late = await cluster.follower();
+    cluster.simulation.kill(late);
+    await cluster.fill(20);
+    const node = await cluster.restarted(late);
+    await cluster.agreed();
+    await cluster.result(node.close());
+    for (const host of cluster.simulation.hosts) cluster.simulation.kill(host);
+    const disk = gathered([late]);
+    corrupt(disk, late.nodeId, "10|");
+    expect((await rescued(disk, [late.nodeId])).log.nextOffset).toBe(10);
+    putBack(disk, late);
+    await cluster.restarted(late);
+    expect((await cluster.append("k", "new")).offset).toBe(10);
+  });
+
   it("keeps what follows a corrupt entry of a sealed segment that no directory has", async () => {
     const { cluster, ahead, disk } = await twoLogs(16);
     corrupt(disk, ahead.nodeId, "11|xx");

@@ -26,6 +26,8 @@ export class ClusterMembers {
   #membership: Membership;
   /** A description of the latest membership change. */
   #latestChange = "";
+  /** False while the membership may be an old one, whose members may all be gone. */
+  #isPresent = false;
   #peers: readonly NodeId[] = [];
   #nodes: ReadonlyMap<NodeId, Member> = new Map();
   /** The members that each other member has listed in its handshake. */
@@ -170,14 +172,21 @@ export class ClusterMembers {
     this.#notify();
   }
 
-  /**
-   * Records the members that `contact` listed when it answered at its address from the log or the
-   * options.
-   */
+  /** Records the members that `contact` listed when it answered at its address. */
   introduced(contact: NodeId, members: readonly MemberAddress[], isConfigured = false): void {
-    if (!isConfigured && this.#peers.length > 0 && !this.#peers.includes(contact)) return;
+    if (!isConfigured && this.#isPresent && !this.#peers.includes(contact)) return;
     const before = this.contacts.join();
     this.#introduced.set(contact, members);
+    if (this.contacts.join() !== before) this.#notify();
+  }
+
+  /** Records that the log names the present members, so that only their word counts from now on. */
+  caughtUp(): void {
+    if (this.#isPresent) return;
+    this.#isPresent = true;
+    const before = this.contacts.join();
+    for (const contact of this.#introduced.keys())
+      if (!this.#peers.includes(contact)) this.#introduced.delete(contact);
     if (this.contacts.join() !== before) this.#notify();
   }
 
@@ -223,8 +232,6 @@ export class ClusterMembers {
     this.#nodes = new Map(membership.nodes?.map((node) => [node.nodeId, node]));
     for (const [nodeId, { logged }] of this.#alternatives)
       if (this.#nodes.get(nodeId)?.peerAddress !== logged) this.#alternatives.delete(nodeId);
-    if (this.#peers.length === 0) return;
-    for (const contact of this.#introduced.keys())
-      if (!this.#peers.includes(contact)) this.#introduced.delete(contact);
+    this.#isPresent = false;
   }
 }

@@ -68,6 +68,19 @@ describe("a node that joined and has no log yet", () => {
   });
 });
 
+describe("a node that the log does not name", () => {
+  it("introduces members only until the log has caught up", () => {
+    const members = membersOf("n1");
+    const introduce = () => members.introduced("n3", [{ nodeId: "n4", peerAddress: "n4:7201" }]);
+    introduce();
+    members.changed({ index: LogIndex(3), membership: { voters: ["n1", "n2"] } });
+    expect(members.contacts).toEqual(["n2", "n4"]);
+    members.caughtUp();
+    introduce();
+    expect(members.contacts).toEqual(["n2"]);
+  });
+});
+
 describe("a member that is not at its address in the log", () => {
   it("is called at each other known address in turn, until the log has a new one", () => {
     const members = membersOf("n1");

@@ -524,8 +524,11 @@ export class NamedLogs {
     };
   }
 
+  /** Returns the keys of the default log, but none while its last key may be an old one. */
   #keyIds(): readonly string[] {
-    return this.#defaultLog.recoveredReplica?.state.encryptionKeys.map(({ keyId }) => keyId) ?? [];
+    const replica = this.#defaultLog.recoveredReplica;
+    if (replica?.replay.isOver !== true) return [];
+    return replica.state.encryptionKeys.map(({ keyId }) => keyId);
   }
 }
 

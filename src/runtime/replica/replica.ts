@@ -51,7 +51,7 @@ import type { QueueStatistics } from "./queue-gauges.ts";
 import { Queues } from "./queues/queues.ts";
 import { CompactedKeys } from "./reads/compacted-keys.ts";
 import { LogReader } from "./reads/log-reader.ts";
-import type { ReplicaContext } from "./replica-context.ts";
+import type { Replay, ReplicaContext } from "./replica-context.ts";
 import { Rest } from "./rest.ts";
 import { FileRepair } from "./repair/file-repair.ts";
 import { Settings } from "./settings.ts";
@@ -286,6 +286,10 @@ export class Replica implements ReplicaApi {
     this.#context.budgets.scrubber?.add(this.#context);
     // If this node is the only voter, it has already begun the next term.
     tracer.trace("node.ready", { lastIndex: last.index, term: tracer.term });
+  }
+
+  get replay(): Readonly<Replay> {
+    return this.#context.replay;
   }
 
   get isResting(): boolean {
@@ -571,7 +575,10 @@ export class Replica implements ReplicaApi {
 
   /** Does the work that had to wait for the present state. */
   #endReplayIfCaughtUp(): void {
-    const { leader, replay } = this.#context;
+    const { leader, log, members, replay } = this.#context;
+    // A node that was cut off passes through old members again, long after its start.
+    if (leader.role === "leader" || log.tail.last.index >= this.messages.leaderCommit)
+      members.caughtUp();
     if (replay.isOver || (leader.role !== "leader" && !this.messages.hasCaughtUp)) return;
     replay.isOver = true;
     this.#forgetRemovedDisks();

@@ -168,6 +168,22 @@ describe("peer validation", () => {
   });
 });
 
+describe("a running voter that gets a new disk id", () => {
+  it("counts again only when there is a mark of that id", async () => {
+    const [n1, n2] = [new Node("n1"), new Node("n2")];
+    await n2.meets(n1);
+    await n1.meets(n2);
+    await n1.validation.marks.provenForgetful("n2", 7);
+    await n2.meets(n1);
+    await n1.meets(n2);
+    const nodes = [{ nodeId: "n2", diskId: "a new disk", peerAddress: "n2" }];
+    n1.members.changed({ index: LogIndex(9), membership: { voters: VOTERS, nodes } });
+    expect(n1.counts(n2)).toBe(false);
+    await n1.meets(n2);
+    expect(n1.counts(n2)).toBe(true);
+  });
+});
+
 describe("two voters that start", () => {
   let n1: Node;
   let n2: Node;

@@ -81,7 +81,7 @@ export class IndexBuilder {
   async step(): Promise<boolean> {
     const { folder, hashers, keys, reader, replica } = this.#context;
     const unused = (this.#unused ??= await folder.list());
-    // A node that lacks the newest encryption key is about to halt.
+    // A node that lacks the newest encryption key is still in its replay, or about to halt.
     const hasher = hashers.current;
     if (hasher === undefined) return false;
     if (keys.end < reader.logStartOffset) {

@@ -221,7 +221,7 @@ export class KeyIndex implements KeyIndexApi {
   #begin(): void {
     const replica = this.#context;
     const hashers = new KeyHashers(replica);
-    // A node that lacks the newest encryption key is about to halt.
+    // A node that lacks the newest encryption key is still in its replay, or about to halt.
     if (hashers.current === undefined) return;
     const abort = new AbortController();
     const context: IndexContext = {

@@ -39,6 +39,7 @@ const SOMETIMES_OMITTED = new Set([
   "JoinGroupRequest.mayGoBack",
   "NodeStatus.corruption",
   "NodeStatus.view",
+  "NodeStatus.configuration",
   "NodeView.members",
   "RequestVoteRequest.configurationIndex",
   "RequestVoteRequest.transfer",

@@ -106,6 +106,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/cluster/joining.test.ts",
   "test/cluster/kafka-clients.test.ts",
   "test/cluster/kafka-hostile.test.ts",
+  "test/cluster/old-copy.test.ts",
   "test/cluster/queue-restore.test.ts",
   "test/cluster/queue-rights.test.ts",
   "test/cluster/rolling-restart.test.ts",

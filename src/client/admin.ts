@@ -30,6 +30,7 @@ import type {
 } from "../wire/messages/log-messages.ts";
 import { allSegments, statusWithSegments } from "../wire/answers/segment-pages.ts";
 import { throwIfLost } from "../wire/answers/lost-log.ts";
+import { withoutSuperseded } from "../wire/answers/superseded.ts";
 import { confirmUnlisted } from "../wire/answers/unlisted-node.ts";
 import type { GroupActivity } from "../common/scene.ts";
 import { positionOf } from "../wire/answers/group-position.ts";
@@ -777,8 +778,9 @@ export interface ClusterStatus {
 }
 
 function clusterStatus(nodes: readonly WireNodeStatus[]): ClusterStatus {
-  const term = Math.max(0, ...nodes.map((node) => node.term));
-  const newest = nodes.filter((node) => node.term === term && node.role !== "down");
+  const current = withoutSuperseded(nodes);
+  const term = Math.max(0, ...current.map((node) => node.term));
+  const newest = current.filter((node) => node.term === term && node.role !== "down");
   return {
     clusterId: nodes.find(({ clusterId }) => clusterId !== "")?.clusterId ?? null,
     leader: newest.find(({ leaderId }) => leaderId !== "")?.leaderId ?? null,

@@ -3,7 +3,13 @@ import { copyError, LogError } from "../common/errors.ts";
 import type { LogId } from "../common/log-id.ts";
 import type { Scheduler, SinceCongested } from "../common/ports.ts";
 import { Scope } from "../common/scope.ts";
+import {
+  committedConfiguration,
+  isSuperseded,
+  knowsFewerMembers,
+} from "../wire/answers/superseded.ts";
 import { type CallNetwork, type Channel, clusterMismatch } from "../wire/call-network.ts";
+import type { WireNodeStatus } from "../wire/messages/log-messages.ts";
 import type { Endpoints } from "./endpoints.ts";
 
 /**
@@ -29,8 +35,10 @@ interface BindingOptions {
 export class ClusterBinding {
   readonly #options: BindingOptions;
   #clusterId: string | undefined;
-  /** The addresses at which the cluster has answered, and no connection has failed since. */
-  readonly #own = new Set<string>();
+  /** What the cluster has answered at each address at which no connection has failed since. */
+  readonly #own = new Map<string, WireNodeStatus>();
+  /** The answer with the newest committed change of members. */
+  #newest: WireNodeStatus | undefined;
   /** The addresses at which another cluster has answered, each with the error of that call. */
   readonly #foreign = new Map<string, LogError>();
   /** The addresses at which the cluster has ever answered. */
@@ -48,6 +56,11 @@ export class ClusterBinding {
   /** Undefined while the nodes have not formed a cluster. */
   get clusterId(): string | undefined {
     return this.#clusterId;
+  }
+
+  /** Whether the nodes that have answered know fewer members than the client has endpoints. */
+  get mayMissMembers(): boolean {
+    return knowsFewerMembers(this.#newest, this.#options.endpoints.given);
   }
 
   /**
@@ -72,23 +85,39 @@ export class ClusterBinding {
     return () => this.#options.network.sinceCongested?.(address) ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Checks that the node at `address` belongs to the cluster. @throws LogError CLUSTER_MISMATCH */
+  /**
+   * Checks that the node at `address` belongs to the cluster, and does not serve beside it.
+   * @throws LogError CLUSTER_MISMATCH, UNAVAILABLE
+   */
   async check(address: string, signal: AbortSignal): Promise<void> {
     const { network, endpoints } = this.#options;
     const request = { cluster: false, brief: true };
     const { nodes } = await network.channel(address, undefined).unary("Status", request, signal);
-    const found = nodes[0]?.clusterId || undefined;
-    if (found === undefined) return;
+    const [node] = nodes;
+    if (!node?.clusterId) return;
+    const found = node.clusterId;
     // An address learned from a node may lead somewhere else when used from this machine.
     if (this.#clusterId === undefined && !endpoints.given.includes(address))
       throw new LogError("UNAVAILABLE", "no endpoint has named its cluster yet");
     this.#clusterId ??= found;
     const mismatch = clusterMismatch(found, this.#clusterId);
     if (mismatch !== undefined) throw mismatch;
-    this.#own.add(address);
     this.#reached.add(address);
     this.#unreached.delete(address);
     this.#foreign.delete(address);
+    this.#admit(address, node);
+  }
+
+  /** Compares the answer with earlier ones. A superseded node is checked again before a call. */
+  #admit(address: string, node: WireNodeStatus): void {
+    const known = this.#newest ?? node;
+    const newest = committedConfiguration(node) < committedConfiguration(known) ? known : node;
+    this.#newest = newest;
+    this.#own.set(address, node);
+    for (const [at, answer] of this.#own) if (isSuperseded(answer, newest)) this.#own.delete(at);
+    if (this.#own.has(address)) return;
+    const message = `${node.nodeId} lacks a change of members that ${newest.nodeId} has committed`;
+    throw new LogError("UNAVAILABLE", message, { hint: "if this lasts, run `balsa check`" });
   }
 
   /**

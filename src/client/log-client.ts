@@ -5,6 +5,7 @@ import { LogError } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME, isLogId } from "../common/log-id.ts";
 import { randomInteger } from "../common/ports.ts";
 import { Scope, sleep, within } from "../common/scope.ts";
+import { OTHER_ENDPOINTS_MS } from "../wire/answers/superseded.ts";
 import { ClusterBinding } from "./binding.ts";
 import {
   CALL_OPTIONS,
@@ -218,8 +219,9 @@ async function firstContact(
       }
     }
   };
+  const answers = endpoints.addresses.map(ask);
   try {
-    await Promise.any(endpoints.addresses.map(ask));
+    await Promise.any(answers);
   } catch (thrown) {
     const errors = (thrown as AggregateError).errors.map((each) => LogError.from(each));
     const ended = scope.error;
@@ -228,6 +230,12 @@ async function firstContact(
   } finally {
     // Further attempts would outlive the client, and keep its process from ending.
     isOver = true;
+  }
+  if (binding.mayMissMembers) {
+    // The first answer may come from an old copy of a node, which only a later member can show.
+    using others = new Scope().follow(scope.signal).limit(scheduler, OTHER_ENDPOINTS_MS);
+    await within(others.signal, Promise.allSettled(answers)).catch(() => undefined);
+    if (scope.error?.code === "ABORTED") throw scope.error;
   }
   if (endpoints.given.length > 1) return [];
   const asked = membersBy(context, endpoints.anyMember()).catch(() => []);

@@ -150,6 +150,7 @@ const handshake = schemaOf<
   mark: z.object({ diskId: text, term, incarnation: whole, forgot: text.optional() }).optional(),
   compared: flag.optional(),
   members: z.array(z.object({ nodeId: text, peerAddress: text })).optional(),
+  committedConfiguration: whole.optional(),
   standing: z.enum(["stranger", "unreached", "member", "removed"]).optional(),
   clientAddress: text.optional(),
   isMember: flag.optional(),

@@ -127,6 +127,7 @@ export class LocalLog implements LogApi {
       removed: (leader, term) => parts.removed?.(leader, term),
       unreached: (peer) => parts.unreached?.(peer),
       catalogueHeard: (catalogue) => parts.catalogueHeard?.(catalogue),
+      committedConfiguration: () => this.#replica?.state.configuration?.index,
     });
   }
 
@@ -172,6 +173,7 @@ export class LocalLog implements LogApi {
       clusterId: this.#directory.identity.current.cluster?.clusterId,
       waiting: this.#waiting ?? this.#whyNotParticipating(),
       clusterVersion: this.validation.clusterVersion,
+      committedConfiguration: replica?.state.configuration?.index,
       uptimeMs: clock.nowMs() - this.#host.startedAtMs,
       clientAddresses: members.addresses((nodeId) => members.clientAddress(nodeId)),
       peerAddresses: members.addresses((nodeId) => members.peerAddress(nodeId)),

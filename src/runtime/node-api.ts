@@ -27,6 +27,8 @@ export interface NodeStatus extends LogStatus {
    */
   readonly segments: readonly SegmentStatus[];
   readonly uptimeMs: number;
+  /** The index of the newest configuration that this node has applied, if there is one. */
+  readonly committedConfiguration?: number | undefined;
   /** The client addresses of all members. An address is undefined until it has been reported. */
   readonly clientAddresses: ReadonlyMap<NodeId, string | undefined>;
   readonly peerAddresses: ReadonlyMap<NodeId, string | undefined>;

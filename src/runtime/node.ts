@@ -12,6 +12,7 @@ import { DEFAULT_SPACE_MARKS } from "../storage/index.ts";
 import type { LogOptions } from "../storage/log-directory.ts";
 import { NamedDirectories } from "../storage/named-directories.ts";
 import type { PeerHandler } from "../transport/peer-transport.ts";
+import { replaceOldCopy } from "../wire/answers/superseded.ts";
 import { NodeBudgets } from "./budgets.ts";
 import type { LogContext, NodeOptions, NodePorts } from "./context.ts";
 import { DiskSpaceMonitor } from "./disk-space-monitor.ts";
@@ -27,6 +28,7 @@ import { type MetricFamily, NodeMetrics, withNamedLogs } from "./metrics/metrics
 import { addNodeGauges, addReadinessGauges } from "./metrics/node-gauges.ts";
 import type { CatalogueApi, NodeApi, LogApi } from "./node-api.ts";
 import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
+import { OldCopyWatch } from "./peers/old-copy.ts";
 import { runsLate } from "./peers/peer-delays.ts";
 import { type Problem, problemsOf } from "./problems.ts";
 import type { Leadership } from "./replica/leadership.ts";
@@ -382,12 +384,16 @@ export class LogNode implements NodeApi {
   #peerHandler(): PeerHandler {
     const { tracer, members } = this.#context;
     const { peerHandler, validation } = this.#default;
+    const oldCopy = new OldCopyWatch(this.#default, (evidence) => this.#retire(evidence));
     return {
       ...peerHandler,
-      meet: (theirs) =>
-        theirs.wantedTopic === undefined
-          ? peerHandler.meet(theirs)
-          : answerWantedTopic(this.#default, this.catalogue, theirs, theirs.wantedTopic),
+      meet: async (theirs) => {
+        const answer =
+          theirs.wantedTopic === undefined
+            ? peerHandler.meet(theirs)
+            : answerWantedTopic(this.#default, this.catalogue, theirs, theirs.wantedTopic);
+        return oldCopy.called(theirs, await answer);
+      },
       identity: () => validation.ours(),
       isMember: (peer) => members.isMember(peer),
       // A leader trusts the addresses in its own log, because no log is newer.
@@ -410,7 +416,12 @@ export class LogNode implements NodeApi {
         for (const log of this.#all()) log.validation.heard(peer, answered);
         return undefined;
       },
-      refusedBy: (peer, reason) => this.#refusedBy.set(peer, reason),
+      refusedBy: (peer, reason) => {
+        if (this.#refusedBy.get(peer) === reason) return;
+        this.#refusedBy.set(peer, reason);
+        // If the peer runs on an old copy of its directory, a handshake tells it so.
+        validation.handshakes.soon(peer);
+      },
     };
   }
 
@@ -439,6 +450,18 @@ export class LogNode implements NodeApi {
   #saveNewDisk(reason: string): Promise<void> {
     const { random } = this.#context;
     return this.#directory.identity.update((current) => withNewDisk(current, random, reason));
+  }
+
+  /**
+   * Ends a node that has led on an old copy of its directory, and keeps it from starting again. A
+   * new disk id would not do, because its log may have entries that contradict the cluster's.
+   */
+  async #retire(evidence: string): Promise<void> {
+    const retired =
+      `the data directory of ${this.nodeId} is an old copy: ${evidence}; ` +
+      replaceOldCopy(this.nodeId);
+    await this.#directory.identity.update((current) => ({ ...current, retired }));
+    this.#halt(new FatalError("config", retired));
   }
 
   /**

@@ -1,6 +1,7 @@
 import { hostOf, isLoopback, portOf } from "../common/address.ts";
 import { CLUSTER_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
+import { membersOf as namesIn } from "../common/membership.ts";
 import type { Cancel } from "../common/ports.ts";
 import type { LogApi, NodeStatus } from "../runtime/node-api.ts";
 import { NO_SNAPSHOTS } from "../runtime/replica/maintenance/maintenance-api.ts";
@@ -75,6 +76,11 @@ export function ownStatus(
     waiting: status.waiting ?? "",
     corruption: status.corruption,
     problems: log.problems(),
+    configuration: raft && {
+      index: raft.configuration.index,
+      committedIndex: status.committedConfiguration ?? 0,
+      memberCount: namesIn(raft.configuration.membership).size,
+    },
     clientAddress,
     httpAddress: httpAddress === undefined ? "" : reachable(httpAddress, clientAddress),
     ...(kafkaAddress !== undefined && { kafkaAddress }),

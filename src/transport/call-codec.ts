@@ -120,6 +120,7 @@ export function toWireHandshake(handshake: Handshake): WireMeeting {
     wantedPartitions: handshake.wantedTopic?.partitions,
     topicRefusal: handshake.topicRefusal,
     lostPercent: handshake.lostPercent,
+    committedConfiguration: handshake.committedConfiguration,
   };
 }
 
@@ -168,6 +169,7 @@ export function fromWireHandshake(wire: WireMeeting): Handshake {
     }),
     topicRefusal: wire.topicRefusal,
     lostPercent: wire.lostPercent,
+    committedConfiguration: wire.committedConfiguration,
     ...(wire.logsCreated > 0 && {
       catalogue: { created: wire.logsCreated, logs: wire.logIds.map((id) => ({ id })) },
     }),

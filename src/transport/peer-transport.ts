@@ -95,6 +95,8 @@ export interface Handshake {
   readonly compared?: boolean | undefined;
   /** The members that the sender knows, with their addresses. */
   readonly members?: readonly MemberAddress[] | undefined;
+  /** The index of the newest configuration that the sender knows to be committed. */
+  readonly committedConfiguration?: number | undefined;
   /** The receiver's status in the sender's cluster. It is set only in answers. */
   readonly standing?: Standing | undefined;
   /** Where clients reach the sender. */

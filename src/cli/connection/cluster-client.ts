@@ -4,6 +4,7 @@ import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { parseAddress, parseDurationMs } from "../../runtime/config/quantity.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
+import { withoutSuperseded } from "../../wire/answers/superseded.ts";
 import { confirmUnlisted } from "../../wire/answers/unlisted-node.ts";
 import type { ArgumentsOf, Flags } from "../command.ts";
 import { invalidValue } from "../failure.ts";
@@ -107,9 +108,9 @@ async function explained(
   }
 }
 
-/** Returns the leader. If several nodes claim to lead, the one with the highest term is right. */
+/** Returns the leader with the highest term among those that are not superseded. */
 export function leaderOf(nodes: readonly WireNodeStatus[]): WireNodeStatus | undefined {
-  const leading = nodes.filter(({ role }) => role === "leader");
+  const leading = withoutSuperseded(nodes).filter(({ role }) => role === "leader");
   return leading.toSorted((a, b) => b.term - a.term)[0];
 }
 

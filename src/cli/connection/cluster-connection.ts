@@ -9,7 +9,7 @@ import type { StatusRequest, WireNodeStatus } from "../../wire/messages/log-mess
 import type { Access } from "../../wire/tls/identity.ts";
 import { invalidValue } from "../failure.ts";
 import { say } from "../output/terminal.ts";
-import { outcomesUntil } from "./outcomes.ts";
+import { bestAnswer, type StatusAnswer } from "./best-answer.ts";
 import { inPlainWords } from "./reachability.ts";
 import { TokenFiles } from "./token-file.ts";
 
@@ -22,11 +22,6 @@ export interface IdentityArguments {
 }
 
 type Nodes = readonly WireNodeStatus[];
-
-interface StatusAnswer {
-  readonly endpoint: string;
-  readonly nodes: Nodes;
-}
 
 /**
  * Holds what all calls of one command share: the caller's credentials, and what the command has
@@ -153,7 +148,7 @@ export class ClusterConnection {
     });
   }
 
-  /** Asks all endpoints at once. Returns the first answer with a leader, or else the last one. */
+  /** Asks all endpoints at once. */
   async #askAll(
     endpoints: readonly string[],
     timeoutMs: number,
@@ -172,13 +167,7 @@ export class ClusterConnection {
         throw await inPlainWords(endpoint, LogError.from(thrown), withTls);
       }
     });
-    const outcomes = await outcomesUntil(
-      calls,
-      (one) => one.status === "fulfilled" && one.value.nodes.some(({ role }) => role === "leader"),
-    );
-    const answer = outcomes.findLast((one) => one.status === "fulfilled")?.value;
-    if (answer === undefined)
-      throw LogError.from(outcomes.findLast((one) => one.status === "rejected")?.reason);
+    const answer = await bestAnswer(endpoints, calls);
     this.#clusterId = answer.nodes.find(({ clusterId }) => clusterId !== "")?.clusterId;
     this.#advertisers = new Map(
       answer.nodes

@@ -3,6 +3,7 @@ import { LogError } from "../../common/errors.ts";
 import { majorityOf } from "../../common/membership.ts";
 import { ageText } from "../../runtime/config/quantity.ts";
 import { MAX_LAG_ENTRIES } from "../../runtime/readiness.ts";
+import { isSuperseded, replaceOldCopy } from "../../wire/answers/superseded.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { type ClusterArguments, leaderOf } from "../connection/cluster-client.ts";
 import { grouped } from "../output/numbers.ts";
@@ -63,7 +64,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     const { nodes } = cluster;
     const leader = leaderOf(nodes)?.nodeId;
     const found = nodes.flatMap((node) => {
-      const finding = whyApart(node, leader);
+      const finding = leadsBeside(node, nodes) ?? whyApart(node, leader);
       return finding === undefined ? [] : { ...finding, cause: node.nodeId };
     });
     const cuts = cluster.name === undefined ? cutsBetween(cluster) : [];
@@ -205,6 +206,18 @@ function renewal(nodeId: string): string {
   return (
     `run \`balsa certs renew ${nodeId}\` where the authority's key is, and copy the new ` +
     "certificate and key to the node"
+  );
+}
+
+/** Reports a node that leads although it lacks a committed change of members. */
+function leadsBeside(node: WireNodeStatus, nodes: Observed["nodes"]): Finding | undefined {
+  const { nodeId, role } = node;
+  const witness = nodes.find((other) => isSuperseded(node, other));
+  if (role !== "leader" || witness === undefined) return undefined;
+  return critical(
+    `${nodeId} leads beside the cluster: it lacks a change of members that ` +
+      `${witness.nodeId} has committed`,
+    `if its data directory is an old copy, stop it now, ${replaceOldCopy(nodeId)}`,
   );
 }
 

@@ -29,6 +29,8 @@ export interface ValidationEvents extends MarkEvents {
   readonly unreached: (peer: NodeId) => void;
   /** Called with the catalogue that a member reported when it was asked at its address. */
   readonly catalogueHeard: (catalogue: CatalogueIds) => void;
+  /** Returns the index of the newest configuration that this node has applied. */
+  readonly committedConfiguration: () => number | undefined;
 }
 
 /**
@@ -110,6 +112,7 @@ export class PeerValidation {
       mark: this.marks.of(peer),
       compared: this.marks.hasComparedWith(peer),
       members: members.toIntroduce(),
+      committedConfiguration: this.#events.committedConfiguration(),
       clientAddress: members.clientAddress(self),
       isMember: this.marks.ownDiskIsVoter,
       lostPercent: Math.round(100 * budgets.processor.lostShare),
@@ -204,7 +207,10 @@ export class PeerValidation {
     this.heard(peer, true);
     this.#context.budgets.peerDelays.heard(peer.nodeId, theirs.lostPercent);
     members.introduced(peer.nodeId, theirs.members ?? []);
-    if (theirs.standing === "removed") this.#events.removed(peer.nodeId, term);
+    // An old copy of a leader takes the members that were added later for removed ones.
+    const ours = this.#events.committedConfiguration() ?? 0;
+    const isOlder = (theirs.committedConfiguration ?? ours) < ours;
+    if (theirs.standing === "removed" && !isOlder) this.#events.removed(peer.nodeId, term);
     if (theirs.catalogue !== undefined) this.#events.catalogueHeard(theirs.catalogue);
     this.#noteReach(peer.nodeId, theirs.standing);
     return this.marks.compare(theirs);

@@ -1011,6 +1011,18 @@ export interface WireNodeStatus {
   readonly problems?: readonly WireProblem[] | undefined;
   /** Where the node serves Kafka clients. Unset if its Kafka port is closed. */
   readonly kafkaAddress?: string | undefined;
+  /** Unset until the node has recovered the log. */
+  readonly configuration?: WireConfigurationStatus | null | undefined;
+}
+
+/** How far a node has followed the changes of members. An index of 0 stands for the founders. */
+export interface WireConfigurationStatus {
+  /** The index of the newest configuration in the node's log. */
+  readonly index: number;
+  /** The index of the newest configuration that the node knows to be committed. */
+  readonly committedIndex: number;
+  /** The number of voters and learners in the newest configuration. */
+  readonly memberCount: number;
 }
 
 /** A fault that lasts, and that the node cannot end by itself. */

@@ -109,6 +109,8 @@ export interface WireMeeting {
   readonly topicRefusal?: string | undefined;
   /** The percentage of the recent time for which the sender's event loop was delayed. */
   readonly lostPercent?: number | undefined;
+  /** The index of the newest configuration that the sender knows to be committed. */
+  readonly committedConfiguration?: number | undefined;
 }
 
 export type WireStanding = "STANDING_UNSPECIFIED" | "STRANGER" | "UNREACHED" | "MEMBER" | "REMOVED";

@@ -57,6 +57,7 @@ class Node {
       },
       removed: () => undefined,
       unreached: () => undefined,
+      committedConfiguration: () => undefined,
     });
     this.validation.handshakes.soon = (peer) => void this.soon.push(peer);
   }

@@ -26,7 +26,9 @@ export async function replaceMachine(operator: PastOperator, old: SimHost): Prom
   await operator.without(old, async () => {
     await admin.replaceMember(old.nodeId, memberAt(host));
     simulation.start(host);
-    await operator.until(`${old.nodeId} has left`, () => old.retired);
+    await operator.until(`${old.nodeId} has left`, () => !simulation.members.includes(old));
+    // The node would end by itself, but only after up to ten seconds.
+    if (old.process.alive) simulation.kill(old);
   });
   simulation.removeHost(old);
 }

@@ -60,6 +60,10 @@ const TOOLS = {
     project: "scripts/mutants",
     run: ["dist/scripts/mutate.js"],
   },
+  search: {
+    summary: "searches all states of small clusters of Raft cores, within bounds",
+    run: ["--max-old-space-size=6144", "scripts/search.mjs"],
+  },
   python: { summary: "tests the examples that need python3", run: [...VITEST, "python"] },
   go: { summary: "tests the example that needs go and protoc", run: [...VITEST, "go"] },
   macos: {

@@ -136,6 +136,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/raft/members.test.ts",
   "test/raft/planted-bugs.test.ts",
   "test/raft/properties.test.ts",
+  "test/raft/search.test.ts",
   "test/runtime/close.test.ts",
   "test/runtime/logs/closed-logs.test.ts",
   "test/runtime/logs/log-members.test.ts",

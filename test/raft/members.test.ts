@@ -6,9 +6,14 @@ import { type Effect, type Membership, Raft } from "../../src/raft/index.ts";
 import { isMembership } from "../../src/common/membership.ts";
 import { changeTo, endOfChange, follows } from "../../src/raft/membership.ts";
 import { rounds } from "../support/seed.ts";
-import { anyScheduleWithChanges, playSchedule } from "./support/any-schedule.ts";
+import {
+  anyScheduleWithChanges,
+  anyScheduleWithLosses,
+  playSchedule,
+} from "./support/any-schedule.ts";
 import { raftConfig } from "./support/raft-config.ts";
 import { append } from "./support/solo.ts";
+import { FIRST_DISK } from "./support/test-disk.ts";
 
 const IDS = ["n1", "n2", "n3", "n4", "n5"];
 const anyVoters = fc.subarray(IDS, { minLength: 1 });
@@ -122,6 +127,26 @@ describe("any schedule in which the members change", () => {
       fc.assert(property, { numRuns: rounds(numRuns) });
     },
   );
+
+  it.each([
+    ["one founder of three nodes", 1, 3],
+    ["three founders of five nodes", 3, 5],
+  ])("stays safe among corrupt entries and new disks, with %s", (_what, voters, nodes) => {
+    let repairsWithPast = 0;
+    const property = fc.property(anyScheduleWithLosses, ({ moves, seed }) => {
+      playSchedule(IDS.slice(0, nodes), moves, {
+        seed,
+        founders: IDS.slice(0, voters),
+        onStep: (node, event) => {
+          if (event.type !== "entryMissing") return;
+          const { nodes: members = [] } = node.status.configuration.membership;
+          if (members.some(({ diskId }) => diskId !== FIRST_DISK)) repairsWithPast++;
+        },
+      });
+    });
+    fc.assert(property, { numRuns: rounds(100) });
+    expect(repairsWithPast).toBeGreaterThan(0);
+  });
 
   it("completes many changes, and refuses some", () => {
     const seen = { changed: 0, joint: 0, refused: 0, truncated: 0 };

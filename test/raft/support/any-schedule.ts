@@ -3,6 +3,7 @@ import type { NodeId } from "../../../src/common/brand.ts";
 import {
   KINDS,
   KINDS_WITH_CHANGES,
+  KINDS_WITH_LOSSES,
   KINDS_WITH_TRIMS,
   type Move,
   RandomSchedule,
@@ -41,6 +42,9 @@ export const anyScheduleWithChanges = schedules(
     },
   ),
 );
+
+/** All at once: corruption, truncated logs, changes of the members, and new disks. */
+export const anyScheduleWithLosses = schedules(KINDS_WITH_LOSSES);
 
 /** Plays `moves` on a new cluster, then repairs all faults. @throws if a property is broken. */
 export function playSchedule(

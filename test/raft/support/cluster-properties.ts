@@ -52,6 +52,7 @@ export class ClusterProperties {
     for (const effect of effects) {
       if (effect.type === "stateChanged" && effect.role === "leader") this.#elected(node);
       if (effect.type === "appendEntries") this.#logMatches(node.disk);
+      if (effect.type === "truncateSuffix") this.#truncates(node, effect.from);
       if (effect.type === "commit") this.#commits(node, effect.index);
       if (effect.type === "installSnapshot" && !effect.keepSuffix)
         this.#installs(node, effect.last.index);
@@ -139,6 +140,16 @@ export class ClusterProperties {
       copies > voters.length / 2,
       `Durability: entry ${at + 1} is committed on ${copies} disks of ${voters.length}`,
     );
+  }
+
+  /** A node in an earlier term than the commit may follow a leader that does not have the entry. */
+  #truncates({ disk, nodeId, status }: TestNode, from: number): void {
+    if (!same(disk.synced[from - 1], this.#committed[from - 1])) return;
+    for (const [term, index] of this.#committedIn)
+      assert(
+        index < from || status.currentTerm < term,
+        `Durability: ${nodeId} deletes entry ${from}, which is committed`,
+      );
   }
 
   /** All of the log goes for it, so no entry may be among it that is known to be committed. */

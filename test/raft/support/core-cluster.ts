@@ -34,6 +34,8 @@ export class CoreCluster {
   readonly properties: ClusterProperties;
   /** In transit, oldest first. */
   packets: Packet[] = [];
+  /** Packets that are delayed until a test releases them. */
+  held: Packet[] = [];
   nowMs = 0;
   readonly fetches: Fetches;
   /** Whether corruption is repaired as time passes, or only when a test requests it. */
@@ -43,7 +45,6 @@ export class CoreCluster {
   /** Disks are lost only where the members stay: too few of the next voters might be left. */
   readonly mayWipe: boolean;
   readonly #simulation: Simulation;
-  readonly #wiped = new Set<NodeId>();
   readonly #cutLinks = new Set<string>();
   #boots = 0;
 
@@ -58,7 +59,6 @@ export class CoreCluster {
     this.properties = new ClusterProperties(this.disks, { voters: founders });
     this.#simulation = {
       hostile: options.hostile,
-      admits: (id) => !this.#wiped.has(id),
       nowMs: () => this.nowMs,
       send: (packet) => {
         options.onSend?.(packet);
@@ -86,12 +86,9 @@ export class CoreCluster {
   start(id: NodeId): void {
     if (this.nodes.has(id)) return;
     const { config, seed = 1, RaftClass, checked } = this.#options;
-    const mayVote = config?.mayVote !== false && !this.#wiped.has(id);
     const node = new TestNode({
-      config: raftConfig(id, this.#founders.includes(id) ? this.#founders : [], {
-        ...config,
-        mayVote,
-      }),
+      config: raftConfig(id, this.#founders.includes(id) ? this.#founders : [], config),
+      peerDisks: new Map(this.ids.map((peer) => [peer, this.disk(peer).diskId])),
       disk: this.disk(id),
       simulation: this.#simulation,
       seed: seed * 1000 + this.#boots++,
@@ -100,8 +97,6 @@ export class CoreCluster {
     });
     this.nodes.set(id, node);
     node.start();
-    for (const peer of this.#wiped)
-      if (peer !== id) node.step({ type: "peerAdmitted", peer, admitted: false });
   }
 
   startAll(): void {
@@ -115,13 +110,14 @@ export class CoreCluster {
     this.disk(id).crash();
   }
 
-  /** Replaces the disk: the node is a non-voter from now on, and all nodes know it. */
+  /** Replaces the disk: all nodes know that it does not count until a configuration names it. */
   wipe(id: NodeId): void {
     this.crash(id);
     this.disk(id).wipe();
-    this.#wiped.add(id);
-    for (const node of this.nodes.values())
-      node.step({ type: "peerAdmitted", peer: id, admitted: false });
+    this.packets = this.packets.filter(({ from }) => from !== id);
+    this.held = this.held.filter(({ from }) => from !== id);
+    this.fetches.forget(id, "peer");
+    for (const node of this.nodes.values()) node.meet(id, this.disk(id).diskId);
   }
 
   /** Changes the bytes of the synced entry at `index`. */

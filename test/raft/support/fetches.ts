@@ -1,9 +1,9 @@
 import type { LogIndex, NodeId, Term } from "../../../src/common/brand.ts";
-import type { Entry, TestDisk } from "./test-disk.ts";
+import { configurationsIn, type Entry, type TestDisk } from "./test-disk.ts";
 import type { TestNode } from "./test-node.ts";
 
 /** One node's answer to another: whether it has the entry that is corrupt there. */
-interface Reply {
+export interface Reply {
   readonly to: NodeId;
   readonly peer: NodeId;
   readonly index: LogIndex;
@@ -21,6 +21,16 @@ function possessionOf(disk: TestDisk, index: LogIndex, wanted: Entry): Reply["po
   return disk.isFaulty(held) ? "haveFaulty" : "have";
 }
 
+/** What `asked` says about the lowest corrupt entry of `asker`, if there is one. */
+export function replyOf(asked: TestNode, { disk, nodeId: to }: TestNode): Reply | undefined {
+  const index = disk.firstFaulty;
+  const entry = index === undefined ? undefined : disk.entries[index - 1];
+  if (index === undefined || entry === undefined) return undefined;
+  const { currentTerm: term } = asked.disk.hardState;
+  const possession = possessionOf(asked.disk, index, entry);
+  return { to, peer: asked.nodeId, index, entry, possession, term };
+}
+
 /**
  * Repairs like a runner: asks all running nodes, and gets their answers at once or later. A leader
  * that asks for an entry that its follower has truncated gets a snapshot instead.
@@ -35,17 +45,15 @@ export class Fetches {
 
   /** Asks `peers` for the lowest corrupt entry of `to`. */
   ask(to: NodeId, peers: Iterable<NodeId> = this.#nodes.keys()): void {
-    const disk = this.#nodes.get(to)?.disk;
-    const index = disk?.firstFaulty;
-    const entry = index === undefined ? undefined : disk?.entries[index - 1];
-    if (index === undefined || entry === undefined) return;
+    const asker = this.#nodes.get(to);
+    if (asker === undefined) return;
     for (const peer of peers) {
       const asked = this.#nodes.get(peer);
       if (peer === to || asked === undefined) continue;
-      const { currentTerm: term } = asked.disk.hardState;
-      const possession = possessionOf(asked.disk, index, entry);
-      if (index <= asked.disk.prev.index) asked.giveSnapshot(to);
-      this.#replies.push({ to, peer, index, entry, possession, term });
+      const reply = replyOf(asked, asker);
+      if (reply === undefined) return;
+      if (reply.index <= asked.disk.prev.index) asked.giveSnapshot(to);
+      this.#replies.push(reply);
     }
   }
 
@@ -55,19 +63,24 @@ export class Fetches {
     const [reply] = this.#replies.splice(at, 1);
     if (reply === undefined) return false;
     const node = this.#nodes.get(reply.to);
-    if (node !== undefined) receive(node, reply);
+    if (node !== undefined) receiveReply(node, reply);
     return true;
   }
 
-  /** The process that asked has ended. */
-  forget(to: NodeId): void {
-    const others = this.#replies.filter((reply) => reply.to !== to);
+  /** Drops the answers to a process that has ended, or those of a peer whose disk is gone. */
+  forget(id: NodeId, end: "to" | "peer" = "to"): void {
+    const others = this.#replies.filter((reply) => reply[end] !== id);
     this.#replies.splice(0, this.#replies.length, ...others);
   }
 }
 
-function receive(node: TestNode, { entry, index, peer, possession, term }: Reply): void {
+export function receiveReply(
+  node: TestNode,
+  { entry, index, peer, possession, term }: Reply,
+): void {
   if (possession === "have" && node.disk.entries[index - 1] === entry) {
+    for (const configuration of configurationsIn([entry.value], index - 1))
+      node.step({ type: "configurationRead", ...configuration });
     node.disk.repair(entry);
     node.tellFaulty();
   } else if (possession === "dontHave")

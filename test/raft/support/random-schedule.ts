@@ -13,6 +13,8 @@ export const KINDS = 72;
 export const KINDS_WITH_TRIMS = 82;
 /** Then changes of the members. */
 export const KINDS_WITH_CHANGES = 87;
+/** Then new disks and corruption without regard to what the cluster can survive. */
+export const KINDS_WITH_LOSSES = 96;
 
 /**
  * Turns numbers into a schedule: packets arrive in any order, twice or never; disks sync at any
@@ -26,6 +28,9 @@ export class RandomSchedule {
   #reads = 0;
   #wiped = false;
   #rotted = false;
+  #changed = false;
+  /** Whether the last copy of an entry, or a majority of the voters, may be lost. */
+  #mayBeStuck = false;
 
   constructor(cluster: CoreCluster) {
     this.#cluster = cluster;
@@ -63,7 +68,27 @@ export class RandomSchedule {
     if (kind < 78) return void cluster.nodes.get(id)?.answerTransfer(choice % 4 > 0);
     if (kind < 80) return this.#repeatSnapshot();
     if (kind < 82) return this.#leaveBehind(id, choice);
-    return this.#changeMembers(choice);
+    if (kind < 87) return this.#changeMembers(choice);
+    if (kind < 93) return this.#runAndAsk(other, choice);
+    return this.#loseData(id, choice);
+  }
+
+  /** Time passes, so that changes and elections end. Meanwhile only `peer` helps with repairs. */
+  #runAndAsk(peer: NodeId, choice: number): void {
+    const cluster = this.#cluster;
+    cluster.run(choice % 400);
+    for (const id of cluster.ids) cluster.fetches.ask(id, [peer]);
+    while (cluster.fetches.answer());
+  }
+
+  /** One node or all nodes crash, and one comes back with a new disk or any entry corrupt. */
+  #loseData(id: NodeId, choice: number): void {
+    const cluster = this.#cluster;
+    this.#mayBeStuck = true;
+    for (const down of choice % 3 === 0 ? [id] : cluster.ids) cluster.crash(down);
+    if (choice % 7 === 3) cluster.wipe(id);
+    else cluster.rot(id, 1 + (choice % Math.max(1, cluster.disk(id).synced.length)));
+    cluster.startAll();
   }
 
   /** Each node becomes a voter, a learner or neither. */
@@ -72,6 +97,7 @@ export class RandomSchedule {
     const kindOf = (at: number): number => Math.floor(choice / 4 ** at) % 4;
     const voters = ids.filter((_id, at) => kindOf(at) < 2);
     const learners = ids.filter((_id, at) => kindOf(at) === 2);
+    this.#changed = true;
     if (voters.length > 0) this.#cluster.leader()?.change(voters, learners);
   }
 
@@ -179,7 +205,10 @@ export class RandomSchedule {
     if (choice % 2 === 0) cluster.start(id);
   }
 
-  /** Faults end: a leader must be elected, accept an append and replicate it to all (liveness). */
+  /**
+   * Faults end: a leader must be elected, accept an append and replicate it to all (liveness). A
+   * cluster that may have lost too much must only stay safe.
+   */
   heal(): void {
     const cluster = this.#cluster;
     cluster.heal();
@@ -187,6 +216,7 @@ export class RandomSchedule {
     cluster.repairsItself = true;
     for (const node of cluster.nodes.values()) node.step({ type: "diskSpaceChanged", low: false });
     cluster.run(2_000);
+    if (this.#mayBeStuck || (this.#rotted && this.#changed)) return;
     const leader = cluster.elect();
     leader.propose(["last"]);
     cluster.run(2_000);

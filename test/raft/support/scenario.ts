@@ -10,6 +10,7 @@ import {
   describeMessage,
   describeStatus,
 } from "./narrate.ts";
+import { History, type View, viewOf } from "./history.ts";
 import { ENTRY_BYTES } from "./raft-config.ts";
 import { CoreCluster, type TestClusterOptions } from "./core-cluster.ts";
 import type { Packet, TestNode } from "./test-node.ts";
@@ -26,6 +27,8 @@ type Command = (words: readonly string[]) => void;
 export class Scenario {
   readonly #core: Pick<TestClusterOptions, "RaftClass" | "checked">;
   #cluster = new CoreCluster([]);
+  #history = new History([]);
+  #views: readonly View[] = [];
   #lines: string[] = [];
   #quiet = false;
   #values = 0;
@@ -36,6 +39,11 @@ export class Scenario {
     vote: ([id = "", term = "", votedFor]) => this.#setVote(id, term, votedFor),
     start: (ids) => this.#each(ids, (id) => this.#cluster.start(id)),
     wake: ([id = ""]) => this.#wake(id),
+    expire: ([id = ""]) => this.#cluster.node(id).expire(),
+    heartbeat: ([id = ""]) => this.#cluster.node(id).step({ type: "timedOut", early: true }),
+    exchange: ([hops = "0", ...ids]) => this.#exchange(Number(hops), ids),
+    hold: () => void this.#cluster.held.push(...this.#cluster.packets.splice(0)),
+    release: () => void this.#cluster.packets.push(...this.#cluster.held.splice(0)),
     wait: ([ms = "0"]) => void (this.#cluster.nowMs += Number(ms)),
     run: ([ms = "0"]) => this.#cluster.run(Number(ms)),
     until: ([id = ""]) => this.#until(id),
@@ -115,6 +123,7 @@ export class Scenario {
           Number(value) * ENTRY_BYTES;
       else config[name as keyof RaftConfig] = Number(value);
     }
+    this.#history = new History(founders ?? ids);
     this.#cluster = new CoreCluster(ids, {
       ...this.#core,
       founders,
@@ -181,6 +190,26 @@ export class Scenario {
       cluster.deliver(at);
       quiet = false;
     }
+  }
+
+  /** In each hop, the packets in transit among `ids` arrive, and the others are lost. */
+  #exchange(hops: number, ids: readonly NodeId[]): void {
+    const { nodes, packets } = this.#cluster;
+    this.#judge();
+    for (let hop = 0; hop < hops; hop++) {
+      for (const packet of packets.splice(0)) {
+        if (!ids.includes(packet.from) || !ids.includes(packet.to)) continue;
+        nodes.get(packet.to)?.receive(packet);
+        this.#sync(packet.to);
+      }
+      this.#judge();
+    }
+  }
+
+  #judge(): void {
+    const views = this.#cluster.ids.map((id) => viewOf(this.#cluster.node(id)));
+    this.#history = this.#history.after(this.#views, views);
+    this.#views = views;
   }
 
   #sync(id: NodeId): boolean {

@@ -47,7 +47,6 @@ export class Solo {
 
   constructor({ voters = ["n1", "n2", "n3"], log = [], seed = 1, ...on }: SoloOptions = {}) {
     const simulation = {
-      admits: () => true,
       nowMs: () => this.nowMs,
       send: (packet: Packet) => void this.#packets.push(packet),
       stepped: (_node: TestNode, _event: RaftEvent, effects: readonly Effect[]) => {

@@ -1,4 +1,4 @@
-import { LogIndex, Term } from "../../../src/common/brand.ts";
+import { LogIndex, type NodeId, Term } from "../../../src/common/brand.ts";
 import type {
   Configuration,
   EntryId,
@@ -31,6 +31,14 @@ export function configurationsIn(
     const membership = JSON.parse(value.slice(MEMBERS.length)) as Membership;
     return [{ index: LogIndex(prevIndex + at + 1), membership }];
   });
+}
+
+/** The id of the disk with which each node begins. Ids are compared only within one node. */
+export const FIRST_DISK = "1";
+
+/** The disk that `membership` knows under a name. */
+export function namedDisk({ nodes }: Membership, id: NodeId): string {
+  return nodes?.find(({ nodeId }) => nodeId === id)?.diskId ?? FIRST_DISK;
 }
 
 type LogWrite =
@@ -67,6 +75,7 @@ export class TestDisk {
   entries: Entry[];
   synced: Entry[];
   hardState: HardState;
+  diskId = FIRST_DISK;
   prev = NOTHING;
   /** Last entry of the newest checkpoint. */
   checkpoint = LogIndex(0);
@@ -80,6 +89,11 @@ export class TestDisk {
     this.entries = [...entries];
     this.synced = [...entries];
     this.hardState = { currentTerm: Term(term), votedFor };
+  }
+
+  /** The id of the disk that would replace this one. */
+  get nextDiskId(): string {
+    return String(Number(this.diskId) + 1);
   }
 
   get waitsForLog(): boolean {
@@ -112,10 +126,19 @@ export class TestDisk {
     this.#faulty.delete(entry);
   }
 
+  /** What a start finds: the checkpoint's configuration, and the later ones that it can read. */
   terms(): LogTerms {
     const values = this.synced.map(({ value }) => value);
-    const configurations = configurationsIn(values, 0);
-    return { prev: this.prev, runs: runsOf(this.synced.slice(this.prev.index)), configurations };
+    const all = configurationsIn(values, 0);
+    const covered = all.filter(({ index }) => index <= this.checkpoint);
+    const later = all.slice(covered.length);
+    const isCorrupt = ({ index }: Configuration): boolean => this.isFaulty(this.synced[index - 1]);
+    return {
+      prev: this.prev,
+      runs: runsOf(this.synced.slice(this.prev.index)),
+      configurations: [...covered.slice(-1), ...later.filter((one) => !isCorrupt(one))],
+      unread: later.filter(isCorrupt).map(({ index }) => index),
+    };
   }
 
   idAt(index: number): EntryId {
@@ -205,6 +228,7 @@ export class TestDisk {
   }
 
   wipe(): void {
+    this.diskId = this.nextDiskId;
     this.#faulty.clear();
     this.synced = [];
     this.prev = NOTHING;

@@ -16,7 +16,15 @@ import {
 import { membersOf } from "../../../src/common/membership.ts";
 import { changeTo } from "../../../src/raft/membership.ts";
 import { ENTRY_BYTES } from "./raft-config.ts";
-import { configurationsIn, type Entry, membersEntry, runsOf, type TestDisk } from "./test-disk.ts";
+import {
+  configurationsIn,
+  type Entry,
+  FIRST_DISK,
+  membersEntry,
+  namedDisk,
+  runsOf,
+  type TestDisk,
+} from "./test-disk.ts";
 
 type EffectOf<Type extends Effect["type"]> = Extract<Effect, { type: Type }>;
 type Sent = Extract<RaftEvent, { type: "sent" }>;
@@ -36,8 +44,6 @@ export interface Packet {
 export interface Simulation {
   /** Some messages do not come from a correct node. */
   readonly hostile?: boolean | undefined;
-  /** Whether the node runs on the disk that its cluster knows. */
-  admits(id: NodeId): boolean;
   nowMs(): number;
   send(packet: Packet): void;
   stepped(node: TestNode, event: RaftEvent, effects: readonly Effect[]): void;
@@ -48,6 +54,8 @@ export interface TestNodeOptions {
   readonly disk: TestDisk;
   readonly simulation: Simulation;
   readonly seed: number;
+  /** The disks on which the other nodes run, if not on their first. */
+  readonly peerDisks?: ReadonlyMap<NodeId, string> | undefined;
   /** A core with a planted bug, instead of the real one. */
   readonly RaftClass?: typeof Raft | undefined;
   /** Off in tests that must find a planted bug without the invariant checker. */
@@ -65,6 +73,13 @@ function withConfigurations(
   if (message.type !== "InstallSnapshot") return message;
   const covered = snapshot.map(({ value }) => value);
   return { ...message, configuration: configurationsIn(covered, 0).at(-1) };
+}
+
+/** Whether the log knows this disk. A node that was just removed keeps its vote. */
+function isKnownDisk(id: NodeId, disk: TestDisk): boolean {
+  const newest = disk.terms().configurations?.slice(-2) ?? [];
+  const naming = newest.findLast(({ membership }) => membersOf(membership).has(id));
+  return disk.diskId === (naming === undefined ? FIRST_DISK : namedDisk(naming.membership, id));
 }
 
 /**
@@ -91,9 +106,11 @@ export class TestNode {
   #incoming: readonly Entry[] = [];
   #incomingFirst = 0;
   #proposed: readonly string[] = [];
-  #peers: ReadonlySet<NodeId> = new Set();
-  /** The peers whose disks the core does not know yet. */
-  #newPeers: readonly NodeId[] = [];
+  readonly #peerDisks: Map<NodeId, string>;
+  /** Whether this node and each peer count, as far as the core was told. */
+  readonly #admitted = new Map<NodeId, boolean>();
+  /** How far this node's clock is ahead of the simulation's. */
+  #aheadMs = 0;
 
   readonly #options: TestNodeOptions;
 
@@ -104,7 +121,13 @@ export class TestNode {
     this.config = config;
     this.disk = disk;
     this.#simulation = simulation;
-    this.#raft = new RaftClass(config, seededRandom(seed));
+    this.#peerDisks = new Map(options.peerDisks);
+    const isKnown = isKnownDisk(this.nodeId, disk);
+    this.#admitted.set(this.nodeId, isKnown);
+    this.#raft = new RaftClass(
+      { ...config, mayVote: config.mayVote && isKnown },
+      seededRandom(seed),
+    );
     this.#checker = checked ? new InvariantChecker(this.#raft.status()) : undefined;
   }
 
@@ -112,10 +135,14 @@ export class TestNode {
     return this.#raft.status();
   }
 
+  get nowMs(): number {
+    return this.#simulation.nowMs() + this.#aheadMs;
+  }
+
   /** The next boot on the same disk. */
   restarted(): TestNode {
     this.disk.crash();
-    return new TestNode(this.#options);
+    return new TestNode({ ...this.#options, disk: this.disk, peerDisks: this.#peerDisks });
   }
 
   start(): void {
@@ -124,7 +151,21 @@ export class TestNode {
     this.applied = committed;
     this.#firstFaulty = firstFaulty;
     this.step({ type: "started", hardState, log: this.disk.terms(), firstFaulty, committed });
-    this.#peers = membersOf(this.status.configuration.membership);
+    for (const peer of membersOf(this.status.configuration.membership))
+      if (peer !== this.nodeId) this.#admitted.set(peer, true);
+    this.#reviewAdmissions();
+  }
+
+  /** Learns that `peer` runs on a new disk. */
+  meet(peer: NodeId, diskId: string): void {
+    this.#peerDisks.set(peer, diskId);
+    this.#reviewAdmissions();
+  }
+
+  /** Moves only this node's clock, past all its timeouts. */
+  expire(): void {
+    this.#aheadMs += 10 * this.config.electionTimeoutMsMax;
+    this.step({ type: "timedOut" });
   }
 
   receive({ from, message, values, snapshot }: Packet): void {
@@ -133,9 +174,16 @@ export class TestNode {
     this.step({ type: "received", from, message: withConfigurations(message, values, snapshot) });
   }
 
-  /** Proposes other members. */
+  /** Proposes other members. A voter keeps its disk, and the others get their present one. */
   change(voters: readonly NodeId[], learners: readonly NodeId[]): void {
-    const membership = changeTo(this.status.configuration.membership, { voters, learners });
+    const present = this.status.configuration.membership;
+    const wanted = changeTo(present, { voters, learners });
+    const nodes = [...membersOf(wanted)].sort().map((nodeId) => ({
+      nodeId,
+      diskId: present.voters.includes(nodeId) ? namedDisk(present, nodeId) : this.#diskOf(nodeId),
+      peerAddress: nodeId,
+    }));
+    const membership = { ...wanted, nodes };
     this.#proposed = [membersEntry(membership)];
     this.step({ type: "proposed", proposals: [{ bytes: ENTRY_BYTES, membership }] });
   }
@@ -214,23 +262,33 @@ export class TestNode {
 
   step(event: RaftEvent): void {
     if (event.type === "timedOut") this.deadlineMs = Number.POSITIVE_INFINITY;
-    const effects = this.#raft.step(this.#simulation.nowMs(), event);
+    const effects = this.#raft.step(this.nowMs, event);
     for (const effect of effects) this.#carryOut(effect);
     this.#simulation.stepped(this, event, effects);
     this.#checker?.stepped(event, effects, this.#raft.status());
     this.tellFaulty();
-    const newPeers = this.#newPeers;
-    this.#newPeers = [];
-    for (const peer of newPeers)
-      this.step({ type: "peerAdmitted", peer, admitted: this.#simulation.admits(peer) });
+    if (effects.some(({ type }) => type === "membersChanged")) this.#reviewAdmissions();
   }
 
-  /** Streams to removed nodes are closed, and those to new ones opened. */
+  #diskOf(id: NodeId): string {
+    return id === this.nodeId ? this.disk.diskId : (this.#peerDisks.get(id) ?? FIRST_DISK);
+  }
+
+  /** As in the runtime, a member counts if it runs on the disk in the newest configuration. */
+  #reviewAdmissions(): void {
+    const { membership } = this.status.configuration;
+    for (const peer of membersOf(membership)) {
+      const admitted = this.#diskOf(peer) === namedDisk(membership, peer);
+      if (this.#admitted.get(peer) === admitted) continue;
+      this.#admitted.set(peer, admitted);
+      this.step({ type: "peerAdmitted", peer, admitted });
+    }
+  }
+
+  /** The core forgets whether a removed peer counted. */
   #followMembers({ membership }: EffectOf<"membersChanged">): void {
-    const members = membersOf(membership);
-    members.delete(this.nodeId);
-    this.#newPeers = [...members].filter((member) => !this.#peers.has(member));
-    this.#peers = members;
+    const kept = membersOf(membership).add(this.nodeId);
+    for (const peer of this.#admitted.keys()) if (!kept.has(peer)) this.#admitted.delete(peer);
   }
 
   #readEntries({ prevLogIndex, entries }: AppendEntries, values: readonly string[]): void {
@@ -265,7 +323,7 @@ export class TestNode {
         this.committed = effect.index;
         return;
       case "setDeadline":
-        this.deadlineMs = effect.atMs;
+        this.deadlineMs = effect.atMs - this.#aheadMs;
         return;
       case "rest":
         this.deadlineMs = Number.POSITIVE_INFINITY;

@@ -616,16 +616,18 @@ function usesSnapshot(step: Step): boolean {
 /**
  * Whether the leader knows that the follower `to` needs a snapshot. The status from before the step
  * is searched too, because a leader that has stepped down has no list of followers afterwards.
+ * It is undefined if that follower's answer ended the leadership, because neither status shows it.
  */
-function needs({ after, before }: Step, to: NodeId): boolean {
+function needs({ after, before, event }: Step, to: NodeId): boolean | undefined {
+  if (after.role !== "leader" && event.type === "received" && event.from === to) return undefined;
   const follower = [...after.peers, ...before.peers].find(({ peer }) => peer === to);
   return follower?.state === "snapshot";
 }
 
 function sendsNoEntries(step: Step): boolean {
-  return effectsOf(step, "sendEntries").every(({ to }) => !needs(step, to));
+  return effectsOf(step, "sendEntries").every(({ to }) => needs(step, to) !== true);
 }
 
 function sendsOnNeed(step: Step): boolean {
-  return effectsOf(step, "sendSnapshot").every(({ to }) => needs(step, to));
+  return effectsOf(step, "sendSnapshot").every(({ to }) => needs(step, to) !== false);
 }

@@ -10,10 +10,12 @@ import {
   counts,
   knownCommit,
   type LeaderState,
+  mayLead,
   type RaftState,
   type Repair,
   truncateFrom,
 } from "./state.ts";
+import { becomeFollower } from "./transitions.ts";
 
 /**
  * Begins the term of a new leader with its no-op. If the log has a corrupt entry, the leader first
@@ -74,6 +76,8 @@ export function recordMissing(state: RaftState, { peer, term, entry }: EntryMiss
   outbox.push({ type: "trace", event: "entry.discarded", facts: { index, ofTerm } });
   truncateFrom(state, index);
   followConfiguration(state);
+  // The entry that made this node a voter may be among those that were cut off.
+  if (!mayLead(state)) return becomeFollower(state, term, undefined);
   resume(state, role);
 }
 

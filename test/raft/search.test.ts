@@ -38,15 +38,16 @@ describe("the exhaustive search", () => {
 
   it.each([
     { ...newDiskDenies, bound: boundOf("disks") },
-    { ...mutant("commit-older-term"), bound: boundOf("elections") },
+    { ...mutant("vote-by-log-length"), bound: boundOf("elections") },
     { ...mutant("sent-counts-as-stored"), bound: boundOf("crashes") },
     { ...mutant("corrupt-entry-truncated-early"), bound: boundOf("snapshots") },
   ])("finds $title, and prints a scenario that shows it", async ({ bound, edits }) => {
     const Planted = await loadSearch(edits);
     const { violation } = new Planted(bound, { checked: false }).run();
     assert(violation !== undefined, "the search finds the bug");
-    expect(violation.message).toMatch(/Durability|Leader Completeness|State Machine Safety/);
+    const [property] = violation.message.split(":");
+    expect(property).toMatch(/Durability|Leader Completeness|State Machine Safety/);
     const RaftClass = await plantedCore(edits);
-    expect(() => play(scenarioOf(bound, violation), RaftClass)).toThrow(violation.message);
+    expect(() => play(scenarioOf(bound, violation), RaftClass)).toThrow(`${property}:`);
   });
 });

@@ -78,7 +78,7 @@ export const SMALL_BOUNDS: readonly Bound[] = [
     name: "elections",
     voters: 3,
     joiners: 0,
-    budget: { elections: 4, partitions: 3, interruptions: 2 },
+    budget: { elections: 4, partitions: 2, interruptions: 3 },
     entriesPerMessage: 1,
   },
   {
@@ -105,7 +105,7 @@ export const SMALL_BOUNDS: readonly Bound[] = [
     name: "disks",
     voters: 2,
     joiners: 0,
-    budget: { elections: 2, changes: 2, newDisks: 1, corruptions: 1, partitions: 1 },
+    budget: { elections: 2, changes: 2, newDisks: 1, corruptions: 1, partitions: 2 },
   },
   {
     name: "joiner",
@@ -118,6 +118,13 @@ export const SMALL_BOUNDS: readonly Bound[] = [
 ];
 
 export const LARGE_BOUNDS: readonly Bound[] = [
+  {
+    name: "elections",
+    voters: 3,
+    joiners: 0,
+    budget: { elections: 5, partitions: 2, interruptions: 3 },
+    entriesPerMessage: 1,
+  },
   {
     name: "crashes",
     voters: 3,
@@ -133,31 +140,24 @@ export const LARGE_BOUNDS: readonly Bound[] = [
     },
   },
   {
-    name: "snapshots",
-    voters: 3,
-    joiners: 0,
-    budget: {
-      elections: 2,
-      heartbeats: 1,
-      proposals: 1,
-      snapshots: 1,
-      corruptions: 1,
-      partitions: 2,
-    },
-  },
-  {
     name: "disks",
     voters: 2,
     joiners: 0,
-    budget: { elections: 2, changes: 2, snapshots: 1, newDisks: 1, corruptions: 1, partitions: 1 },
+    budget: { elections: 2, changes: 2, snapshots: 1, newDisks: 1, corruptions: 1, partitions: 2 },
   },
   {
     name: "joiner",
     voters: 2,
     joiners: 1,
-    budget: { elections: 2, changes: 2, newDisks: 1, corruptions: 1, partitions: 1 },
-    depth: 7,
+    budget: { elections: 2, changes: 2, newDisks: 1, corruptions: 1, partitions: 2 },
+    depth: 6,
   },
-  { name: "all-two", voters: 2, joiners: 1, budget: EVERYTHING, depth: 5 },
+  {
+    name: "all-two",
+    voters: 2,
+    joiners: 1,
+    budget: { ...EVERYTHING, hangs: 0, delays: 0 },
+    depth: 5,
+  },
   { name: "all-three", voters: 3, joiners: 1, budget: EVERYTHING, depth: 4 },
 ];

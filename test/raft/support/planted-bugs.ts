@@ -87,7 +87,7 @@ export const MEMBER_BUGS = [
     "reconfiguration.ts",
     "  if (log.configurations.current.index > commitIndex) return;\n  if (!isJoint",
     "  if (!isJoint",
-    STUCK,
+    LOST,
   ),
   {
     title: "a majority of the new voters that is enough during a change",

@@ -1,5 +1,6 @@
 import { randomInteger } from "../../common/ports.ts";
 import type { SimHost } from "../cluster/host.ts";
+import { indexEntriesIn } from "../cluster/index-file.ts";
 import {
   claimFrames,
   hasLostDisk,
@@ -119,10 +120,14 @@ function corruptBesideLaggard(injection: FaultInjection): void {
   const { simulation, random } = injection;
   const isPossible = mayCorrupt(simulation) && simulation.members.length > 2;
   if (!isPossible || !canStopAll(injection)) return injection.skip();
-  outage(injection, (laggards) => {
+  const strike = (laggards: readonly SimHost[]): SimHost | undefined => {
     const others = simulation.members.filter((host) => !laggards.includes(host));
     return shuffled(random, others).find((host) => corruptEntries(injection, host));
-  });
+  };
+  const begin = () => canStopAll(injection) && outage(injection, strike);
+  // A learner catches up within milliseconds of the change that names its disk.
+  if ((simulation.membership.learners ?? []).length === 0 || random.next() < 0.25) begin();
+  else injection.atNext("members.changed", () => injection.after(0, begin));
 }
 
 /** A few entries take about this many bytes. */
@@ -147,8 +152,28 @@ function corruptEntries(injection: FaultInjection, host: SimHost): boolean {
   const from = isAnywhere ? randomInteger(random, 0, size) : other.disk.readFile(path).length;
   const end = Math.min(size, from + FEW_ENTRIES_BYTES);
   const byte = randomInteger(random, Math.max(0, end - FEW_ENTRIES_BYTES), end - 1);
-  withBackup(host, path, () => injection.corrupt(host, path, byte));
+  const many = random.next() < 0.5 ? bytesOfBatches(injection, host, path) : [];
+  // The positions of the index do not apply to a compressed file, which is shorter.
+  const bytes = many.filter((position) => position < size);
+  for (const position of bytes.length > 0 ? bytes : [byte])
+    withBackup(host, path, () => injection.corrupt(host, path, position));
   return true;
+}
+
+const MAX_CORRUPT_BATCHES = 40;
+
+/** Returns a byte in each of many successive batches of a segment. */
+function bytesOfBatches(
+  { random }: FaultInjection,
+  { disk }: SimHost,
+  path: string,
+): readonly number[] {
+  const entries = indexEntriesIn(disk, path.replace(/\.log$/, ".index"));
+  const batches = entries.filter(({ recordCount }) => recordCount > 0);
+  const first = random.next() < 0.5 ? 0 : randomInteger(random, 0, batches.length);
+  return batches
+    .slice(first, first + MAX_CORRUPT_BATCHES)
+    .map(({ length, position }) => position + randomInteger(random, 0, length - 1));
 }
 
 function findSnapshotFile(injection: FaultInjection, which: RegExp): FoundFile | undefined {

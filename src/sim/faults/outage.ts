@@ -18,13 +18,14 @@ export function canStopAll(injection: FaultInjection): boolean {
 }
 
 /**
- * Stops a minority of the voters while the others go on, then stops all members, and calls
- * `strike`. A bare majority starts first, so it must decide without what the rest knows.
+ * Stops the learners and a minority of the voters while the others go on, then stops all members,
+ * and calls `strike`. A bare majority starts first, so it must decide without what the rest knows.
  */
 export function outage(injection: FaultInjection, strike: Strike): void {
   const { random, simulation } = injection;
   const voters = shuffled(random, votersOf(injection));
-  const laggards = voters.slice(0, Math.floor((voters.length - 1) / 2));
+  const learners = simulation.members.filter((host) => !voters.includes(host));
+  const laggards = [...learners, ...voters.slice(0, Math.floor((voters.length - 1) / 2))];
   const starts = new Map(laggards.map((host) => [host, stop(injection, host)]));
   const lagMs = randomInteger(random, 800, 4000);
   if (random.next() < 0.4)
@@ -87,11 +88,14 @@ function startInTurn(
 ): void {
   const { random } = injection;
   const voters = votersOf(injection);
+  const maxGapMs = random.next() < 0.5 ? 100 : 1200;
   let started = 0;
+  let earlyMs = 0;
   for (const host of new Set([...early, ...shuffled(random, [...starts.keys()])])) {
     const isLate = 2 * started > voters.length;
     if (voters.includes(host)) started++;
-    const delayMs = isLate ? randomInteger(random, 2500, 6000) : randomInteger(random, 1, 200);
+    const delayMs = earlyMs + (isLate ? randomInteger(random, 2500, 5000) : 0);
+    if (2 * started <= voters.length) earlyMs += randomInteger(random, 1, maxGapMs);
     injection.after(delayMs, () => starts.get(host)?.());
   }
 }

@@ -1,12 +1,5 @@
 import type { TraceEvent } from "../../common/trace.ts";
-import {
-  decodeIndexHeader,
-  INDEX_ENTRY_BYTES,
-  INDEX_HEADER_BYTES,
-  indexEntryKnownCommit,
-  indexEntrySeed,
-  isIndexEntryIntact,
-} from "../../storage/log/index-entry.ts";
+import { indexEntriesIn } from "../cluster/index-file.ts";
 import type { SimHost } from "../cluster/host.ts";
 import type { SimLog } from "../cluster/sim-log.ts";
 import type { Simulation } from "../cluster/simulation.ts";
@@ -56,16 +49,8 @@ function firstDeleted({ event, facts }: TraceEvent): number | undefined {
 function storedCommit(host: SimHost, log: SimLog): number {
   const paths = log.filesOn(host).filter((path) => /\/log\/[^/]*\.index$/.test(path));
   for (const path of paths.toReversed()) {
-    const bytes = host.disk.readFile(path);
-    const start = decodeIndexHeader(bytes);
-    if (typeof start === "string") continue;
-    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    const slots = Math.floor((bytes.length - INDEX_HEADER_BYTES) / INDEX_ENTRY_BYTES);
-    for (let slot = slots - 1; slot >= 0; slot--) {
-      const at = INDEX_HEADER_BYTES + slot * INDEX_ENTRY_BYTES;
-      if (isIndexEntryIntact(view, at, indexEntrySeed(start)))
-        return indexEntryKnownCommit(view, at, start);
-    }
+    const newest = indexEntriesIn(host.disk, path).at(-1);
+    if (newest !== undefined) return newest.knownCommit;
   }
   return 0;
 }

@@ -2,7 +2,11 @@ import type { NodeId } from "../common/brand.ts";
 import { judge, type Skipped, uncheckedIn, type Violation } from "./checkers/index.ts";
 import { Workload } from "./clients/workload.ts";
 import { createSimulation } from "./cluster/create-simulation.ts";
-import { CORRUPTION_FAULTS, SNAPSHOT_CORRUPTION } from "./faults/corruption-faults.ts";
+import {
+  CORRUPTION_FAULTS,
+  DAMAGE_BESIDE_NEW_DISK,
+  SNAPSHOT_CORRUPTION,
+} from "./faults/corruption-faults.ts";
 import { parseMix } from "./faults/mixes.ts";
 import { comesLast, type FaultKind, Nemesis } from "./faults/nemesis.ts";
 import { repairClosedLogs } from "./faults/closed-logs.ts";
@@ -133,7 +137,8 @@ export async function runSimulation(
   if (mustRecover) await namedLogs?.recover();
   const happened = ({ name }: FaultKind) => (nemesis.counts[name] ?? 0) > 0;
   const corruptSnapshots = SNAPSHOT_CORRUPTION.some(happened);
-  const hasCorruption = corruptSnapshots || CORRUPTION_FAULTS.some(happened);
+  const hasCorruption =
+    corruptSnapshots || [...CORRUPTION_FAULTS, DAMAGE_BESIDE_NEW_DISK].some(happened);
   if (hasCorruption) await scrubAll(simulation);
   const unrepaired = corruptSnapshots && isEqual ? await repairAll(simulation) : [];
   // A queue waits for ever at a record that all nodes have lost.

@@ -68,8 +68,9 @@ const FAULTS: Decisions = {
     power-loss-after-installation crash-after-truncation write-error sync-error read-error
     isolate one-way-in one-way-out pair-cut ring flapping lasting-cut
     stays-dead stays-paused stays-cut-off`,
-  "members: balsa_raft_voter":
-    "old-backup older-start lost-hard-state wipe lost-unseen-log older-log lost-log lost-log-list",
+  "members: balsa_raft_voter": `
+    old-backup older-start any-copy lost-hard-state wipe
+    lost-unseen-log older-log lost-log lost-log-list`,
   "ready: balsa_node_ready": `
     add-member promote-member replace-member replace-disk change-all-voters replace-in-place
     unusable-log`,
@@ -77,7 +78,7 @@ const FAULTS: Decisions = {
   "disk: balsa_disk_low": "full-disk stays-full full-disks",
   "queues: balsa_queue_failed_attempts_total": "broken-worker failing-key",
   "corruption: balsa_raft_damaged": `bit-rot missing-file truncated-file damage-beside-laggard
-    journal-rot journal-extent lost-journal-slot`,
+    damage-beside-new-disk journal-rot journal-extent lost-journal-slot`,
   "groups: balsa_group_stopped": "cluster-restored",
   diskSlow: "slow-disk slow-move stays-slow",
   diskStalled: "stuck-disk lasting-stuck-disk stays-stuck",

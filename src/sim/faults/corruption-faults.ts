@@ -13,6 +13,13 @@ import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 import { withBackup } from "./operator-backup.ts";
 import { canStopAll, outage, shuffled } from "./outage.ts";
 
+export const DAMAGE_BESIDE_NEW_DISK: FaultKind = {
+  name: "damage-beside-new-disk",
+  weight: 30,
+  changesMembers: true,
+  inject: corruptBesideNewDisk,
+};
+
 export const DAMAGE_BESIDE_LAGGARD: FaultKind = {
   name: "damage-beside-laggard",
   weight: 2,
@@ -120,14 +127,20 @@ function corruptBesideLaggard(injection: FaultInjection): void {
   const { simulation, random } = injection;
   const isPossible = mayCorrupt(simulation) && simulation.members.length > 2;
   if (!isPossible || !canStopAll(injection)) return injection.skip();
-  const strike = (laggards: readonly SimHost[]): SimHost | undefined => {
+  outage(injection, (laggards) => {
     const others = simulation.members.filter((host) => !laggards.includes(host));
     return shuffled(random, others).find((host) => corruptEntries(injection, host));
-  };
-  const begin = () => canStopAll(injection) && outage(injection, strike);
-  // A learner catches up within milliseconds of the change that names its disk.
-  if ((simulation.membership.learners ?? []).length === 0 || random.next() < 0.25) begin();
-  else injection.atNext("members.changed", () => injection.after(0, begin));
+  });
+}
+
+/**
+ * Begins that outage when a new disk has just joined. A random moment would hardly ever do, because
+ * the disk copies the short log within milliseconds.
+ */
+function corruptBesideNewDisk(injection: FaultInjection): void {
+  injection.atNext("cluster.joined", () =>
+    injection.after(0, () => corruptBesideLaggard(injection)),
+  );
 }
 
 /** A few entries take about this many bytes. */

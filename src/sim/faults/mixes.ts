@@ -2,6 +2,7 @@ import { CLIENT_FAULTS } from "./client-faults.ts";
 import {
   CORRUPTION_FAULTS,
   DAMAGE_BESIDE_LAGGARD,
+  DAMAGE_BESIDE_NEW_DISK,
   SNAPSHOT_CORRUPTION,
 } from "./corruption-faults.ts";
 import { DISK_FAULTS, FULL_DISK_FAULTS, LATE_SYNC, STUCK_DISK_FAULTS } from "./disk-faults.ts";
@@ -100,7 +101,7 @@ export const FAULT_MIXES = {
   damage: { kinds: [...PROCESS_FAULTS, ...CORRUPTION_FAULTS, ...SNAPSHOT_CORRUPTION] },
   /** Entries are corrupted while all nodes are down, and the members change in between. */
   outages: {
-    kinds: [{ ...DAMAGE_BESIDE_LAGGARD, weight: 60 }, ...MEMBER_CHANGES],
+    kinds: [{ ...DAMAGE_BESIDE_LAGGARD, weight: 10 }, DAMAGE_BESIDE_NEW_DISK, ...MEMBER_CHANGES],
     features: ["members"],
     isLight: true,
   },
@@ -192,6 +193,7 @@ type FaultMix = keyof typeof FAULT_MIXES;
 export const FAULT_KINDS: readonly FaultKind[] = [
   ...EVERY_KIND,
   ANY_COPY,
+  DAMAGE_BESIDE_NEW_DISK,
   THROTTLE,
   ...PERMANENT_FAULTS,
   ...OVERLOAD_TRIGGERS,

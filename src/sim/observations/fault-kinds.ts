@@ -85,6 +85,7 @@ export const EXCUSES = {
   "missing-file": [...CORRUPT_FILE, "lost hard state"],
   "truncated-file": [...CORRUPT_FILE, "lost hard state"],
   "damage-beside-laggard": CORRUPT_FILE,
+  "damage-beside-new-disk": CORRUPT_FILE,
   "old-denial": CORRUPT_FILE,
   "checkpoint-rot": CORRUPT_FILE,
   "compacted-rot": CORRUPT_FILE,

@@ -10,6 +10,7 @@ import { LOG_LIFE_BUGS } from "./bugs/log-life.ts";
 import { LOG_BUGS } from "./bugs/logs.ts";
 import { MEMBER_BUGS } from "./bugs/members.ts";
 import { NAME_BUGS } from "./bugs/names.ts";
+import { PAST_BUGS } from "./bugs/past.ts";
 import { QUEUE_BUGS } from "./bugs/queues.ts";
 import { STORAGE_BUGS } from "./bugs/storage.ts";
 import type { Mutant } from "./mutant.ts";
@@ -22,6 +23,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...CORRUPTION_BUGS,
   ...LOG_LIFE_BUGS,
   ...MEMBER_BUGS,
+  ...PAST_BUGS,
   ...NAME_BUGS,
   ...CLIENT_BUGS,
   ...KEY_INDEX_BUGS,

@@ -13,6 +13,8 @@ export interface SimulationChoice {
   readonly faultsMs?: number;
   /** A mix of faults, or kinds separated by commas (`src/sim/faults/mixes.ts`). */
   readonly faults?: string;
+  /** Kinds of past, separated by commas (`src/sim/past/kinds.ts`). */
+  readonly past?: string;
   /** Checks the cores after every step and start, for bugs that neither clients nor traces show. */
   readonly invariants?: boolean;
   /** Sizes and settings that every seed has, instead of drawing them. */

@@ -129,7 +129,11 @@ function corruptBesideLaggard(injection: FaultInjection): void {
   if (!isPossible || !canStopAll(injection)) return injection.skip();
   outage(injection, (laggards) => {
     const others = simulation.members.filter((host) => !laggards.includes(host));
-    return shuffled(random, others).find((host) => corruptEntries(injection, host));
+    // A node that joined later knows less of the old entries than a founder, so it is preferred.
+    const joined = random.next() < 0.7 ? others.filter(({ joins }) => joins) : [];
+    return [...shuffled(random, joined), ...shuffled(random, others)].find((host) =>
+      corruptEntries(injection, host, pick(random, laggards)),
+    );
   });
 }
 
@@ -143,50 +147,43 @@ function corruptBesideNewDisk(injection: FaultInjection): void {
   );
 }
 
-/** A few entries take about this many bytes. */
-const FEW_ENTRIES_BYTES = 400;
+/** The newest entries lie in about this many bytes at the end of a segment. */
+const NEWEST_BYTES = 400;
+const MAX_CORRUPT_BATCHES = 40;
 
 /**
- * Corrupts the host's newest entries, the first that another member lacks, or any others. Returns
- * false if these must stay intact on this node.
+ * Corrupts one of the host's newest entries, or many successive batches. Those begin anywhere, or
+ * where the log of the laggard ends. Returns false if they must stay intact on this node.
  */
-function corruptEntries(injection: FaultInjection, host: SimHost): boolean {
+function corruptEntries(injection: FaultInjection, host: SimHost, laggard = host): boolean {
   const { random, simulation } = injection;
   const log = injection.anyLog();
   const segmentsOn = (one: SimHost) => log.filesOn(one).filter((file) => file.endsWith(".log"));
+  const entriesOn = ({ disk }: SimHost, file: string) =>
+    indexEntriesIn(disk, file.replace(/\.log$/, ".index"));
   const paths = segmentsOn(host);
-  const other = pick(random, simulation.members) ?? host;
-  const isAnywhere = random.next() < 0.25;
-  const path = isAnywhere ? pick(random, paths) : segmentsOn(other).at(-1);
-  if (path === undefined || !paths.includes(path)) return false;
-  const size = host.disk.readFile(path).length;
-  if (size === 0 || !claimFrames(simulation, host, path)) return false;
-  // An entry has the same position on all nodes.
-  const from = isAnywhere ? randomInteger(random, 0, size) : other.disk.readFile(path).length;
-  const end = Math.min(size, from + FEW_ENTRIES_BYTES);
-  const byte = randomInteger(random, Math.max(0, end - FEW_ENTRIES_BYTES), end - 1);
-  const many = random.next() < 0.5 ? bytesOfBatches(injection, host, path) : [];
-  // The positions of the index do not apply to a compressed file, which is shorter.
-  const bytes = many.filter((position) => position < size);
-  for (const position of bytes.length > 0 ? bytes : [byte])
-    withBackup(host, path, () => injection.corrupt(host, path, position));
-  return true;
-}
-
-const MAX_CORRUPT_BATCHES = 40;
-
-/** Returns a byte in each of many successive batches of a segment. */
-function bytesOfBatches(
-  { random }: FaultInjection,
-  { disk }: SimHost,
-  path: string,
-): readonly number[] {
-  const entries = indexEntriesIn(disk, path.replace(/\.log$/, ".index"));
-  const batches = entries.filter(({ recordCount }) => recordCount > 0);
-  const first = random.next() < 0.5 ? 0 : randomInteger(random, 0, batches.length);
-  return batches
+  const place = pick(random, ["newest", "anywhere", "lacking"] as const) ?? "newest";
+  const path = {
+    newest: paths.at(-1),
+    anywhere: pick(random, paths),
+    lacking: segmentsOn(laggard).findLast((file) => paths.includes(file)) ?? paths[0],
+  }[place];
+  const size = path === undefined ? 0 : host.disk.readFile(path).length;
+  if (path === undefined || size === 0 || !claimFrames(simulation, host, path)) return false;
+  const entries = place === "newest" ? [] : entriesOn(host, path);
+  const first =
+    place === "lacking"
+      ? entriesOn(laggard, path).length
+      : randomInteger(random, 0, entries.length);
+  const bytes = entries
     .slice(first, first + MAX_CORRUPT_BATCHES)
+    // A compressed file is shorter than its index says.
+    .filter(({ length, position, recordCount }) => recordCount > 0 && position + length <= size)
     .map(({ length, position }) => position + randomInteger(random, 0, length - 1));
+  if (bytes.length === 0)
+    bytes.push(randomInteger(random, Math.max(0, size - NEWEST_BYTES), size - 1));
+  for (const byte of bytes) withBackup(host, path, () => injection.corrupt(host, path, byte));
+  return true;
 }
 
 function findSnapshotFile(injection: FaultInjection, which: RegExp): FoundFile | undefined {

@@ -101,7 +101,7 @@ export const FAULT_MIXES = {
   damage: { kinds: [...PROCESS_FAULTS, ...CORRUPTION_FAULTS, ...SNAPSHOT_CORRUPTION] },
   /** Entries are corrupted while all nodes are down, and the members change in between. */
   outages: {
-    kinds: [{ ...DAMAGE_BESIDE_LAGGARD, weight: 10 }, DAMAGE_BESIDE_NEW_DISK, ...MEMBER_CHANGES],
+    kinds: [{ ...DAMAGE_BESIDE_LAGGARD, weight: 20 }, DAMAGE_BESIDE_NEW_DISK, ...MEMBER_CHANGES],
     features: ["members"],
     isLight: true,
   },

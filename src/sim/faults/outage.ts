@@ -88,7 +88,7 @@ function startInTurn(
 ): void {
   const { random } = injection;
   const voters = votersOf(injection);
-  const maxGapMs = random.next() < 0.5 ? 100 : 1200;
+  const maxGapMs = random.next() < 0.3 ? 100 : 1500;
   let started = 0;
   let earlyMs = 0;
   for (const host of new Set([...early, ...shuffled(random, [...starts.keys()])])) {

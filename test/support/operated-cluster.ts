@@ -67,12 +67,11 @@ export class OperatedCluster implements AsyncDisposable {
     });
   }
 
-  /** Appends the values in entries of `perEntry` records. */
-  async append(values: readonly string[], perEntry = 1, name?: string): Promise<void> {
+  /** Appends each value as an entry of its own. */
+  async append(values: readonly string[], name?: string): Promise<void> {
     await using client = await this.connect();
-    const producer = client.producer({ name });
-    for (let at = 0; at < values.length; at += perEntry)
-      await Promise.all(values.slice(at, at + perEntry).map((value) => producer.append({ value })));
+    const producer = client.producer({ name, batchBytes: 1 });
+    await Promise.all(values.map((value) => producer.append({ value })));
   }
 
   /** Returns all values of a log, as a new client with all addresses reads them. */

@@ -2,6 +2,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import type * as embedding from "../../src/embedding/create-node.ts";
 import type * as library from "../../src/index.ts";
 
 /** The releases, oldest first, and the cluster version of each; `.ci/run` names them, too. */
@@ -11,6 +12,7 @@ export const RELEASES = [
   { commit: "daa994e0", clusterVersion: 7 },
   { commit: "727ea1a4", clusterVersion: 8 },
   { commit: "1a9a60fe", clusterVersion: 9 },
+  { commit: "50c5a4a1", clusterVersion: 10 },
 ] as const;
 
 /** The exports of the package. An old release has only some of them. */
@@ -51,6 +53,12 @@ export class PreviousRelease {
 
   library(): Promise<Library> {
     return import(pathToFileURL(join(this.directory, "dist/index.js")).href) as Promise<Library>;
+  }
+
+  /** Loads the release's `balsa/node`. */
+  embedding(): Promise<typeof embedding> {
+    const path = join(this.directory, "dist/embedding/create-node.js");
+    return import(pathToFileURL(path).href) as Promise<typeof embedding>;
   }
 }
 

@@ -162,6 +162,7 @@ const SUPERVISED = [
   "cluster restart n2",
   "wait --for healthy --timeout 4m",
   "chaos run pause.yaml --duration 1s",
+  "cluster kill n1 --at job.dealt --detach",
   "cluster down",
 ];
 /** These commands need a cluster with proxies, and run before all other commands. */
@@ -234,6 +235,7 @@ export async function addSupervised(surface: Surface, root: string): Promise<voi
   const where = { cwd: cluster.directory };
   const hasProxies = existsSync(join(root, "src/server/peer-proxies.ts"));
   const up = ["cluster", "up", ...(hasProxies ? ["--proxies"] : [])];
+  if (existsSync(join(root, "src/common/moments.ts"))) up.push("--failpoints");
   const supervisor = spawn(process.execPath, [program, ...up], {
     ...where,
     stdio: "ignore",

@@ -1,0 +1,86 @@
+import { describe, expect, it, onTestFinished } from "vitest";
+import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
+import * as present from "../../src/embedding/create-node.ts";
+import { connect } from "../../src/index.ts";
+import { verifyData } from "../support/cluster-state.ts";
+import { PreviousRelease } from "../support/previous-release.ts";
+import { eventually, PATIENT } from "../support/until.ts";
+
+const RELEASE = "50c5a4a1";
+const CALL = { timeoutMs: PATIENT.maxElapsedMs };
+
+/** Keeps all words in their order, so a record that is lost or applied twice shows. */
+class Words implements present.StateMachine<number> {
+  words: string[] = [];
+  wasRestored = false;
+
+  apply({ value }: present.LogRecord): number {
+    return this.words.push(
+      Buffer.from(value ?? [])
+        .toString()
+        .trim(),
+    );
+  }
+
+  snapshot(): Uint8Array {
+    return Buffer.from(this.words.join());
+  }
+
+  restore(snapshot: Uint8Array): void {
+    this.wasRestored = true;
+    this.words = Buffer.from(snapshot).toString().split(",");
+  }
+}
+
+describe(`an embedded state of release ${RELEASE}`, () => {
+  it("is restored from the snapshots of either release during a rolling upgrade", async () => {
+    const old = await new PreviousRelease(RELEASE).embedding();
+    const cluster = await OwnCluster.create({ segmentBytes: "4KiB" });
+    const running = new Map<string, { node: present.EmbeddedNode<number>; state: Words }>();
+    const closeAll = () => Promise.all([...running.values()].map(({ node }) => node.close()));
+    onTestFinished(() => closeAll().then(() => cluster.remove()));
+    const start = async (nodeId: string, { createNode }: typeof present) => {
+      await running.get(nodeId)?.node.close();
+      const state = new Words();
+      const config = cluster.node(nodeId).configPath;
+      const node = await createNode({ config, stateMachine: state, snapshotEveryBytes: 4096 });
+      running.set(nodeId, { node, state });
+      return state;
+    };
+    for (const nodeId of cluster.nodeIds) await start(nodeId, old);
+    await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
+
+    const expected: string[] = [];
+    /** Appends at every node, until a new snapshot has replaced the earlier ones. */
+    const round = async () => {
+      const { highWatermark } = await client.offsets();
+      await eventually("a new snapshot", async () => {
+        for (const { node } of running.values()) {
+          const word = `word${expected.length}`;
+          expect(await node.append({ value: word.padEnd(1000) }, CALL)).toBe(expected.push(word));
+        }
+        return (await client.offsets()).logStartOffset > highWatermark;
+      });
+      for (const { node, state } of running.values()) {
+        await node.readable(CALL);
+        expect(state.words).toEqual(expected);
+      }
+    };
+    const restart = async (nodeId: string, release: typeof present) => {
+      const state = await start(nodeId, release);
+      await running.get(nodeId)?.node.readable(CALL);
+      expect(state).toEqual({ words: expected, wasRestored: true });
+      await round();
+    };
+
+    await round();
+    for (const nodeId of cluster.nodeIds) await restart(nodeId, present);
+    await restart("n2", old);
+    await restart("n2", present);
+    expect(await client.admin.upgrade()).toEqual({ clusterVersion: CLUSTER_VERSION });
+    await restart("n1", present);
+    await closeAll();
+    await verifyData(cluster);
+  });
+});

@@ -12,6 +12,7 @@ import { MEMBER_BUGS } from "./bugs/members.ts";
 import { NAME_BUGS } from "./bugs/names.ts";
 import { PAST_BUGS } from "./bugs/past.ts";
 import { QUEUE_BUGS } from "./bugs/queues.ts";
+import { REPLAY_BUGS } from "./bugs/replay.ts";
 import { STORAGE_BUGS } from "./bugs/storage.ts";
 import type { Mutant } from "./mutant.ts";
 
@@ -24,6 +25,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...LOG_LIFE_BUGS,
   ...MEMBER_BUGS,
   ...PAST_BUGS,
+  ...REPLAY_BUGS,
   ...NAME_BUGS,
   ...CLIENT_BUGS,
   ...KEY_INDEX_BUGS,

@@ -36,6 +36,7 @@ export async function hunt(mutant: Mutant, how: Hunt): Promise<Outcome> {
   let cpuSeconds = 0;
   let seeds = 0;
   try {
+    if (mutant.test !== undefined) return await judgeByTest(mutant, mutant.test, how);
     while (cpuSeconds < how.budgetSeconds) {
       const budgetSeconds = how.budgetSeconds - cpuSeconds;
       const run = await runSeeds(built.seedRun, { firstSeed, budgetSeconds, simulation });
@@ -51,4 +52,13 @@ export async function hunt(mutant: Mutant, how: Hunt): Promise<Outcome> {
   } finally {
     workshop.clear(mutant);
   }
+}
+
+/** The bug is found if a test fails with it and passes without it. No seed runs. */
+async function judgeByTest(mutant: Mutant, file: string, how: Hunt): Promise<Outcome> {
+  const failing = await how.workshop.failingTests(mutant, file);
+  const found = failing.map((message) => ({ check: file, name: file, message }));
+  const outcome = { mutant, cpuSeconds: 0, seeds: 0 };
+  if (found.length === 0) return { ...outcome, kind: "missed" };
+  return { ...outcome, kind: "found", report: { seed: how.firstSeed, cpuSeconds: 0, found } };
 }

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { repositoryPath } from "../support/repository-path.ts";
 import type { Mutant } from "./mutant.ts";
 import { plant, staleEdits } from "./plant.ts";
+import { runTest } from "./run-test.ts";
 
 /** The program that runs seeds; compiled together with the copy that it judges. */
 const SEED_RUN = "scripts/mutants/seed-run";
@@ -23,12 +24,13 @@ export class Workshop {
   readonly #folder = mkdtempSync(join(tmpdir(), "balsa-mutants-"));
   /** The compiled source without a mutant. From it, the compiler redoes only what differs. */
   #unchangedDist: string | undefined;
+  readonly #failingAnyway = new Map<string, Promise<readonly string[]>>();
 
   /** A copy of `src/` with the mutant's edits, compiled; without a mutant: as it is. */
   async build(mutant?: Mutant): Promise<Built> {
     const stale = mutant === undefined ? [] : staleEdits(repositoryPath("src"), mutant.edits);
     if (stale.length > 0) return { kind: "stale", reasons: stale };
-    const copy = join(this.#folder, mutant?.name ?? "unchanged");
+    const copy = this.#copyOf(mutant);
     this.#copySource(copy);
     const dist = join(copy, "dist");
     if (mutant !== undefined) {
@@ -42,6 +44,18 @@ export class Workshop {
     const errors = output.filter((line) => touched.some((file) => line.startsWith(`${file}(`)));
     if (errors.length > 0) return { kind: "stale", reasons: errors };
     return { kind: "built", seedRun: join(dist, `${SEED_RUN}.js`) };
+  }
+
+  /** Returns the tests of `file` that fail on the built mutant, but not on the unchanged source. */
+  async failingTests(mutant: Mutant, file: string): Promise<readonly string[]> {
+    const control = this.#failingAnyway.get(file) ?? runTest(this.#copyOf(), file);
+    this.#failingAnyway.set(file, control);
+    const anyway = await control;
+    return (await runTest(this.#copyOf(mutant), file)).filter((title) => !anyway.includes(title));
+  }
+
+  #copyOf(mutant?: Mutant): string {
+    return join(this.#folder, mutant?.name ?? "unchanged");
   }
 
   /** Deletes the copy of a mutant. */

@@ -7,6 +7,8 @@ import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
 import { testKey } from "../../support/encryption.ts";
 import { LogsCluster, membersIn } from "../logs/logs-cluster.ts";
 
+const SMALL_PIECES = { maxInflightMessages: 1, maxAppendEntriesBytes: 512 };
+
 const membersOn = ({ node }: SimHost) => membersIn(node?.defaultLog);
 
 /** Starts a node on an empty disk, which votes as soon as it has copied the log. */
@@ -24,8 +26,12 @@ async function add(cluster: LogsCluster, nodeId: string): Promise<SimHost> {
 
 /** Returns a cluster whose only member was n1, then n2, and is now n3. Each wrote some records. */
 async function handedDown(settings: Partial<LogSettings> = {}): Promise<LogsCluster> {
-  const options = { nodes: 1, founders: 1, maxInflightMessages: 1, maxAppendEntriesBytes: 512 };
-  const cluster = await LogsCluster.withLogs(1, { ...options, settings });
+  const cluster = await LogsCluster.withLogs(1, {
+    ...SMALL_PIECES,
+    nodes: 1,
+    founders: 1,
+    settings,
+  });
   for (const [old, next] of [
     ["n1", "n2"],
     ["n2", "n3"],
@@ -78,27 +84,27 @@ describe("a node that joins after all earlier members have gone", () => {
 
 describe("a node that has not reached the present state after its start", () => {
   it("begins no compaction", async () => {
-    // Few compactions reach this ratio, so the checkpoint has one that is still due.
+    // Few compactions reach this ratio, so the leader keeps the entries that order them.
     const settings = {
       cleanupPolicy: "compact",
       snapshotMaxRecordBytes: 3000,
       minCleanableDirtyRatio: 0.99,
     } as const;
-    const cluster = await LogsCluster.withLogs(1, { settings });
+    const cluster = await LogsCluster.withLogs(1, { ...SMALL_PIECES, settings });
     const { simulation } = cluster;
-    for (let round = 0; round < 3; round++) {
-      await cluster.fill(30, 30);
-      await simulation.runFor(3000);
-    }
-    for (const host of simulation.hosts) simulation.kill(host);
-    const since = simulation.trace.length;
-    const compacts = () =>
-      simulation.trace.slice(since).some(({ event }) => event === "compaction.started");
-    await cluster.restarted(cluster.host("n1"));
+    await cluster.fill(60, 30);
     await simulation.runFor(3000);
-    expect(compacts()).toBe(false);
-    await cluster.restarted(cluster.host("n2"));
-    await cluster.until("a compaction begins", compacts);
+    const host = await cluster.follower();
+    simulation.kill(host);
+    await cluster.fill(90, 30);
+    const since = simulation.trace.length;
+    simulation.start(host);
+    await cluster.until("it begins one", () =>
+      simulation.trace
+        .slice(since)
+        .some(({ event, node }) => event === "compaction.started" && node === host.nodeId),
+    );
+    expect(host.node?.defaultLog.status().highWatermark).toBe(150);
   });
 
   it("does not take a named log back to an earlier key of the default log", async () => {

@@ -1,0 +1,106 @@
+import type { Mutant } from "../mutant.ts";
+
+const SOURCE = "Balsa 0.4.0";
+const REPLAY_TEST = "test/runtime/replica/replay.test.ts";
+
+/** Bugs in which a node acts on what was true earlier in the life of its cluster. */
+export const REPLAY_BUGS: readonly Mutant[] = [
+  {
+    name: "old-members-hide-leader",
+    title: "a node that copies the log trusts only the members of an old configuration",
+    source: SOURCE,
+    breaks: "A new node refuses its leader for ever if those members are gone.",
+    edits: [
+      {
+        file: "runtime/cluster-members.ts",
+        find: "    this.#isPresent = false;\n",
+        replace: "    this.#isPresent = false;\n    if (this.#peers.length > 0) this.caughtUp();\n",
+      },
+    ],
+    test: REPLAY_TEST,
+  },
+  {
+    name: "named-log-follows-old-key",
+    title: "a named log takes the key of a default log that is still in its replay",
+    source: SOURCE,
+    breaks: "New records are encrypted with a key that was replaced.",
+    edits: [
+      {
+        file: "runtime/logs/named-logs.ts",
+        find: "if (replica?.replay.isOver !== true) return [];",
+        replace: "if (replica === undefined) return [];",
+      },
+    ],
+    test: REPLAY_TEST,
+  },
+  {
+    name: "compaction-during-replay",
+    title: "a node compacts before it has reached the present state",
+    source: SOURCE,
+    breaks: "A compaction uses a policy or a key that no longer applies.",
+    edits: [
+      {
+        file: "runtime/replica/maintenance/cleaner.ts",
+        find: "if (replay.isOver || budgets.lowDisk.isLow) await this.#compact();",
+        replace: "await this.#compact();",
+      },
+    ],
+    test: REPLAY_TEST,
+  },
+  {
+    name: "checkpoint-from-founders-only",
+    title: "a node asks only the founders for a corrupt checkpoint",
+    source: SOURCE,
+    breaks: "A node that joined later halts, although another member has the file.",
+    edits: [
+      {
+        file: "runtime/replica/repair/file-repair.ts",
+        find: "for (const peer of members.contacts)",
+        replace: "for (const peer of members.peers)",
+      },
+    ],
+    test: REPLAY_TEST,
+  },
+  {
+    name: "mark-of-former-disk-id",
+    title: "the mark under a node's name counts for its new disk id",
+    source: SOURCE,
+    breaks: "A disk votes without a mark, so an older copy of it would not be noticed.",
+    edits: [
+      {
+        file: "runtime/peers/disk-marks.ts",
+        find: "this.of(nodeId)?.diskId === peer.diskId;",
+        replace: "true;",
+      },
+    ],
+    test: "test/runtime/peers/peer-validation.test.ts",
+  },
+  {
+    name: "displaced-log-deleted",
+    title: "a log counts as deleted when another log has its sequence number",
+    source: SOURCE,
+    breaks: "A node deletes the last copy of a log that nobody has deleted.",
+    edits: [
+      {
+        file: "runtime/logs/named-logs.ts",
+        find: " && !isDisplaced(catalogue, id));",
+        replace: ");",
+      },
+    ],
+    test: "test/runtime/replica/conflict.test.ts",
+  },
+  {
+    name: "rescue-keeps-known-commit",
+    title: "a rescue cuts entries that the files still show as committed",
+    source: SOURCE,
+    breaks: "The rescue of the only survivor fails.",
+    edits: [
+      {
+        file: "runtime/rescue/renew-log.ts",
+        find: "  if (cutAt !== undefined) await giveUpCommit(opened, cutAt.index);\n",
+        replace: "",
+      },
+    ],
+    test: "test/runtime/rescue/rescue.test.ts",
+  },
+];

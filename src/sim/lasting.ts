@@ -17,6 +17,11 @@ const PERIOD_MS = 32_000;
  * nodes are still catching up.
  */
 const BEGIN_WITHIN_MS = 3000;
+/**
+ * Under a fault that fails fast, every client must make progress within this time. That covers its
+ * own pause of two seconds, and an election or a lease.
+ */
+const FAST_LIMIT_MS = 6000;
 const START_MS = 10_000;
 /** A call that began before the clients were stopped ends within this time. */
 const END_MS = 35_000;
@@ -37,7 +42,7 @@ export async function outlastFault(nemesis: Nemesis, workload: Workload): Promis
   await simulation.runFor(randomInteger(simulation.fork(), 0, BEGIN_WITHIN_MS));
 
   const fromMs = simulation.time.nowMs;
-  nemesis.injectLast();
+  const maxLimitMs = nemesis.injectLast()?.failsFast === true ? FAST_LIMIT_MS : Infinity;
   const { flooded, graceMs = 0, trouble } = nemesis.faults.at(-1) ?? {};
   if (flooded !== undefined) work.flood(flooded);
   queue?.begin(trouble, nemesis.faults);
@@ -51,7 +56,10 @@ export async function outlastFault(nemesis: Nemesis, workload: Workload): Promis
   work.stop();
   await simulation.runUntil(() => work.done, END_MS);
   nemesis.stop();
-  const { clients } = work;
+  const clients = work.clients.map((client) => ({
+    ...client,
+    limitMs: Math.min(client.limitMs, maxLimitMs),
+  }));
   return { fromMs: fromMs + graceMs, untilMs, clients, elections, troubled: queue?.record };
 }
 

@@ -25,6 +25,8 @@ export interface FaultKind {
    * simulation checks that the clients make progress.
    */
   readonly permanent?: true;
+  /** If true, no call has to time out before nodes and clients can avoid this permanent fault. */
+  readonly failsFast?: true;
   /**
    * If true, the fault is a *trigger*: a brief disturbance after the random faults, which may push
    * nodes with limited CPU and a steady load into a lasting overload.
@@ -160,13 +162,13 @@ export class Nemesis {
 
   /**
    * Injects the final fault, after `stop` has ended the random faults. A second call of `stop` ends
-   * the final fault.
+   * the final fault. Returns its kind, unless it is left out.
    */
-  injectLast(): void {
+  injectLast(): FaultKind | undefined {
     // A fault that triggers an overload is brief, and ends itself with a timer. The timers of
     // faults do nothing while `stopped` is true, so `stopped` is set to false.
     if (this.#last[0]?.trigger === true) this.stopped = false;
-    this.#inject(++this.injections, this.#last);
+    return this.#inject(++this.injections, this.#last);
   }
 
   /**
@@ -255,15 +257,16 @@ export class Nemesis {
     });
   }
 
-  #inject(number: number, kinds: readonly FaultKind[] = this.#kinds): void {
-    if (this.#options.skip.has(number)) return;
+  #inject(number: number, kinds: readonly FaultKind[] = this.#kinds): FaultKind | undefined {
+    if (this.#options.skip.has(number)) return undefined;
     const random = seededRandom(Math.imul(this.#options.seed, 0x9e37_79b1) ^ (number * 7919));
     let draw = random.next() * kinds.reduce((sum, { weight }) => sum + weight, 0);
     const kind = kinds.find(({ weight }) => (draw -= weight) < 0) ?? kinds[0];
-    if (kind === undefined) return;
+    if (kind === undefined) return undefined;
     this.simulation.record(`fault ${kind.name}`, undefined, { number });
     this.counts[kind.name] = (this.counts[kind.name] ?? 0) + 1;
     kind.inject(new FaultInjection(this, kind.name, random));
+    return kind;
   }
 }
 

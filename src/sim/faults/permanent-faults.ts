@@ -15,7 +15,7 @@ import { starve } from "./overload-faults.ts";
  * all replicas of the logs.
  */
 export const PERMANENT_FAULTS: readonly FaultKind[] = [
-  { name: "stays-dead", weight: 2, permanent: true, inject: onNode(die) },
+  { name: "stays-dead", weight: 2, permanent: true, failsFast: true, inject: onNode(die) },
   { name: "stays-paused", weight: 1, permanent: true, inject: onNode(pause) },
   { name: "stays-cut-off", weight: 3, permanent: true, inject: onNode(cutOff) },
   { name: "stays-slow", weight: 3, permanent: true, inject: onNode(slowDown) },
@@ -23,8 +23,15 @@ export const PERMANENT_FAULTS: readonly FaultKind[] = [
   { name: "stays-stuck", weight: 1, permanent: true, inject: onNode(hangDisk) },
   { name: "stays-full", weight: 4, permanent: true, inject: onNode(fillDisk) },
   { name: "unusable-log", weight: 4, permanent: true, logs: true, inject: onNode(breakLog) },
-  { name: "unusable-keys", weight: 4, permanent: true, keyIndex: true, inject: onNode(failKeys) },
-  { name: "stalled-readers", weight: 1, permanent: true, inject: stallReaders },
+  {
+    name: "unusable-keys",
+    weight: 4,
+    permanent: true,
+    keyIndex: true,
+    failsFast: true,
+    inject: onNode(failKeys),
+  },
+  { name: "stalled-readers", weight: 1, permanent: true, failsFast: true, inject: stallReaders },
   { name: "flood", weight: 2, permanent: true, inject: flood },
   queueFault("broken-worker"),
   queueFault("failing-key"),
@@ -88,7 +95,7 @@ function cutOff(injection: FaultInjection, { nodeId }: SimHost): void {
  * A leader gets this long to notice that its own link is slow. It needs the time because the
  * answers that reveal the problem travel over the same slow link.
  */
-const SLOW_LINK_FOUND_MS = 10_000;
+const SLOW_LINK_FOUND_MS = 5000;
 
 /** Slows down the node's disk, or the links on which it receives from the other nodes. */
 function slowDown(injection: FaultInjection, host: SimHost): void {

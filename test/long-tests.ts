@@ -29,6 +29,7 @@ export const LONGEST_TESTS: readonly string[] = [
   "test/mutants/mutants.test.ts",
   "test/scripts/soak.test.ts",
   "test/sim/faults/nemesis.test.ts",
+  "test/sim/campaign/strikes.test.ts",
   "test/sim/lasting.test.ts",
   "test/sim/run.test.ts",
   "test/storage/log/crash-table.test.ts",

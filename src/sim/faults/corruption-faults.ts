@@ -79,8 +79,23 @@ function findFile({ simulation, random }: FaultInjection, which: RegExp): FoundF
 /** Picks a file on a node that is down and that the cluster can do without. */
 function findFileToLose(injection: FaultInjection): FoundFile | undefined {
   const found = findFile(injection, /\.(log|index)$/);
-  if (found === undefined || found.host.process.alive) return undefined;
-  return mayEndForGood(injection.simulation, found.host) ? found : undefined;
+  if (found === undefined || !canBeDown(injection, found.host)) return undefined;
+  return mayEndForGood(injection.simulation, found.host) ? bringDown(injection, found) : undefined;
+}
+
+/**
+ * A file is lost while its node is down. Where the members may change, a node can be spared only
+ * while all nodes run, so there the fault has to kill the node itself.
+ */
+function canBeDown({ simulation }: FaultInjection, { process }: SimHost): boolean {
+  return !process.alive || simulation.mayChangeMembers;
+}
+
+function bringDown(injection: FaultInjection, found: FoundFile): FoundFile {
+  if (!found.host.process.alive) return found;
+  injection.endProcess(found.host, "kill");
+  injection.restartSoon(found.host);
+  return found;
 }
 
 function corruptFile(injection: FaultInjection): void {
@@ -204,7 +219,8 @@ function corruptSnapshotFile(injection: FaultInjection, which: RegExp): void {
 
 function removeSnapshotFile(injection: FaultInjection): void {
   const found = findSnapshotFile(injection, /\.(checkpoint|compacted|manifest)$/);
-  lose(injection, found?.host.process.alive === true ? undefined : found);
+  if (found === undefined || !canBeDown(injection, found.host)) return injection.skip();
+  lose(injection, bringDown(injection, found));
 }
 
 /** Matches incoming content that is not verified yet. A verified part has a number in its name. */

@@ -1,0 +1,159 @@
+import { describe, expect, it } from "vitest";
+import { PAST_COLUMNS, type PastColumn } from "../../../src/sim/campaign/strikes.ts";
+import { addUp, summaryOf } from "../../../src/sim/campaign/summary.ts";
+import type { Simulation } from "../../../src/sim/cluster/simulation.ts";
+import { FAULT_KINDS, parseMix } from "../../../src/sim/faults/mixes.ts";
+import { comesLast, type FaultKind } from "../../../src/sim/faults/nemesis.ts";
+import type { FaultName } from "../../../src/sim/observations/fault-kinds.ts";
+import { DEFAULT_RUN, type Planted } from "../../../src/sim/options.ts";
+import { PAST_KINDS } from "../../../src/sim/past/kinds.ts";
+import { runSimulation } from "../../../src/sim/run.ts";
+
+interface BlindSpot {
+  readonly pasts: readonly PastColumn[];
+  readonly reason: string;
+}
+
+/** The cells that must be empty. All others must be filled. */
+const BLIND_SPOTS: Partial<Record<FaultName, BlindSpot>> = {
+  "crash-in-first-start": {
+    pasts: PAST_KINDS,
+    reason: "It hits a founder in its first start, which comes before any past.",
+  },
+};
+
+/** What a kind needs besides the features that it declares. */
+interface Setting {
+  /** Other faults, which give it something to hit. */
+  readonly after?: readonly FaultName[];
+  /** Takes the place of `after` in runs with a past. */
+  readonly withPast?: readonly FaultName[];
+  readonly nodes?: number;
+  readonly planted?: Planted;
+}
+
+const SNAPSHOTS: Setting = {
+  after: ["absence"],
+  planted: { segmentBytes: 1024, settings: { cleanupPolicy: "delete", retentionBytes: 1024 } },
+};
+const COMPACTED: Setting = {
+  planted: { keys: 8, settings: { cleanupPolicy: "compact", snapshotMaxRecordBytes: 1024 } },
+};
+/** After a past, these faults kill a node themselves, and need all others to run. */
+const DOWN: Setting = { after: ["kill-of-all"], withPast: [] };
+
+const SETTINGS: Partial<Record<FaultName, Setting>> = {
+  restart: { after: ["kill"] },
+  "missing-file": DOWN,
+  "truncated-file": DOWN,
+  "missing-snapshot": DOWN,
+  "end-in-transfer": SNAPSHOTS,
+  "incoming-rot": SNAPSHOTS,
+  "snapshot-again": SNAPSHOTS,
+  "power-loss-after-installation": SNAPSHOTS,
+  "compacted-rot": COMPACTED,
+  "manifest-rot": COMPACTED,
+  "promote-member": { after: ["demote-member"] },
+  "replace-in-place": { after: ["lost-hard-state"] },
+  "old-denial": { nodes: 5 },
+};
+
+const MAX_RUNS = 30;
+/** A cell that should be empty gets this many runs. */
+const BLIND_RUNS = 2;
+/** Playing a past costs more than a fault does, so this many kinds share their first run. */
+const KINDS_PER_RUN = 4;
+
+/** The cells in which a fault has struck, in any run of this file. */
+const filled = new Set<string>();
+const goodSeeds = new Map<FaultName, number>();
+
+function emptyCells({ name }: FaultKind, pasts: readonly PastColumn[]): readonly PastColumn[] {
+  return pasts.filter((past) => !filled.has(`${name} ${past}`));
+}
+
+/** Kinds with the same text can share a run. */
+function needsOf(kind: FaultKind): string {
+  const { first, lasting, maintenance, name } = kind;
+  if (first || lasting || comesLast(kind)) return name;
+  return JSON.stringify([parseMix(name).features, maintenance, SETTINGS[name]]);
+}
+
+class AllStruck extends Error {}
+
+/** Notes the strikes, and ends the run once all `kinds` have struck. Other tests judge runs. */
+function watchStrikes(simulation: Simulation, kinds: readonly FaultName[]): void {
+  const awaited = new Set(kinds);
+  simulation.watchers.push({
+    struck: (kind) => {
+      awaited.delete(kind);
+      goodSeeds.set(kind, simulation.seed);
+      const pasts = simulation.options.past === undefined ? ["none"] : simulation.past;
+      for (const past of pasts) filled.add(`${kind} ${past}`);
+    },
+  });
+  const runUntil = simulation.runUntil.bind(simulation);
+  simulation.runUntil = async (done, maxMs) => {
+    const isDone = await runUntil(() => awaited.size === 0 || done(), maxMs);
+    if (awaited.size === 0) throw new AllStruck();
+    return isDone;
+  };
+}
+
+/**
+ * Tries further seeds until the kind has struck after each of these pasts. It begins with a seed
+ * that has worked before, because the seed decides what a run may corrupt.
+ */
+async function fill(kind: FaultKind, pasts: readonly PastColumn[], runs: number): Promise<void> {
+  const { after = [], nodes = 3, planted, withPast = after } = SETTINGS[kind.name] ?? {};
+  const alike = FAULT_KINDS.slice(FAULT_KINDS.indexOf(kind)).filter(
+    (other) => needsOf(other) === needsOf(kind) && emptyCells(other, pasts).length > 0,
+  );
+  const firstSeed = goodSeeds.get(kind.name) ?? 1;
+  for (let run = 1; run <= runs && emptyCells(kind, pasts).length > 0; run++) {
+    const names = alike.slice(0, run === 1 ? KINDS_PER_RUN : 1).map(({ name }) => name);
+    const options = {
+      ...DEFAULT_RUN,
+      // With every eighth seed, the faults begin at the first start of the nodes.
+      seed: kind.first ? 8 * run : firstSeed + run - 1,
+      nodes,
+      faults: [...names, ...(pasts.includes("none") ? after : withPast)].join(),
+      past: emptyCells(kind, pasts).join(),
+      ...((comesLast(kind) || kind.first) && { faultsMs: 3000 }),
+    };
+    try {
+      await runSimulation(options, planted, (simulation) => watchStrikes(simulation, names));
+    } catch (thrown) {
+      if (!(thrown instanceof AllStruck)) throw thrown;
+    }
+  }
+}
+
+describe("the table of strikes", () => {
+  it.each(FAULT_KINDS)("has no empty cell without a reason for $name", async (kind) => {
+    const { pasts: blind = [], reason } = BLIND_SPOTS[kind.name] ?? {};
+    for (const pasts of [["none"], PAST_KINDS] as const) {
+      const possible = pasts.filter((past) => !blind.includes(past));
+      const impossible = pasts.filter((past) => blind.includes(past));
+      await fill(kind, possible, MAX_RUNS);
+      await fill(kind, impossible, BLIND_RUNS);
+    }
+    expect(emptyCells(kind, PAST_COLUMNS), reason).toEqual(blind);
+  });
+
+  it("counts strikes for each past of a run, and not a fault that was only drawn", async () => {
+    // No node falls behind, so no snapshot is sent that `end-in-transfer` could end.
+    const faults = "end-in-transfer,clock-jump";
+    const run = { ...DEFAULT_RUN, seed: 1, faults, faultsMs: 10_000 };
+    const young = summaryOf(await runSimulation(run, { settings: {} }));
+    const old = summaryOf(await runSimulation({ ...run, past: "grown" }, { settings: {} }));
+    const { strikes } = addUp(young, old);
+    expect(young.faults["end-in-transfer"]).toBeGreaterThan(0);
+    expect(strikes["end-in-transfer"]?.none).toBe(0);
+    expect(strikes["clock-jump"]).toMatchObject({
+      none: young.faults["clock-jump"],
+      grown: old.faults["clock-jump"],
+      "founders-gone": 0,
+    });
+  });
+});

@@ -1,13 +1,24 @@
 import type { NodeId } from "../../common/brand.ts";
+import type { LogId } from "../../common/log-id.ts";
 import type { RaftStatus } from "../../raft/index.ts";
 import type { Handshake } from "../../transport/peer-transport.ts";
 import type { SimHost, SimProcess } from "../cluster/host.ts";
 import type { SimLog } from "../cluster/sim-log.ts";
-import type { Simulation } from "../cluster/simulation.ts";
+import type { SimNetwork } from "../network/network.ts";
 import type { UnnoticedCopy } from "./disks-record.ts";
 
 /** A voter must have stored what a handshake told it when its disk is idle after this time. */
 const STORED_MS = 300;
+
+/** The parts of a simulation that are observed. */
+interface Observed {
+  readonly time: { readonly nowMs: number };
+  readonly network: SimNetwork;
+  readonly running: readonly SimHost[];
+  readonly defaultLog: SimLog;
+  readonly namedLogs: ReadonlyMap<LogId, SimLog>;
+  readonly watchers: { logCreated?(log: SimLog): void }[];
+}
 
 /** A completed handshake, in which the voter `witness` has met a process of the voter `host`. */
 interface Meeting {
@@ -31,13 +42,13 @@ export class Witnesses {
   readonly unnoticed: UnnoticedCopy[] = [];
   /** When a configuration last took effect in any log of any node. */
   changedMs = 0;
-  readonly #simulation: Simulation;
+  readonly #simulation: Observed;
   readonly #cores = new WeakMap<SimProcess, Map<SimLog, RaftStatus>>();
   /** The meetings that the process of the witness may still be storing. */
   readonly #recent = new WeakMap<SimProcess, Meeting[]>();
   #meetings: readonly Meeting[] = [];
 
-  constructor(simulation: Simulation) {
+  constructor(simulation: Observed) {
     this.#simulation = simulation;
     this.#watch(simulation.defaultLog);
     simulation.watchers.push({ logCreated: (log) => this.#watch(log) });

@@ -1,4 +1,5 @@
 import { randomInteger } from "../../common/ports.ts";
+import { LOG_LIST_FILE } from "../../storage/disk/layout.ts";
 import type { Fault as DiskFault } from "../disk/index.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
 import { JOURNAL_PATH } from "../cluster/journal-file.ts";
@@ -105,7 +106,7 @@ function fullDisk(injection: FaultInjection): void {
   const { random } = injection;
   const atOnce = random.next() < 0.3;
   // A node cannot foresee that all space is used up between two checks: it may halt.
-  const isUsedUp = atOnce || createsJournal(injection, host) || hasLargeState(injection, host);
+  const isUsedUp = atOnce || createsLargeFile(injection, host) || hasLargeState(injection, host);
   const mayHalt = isUsedUp ? [host.nodeId] : undefined;
   const end = injection.begin({ mayHalt, hinders: true }, () => {
     host.disk.capacityBytes = Number.POSITIVE_INFINITY;
@@ -117,10 +118,12 @@ function fullDisk(injection: FaultInjection): void {
 }
 
 /**
- * Returns true if the node is creating a journal. It has just seen enough room for that, and the
- * write takes all the space that the fault leaves.
+ * Returns true if the node is creating its journal or its list of logs. It has just seen enough
+ * room for that, and the write takes all the space that the fault leaves.
  */
-export function createsJournal({ simulation }: FaultInjection, { disk }: SimHost): boolean {
+export function createsLargeFile({ simulation }: FaultInjection, { disk }: SimHost): boolean {
+  const lists = disk.files().filter((path) => path.includes(LOG_LIST_FILE));
+  if (lists.some((path) => disk.readFile(path).length === 0)) return true;
   if (!disk.files().includes(JOURNAL_PATH)) return false;
   return disk.readFile(JOURNAL_PATH).length < journalBytes(simulation.options);
 }

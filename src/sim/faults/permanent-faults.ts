@@ -4,7 +4,7 @@ import type { SimHost } from "../cluster/host.ts";
 import type { Fault as DiskFault } from "../disk/index.ts";
 import type { QueueTrouble } from "../observations/progress-record.ts";
 import { lowBytes } from "../options.ts";
-import { createsJournal, hang, leaveFree } from "./disk-faults.ts";
+import { createsLargeFile, hang, leaveFree } from "./disk-faults.ts";
 import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 import { linksOf, narrowLinksTo } from "./network-faults.ts";
 import { starve } from "./overload-faults.ts";
@@ -128,7 +128,7 @@ function fillDisk(injection: FaultInjection, host: SimHost, free = FREE.withoutA
     leaveFree(host, Math.floor(free * lowBytes(options)));
     time.plan(REFILL_EVERY_MS, refill);
   };
-  const mayHalt = createsJournal(injection, host) ? [host.nodeId] : undefined;
+  const mayHalt = createsLargeFile(injection, host) ? [host.nodeId] : undefined;
   injection.begin({ hinders: true, mayHalt }, () => {
     isOver = true;
     host.disk.capacityBytes = Number.POSITIVE_INFINITY;

@@ -57,8 +57,11 @@ export async function playPast(workload: Workload): Promise<readonly Fault[]> {
 
 /** Once all new disks vote, they must keep their entries like any other disk. */
 function endExcuses(simulation: Simulation, faults: readonly Fault[]): void {
-  const { time } = simulation;
-  if (simulation.isReady && simulation.areMembersSettled)
+  const { hosts, time } = simulation;
+  // A fault may remove a node before it has ever opened the log on its new disk.
+  const renewed = hosts.filter(({ nodeId }) => faults.some(({ wiped }) => wiped?.includes(nodeId)));
+  const areMembers = renewed.every((host) => simulation.members.includes(host));
+  if (areMembers && simulation.isReady && simulation.areMembersSettled)
     for (const fault of faults) fault.excusesUntilMs = time.nowMs;
   else time.plan(LOOK_EVERY_MS, () => endExcuses(simulation, faults));
 }

@@ -384,7 +384,10 @@ export class LogNode implements NodeApi {
   #peerHandler(): PeerHandler {
     const { tracer, members } = this.#context;
     const { peerHandler, validation } = this.#default;
-    const oldCopy = new OldCopyWatch(this.#default, (evidence) => this.#retire(evidence));
+    const { authenticates = false } = this.#ports.transport;
+    const oldCopy = new OldCopyWatch(this.#default, authenticates, (evidence) =>
+      this.#retire(evidence),
+    );
     return {
       ...peerHandler,
       meet: async (theirs) => {

@@ -84,6 +84,7 @@ export class GrpcPeerTransport implements PeerTransport {
   readonly #logs: LogMultiplexer<PackedLogMessage>;
   /** The port to which the other nodes connect. */
   readonly port: GrpcPort;
+  readonly authenticates: boolean;
   #server: Server | undefined;
   #service: RaftService | undefined;
   #handler: PeerHandler | undefined;
@@ -92,6 +93,7 @@ export class GrpcPeerTransport implements PeerTransport {
 
   constructor(options: GrpcPeerTransportOptions) {
     this.#options = options;
+    this.authenticates = options.tls !== undefined;
     this.#logs = new LogMultiplexer({
       ...options,
       limits: LOG_STREAM_LIMITS,

@@ -292,6 +292,8 @@ export interface LogChannel extends LogTransport {
 
 /** The connections of a node. The methods that concern one log apply to the default log. */
 export interface PeerTransport extends LogTransport {
+  /** True if every caller must prove its name with a certificate. */
+  readonly authenticates?: boolean;
   /**
    * Listens for other nodes. @throws FatalError("config" | "io") when the address cannot be bound.
    */

@@ -9,14 +9,16 @@ import type { LocalLog } from "../local-log.ts";
  */
 export class OldCopyWatch {
   readonly #log: LocalLog;
+  readonly #authenticates: boolean;
   readonly #proven: (evidence: string) => Promise<void>;
   /** The caller with the newest configuration. It may call before this node has become leader. */
   #witness: Handshake | undefined;
   #isChecking = false;
 
   /** @param log the default log */
-  constructor(log: LocalLog, proven: (evidence: string) => Promise<void>) {
+  constructor(log: LocalLog, authenticates: boolean, proven: (evidence: string) => Promise<void>) {
     this.#log = log;
+    this.#authenticates = authenticates;
     this.#proven = proven;
     log.onChange(() => void this.#check().catch(log.context.fail));
   }
@@ -45,6 +47,8 @@ export class OldCopyWatch {
     this.#witness = undefined;
     // This node asks its voters at their addresses, which is better evidence than a call.
     if (context.members.voters.includes(nodeId)) return;
+    // Without TLS, a stranger can learn the disk ids under the name of another voter.
+    if (context.members.voters.length > 1 && !this.#authenticates) return;
     const lacksIt = () => replica.core.status().configuration.index < committedConfiguration;
     if (!lacksIt()) return;
     this.#isChecking = true;

@@ -70,6 +70,8 @@ const ELECTIONS_PER_FAULT = 8;
  */
 const RANDOM_FAULTS_SHARE = 1 / 3;
 
+const LOG_CORRUPTION = [...CORRUPTION_FAULTS, DAMAGE_BESIDE_NEW_DISK];
+
 /** A process that ended itself and stayed down. */
 interface Halt {
   readonly nodeId: NodeId;
@@ -137,8 +139,7 @@ export async function runSimulation(
   if (mustRecover) await namedLogs?.recover();
   const happened = ({ name }: FaultKind) => (nemesis.counts[name] ?? 0) > 0;
   const corruptSnapshots = SNAPSHOT_CORRUPTION.some(happened);
-  const hasCorruption =
-    corruptSnapshots || [...CORRUPTION_FAULTS, DAMAGE_BESIDE_NEW_DISK].some(happened);
+  const hasCorruption = corruptSnapshots || LOG_CORRUPTION.some(happened);
   if (hasCorruption) await scrubAll(simulation);
   const unrepaired = corruptSnapshots && isEqual ? await repairAll(simulation) : [];
   // A queue waits for ever at a record that all nodes have lost.

@@ -13,7 +13,8 @@ function text({ stdout }: { readonly stdout: Buffer }): string {
 
 describe("balsa sim", () => {
   it("runs a simulation, writes its trace, and runs it again", async () => {
-    const run = await balsa(["sim", "run", "--seed", "4", "--duration", "3s", "--trace", trace]);
+    const words = ["sim", "run", "--seed", "4", "--duration", "3s", "--past", "none"];
+    const run = await balsa([...words, "--trace", trace]);
     expect(run.code).toBe(0);
     expect(text(run)).toContain("every checked promise was kept");
     const replay = await balsa(["sim", "replay", trace, "--json"]);

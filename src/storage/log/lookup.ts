@@ -30,7 +30,7 @@ const NO_BYTES = new Uint8Array(0);
  * The size of each read when a log's state is rebuilt from its entries. It is small, because all
  * logs may do so at the same time.
  */
-const STATE_READ_BYTES = 128 << 10;
+export const STATE_READ_BYTES = 128 << 10;
 
 /**
  * Yields the entries that the state machine must apply: those without records, and those that name

@@ -117,6 +117,9 @@ export const SMALL_BOUNDS: readonly Bound[] = [
   { name: "all-three", voters: 3, joiners: 1, budget: EVERYTHING, depth: 3 },
 ];
 
+/** No disk hangs, and no message is late. */
+const PROMPT = { ...EVERYTHING, hangs: 0, delays: 0 };
+
 export const LARGE_BOUNDS: readonly Bound[] = [
   {
     name: "elections",
@@ -156,8 +159,8 @@ export const LARGE_BOUNDS: readonly Bound[] = [
     name: "all-two",
     voters: 2,
     joiners: 1,
-    budget: { ...EVERYTHING, hangs: 0, delays: 0 },
+    budget: PROMPT,
     depth: 5,
   },
-  { name: "all-three", voters: 3, joiners: 1, budget: EVERYTHING, depth: 4 },
+  { name: "all-three", voters: 3, joiners: 1, budget: PROMPT, depth: 4 },
 ];

@@ -20,12 +20,15 @@ interface Setting {
 }
 
 const SETTINGS: readonly Setting[] = [
-  { name: "three nodes, default faults", share: 0.7, flags: [] },
+  { name: "three nodes, default faults", share: 0.64, flags: [] },
   { name: "five nodes, default faults", share: 0.02, flags: ["--nodes", "5"] },
   { name: "members change", share: 0.04, flags: ["--faults", "members"] },
   { name: "network only", share: 0.04, flags: ["--faults", "network"] },
   { name: "disks and processes only", share: 0.04, flags: ["--faults", "disk"] },
   { name: "corruption too", share: 0.1, flags: ["--faults", "all"] },
+  { name: "corruption in outages", share: 0.02, flags: ["--faults", "outages"] },
+  { name: "restored disks", share: 0.02, flags: ["--faults", "restores"] },
+  { name: "forked histories", share: 0.02, flags: ["--faults", "forks"] },
   { name: "all features", share: 0.04, flags: ["--faults", "everything"] },
   { name: "one fault stays", share: 0.01, flags: ["--faults", "lasting"] },
   { name: "overload", share: 0.005, flags: ["--faults", "overload"] },

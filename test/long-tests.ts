@@ -172,6 +172,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/sim/checkers/exact.test.ts",
   "test/sim/checkers/million.test.ts",
   "test/sim/conditions.test.ts",
+  "test/sim/faults/forgetful-disks.test.ts",
   "test/sim/faults/mixes.test.ts",
   "test/sim/kafka/kafka-work.test.ts",
   "test/sim/key-index.test.ts",

@@ -198,7 +198,17 @@ function corruptEntries(injection: FaultInjection, host: SimHost, laggard = host
   if (bytes.length === 0)
     bytes.push(randomInteger(random, Math.max(0, size - NEWEST_BYTES), size - 1));
   for (const byte of bytes) withBackup(host, path, () => injection.corrupt(host, path, byte));
+  if (random.next() < 0.7) slowRepairs(injection, host);
   return true;
+}
+
+const SLOW_REPAIRS_MS = 6000;
+
+/** Slows the writes to segments, so that a node hears all answers before it has used the first. */
+function slowRepairs(injection: FaultInjection, { disk }: SimHost): void {
+  const delayMs = randomInteger(injection.random, 10, 60);
+  const slow = { operation: "write", path: /\.log$/, effect: "slow", delayMs, times: 100 } as const;
+  injection.after(SLOW_REPAIRS_MS, injection.begin({ hinders: true }, disk.fault(slow)));
 }
 
 function findSnapshotFile(injection: FaultInjection, which: RegExp): FoundFile | undefined {

@@ -1,0 +1,35 @@
+import { describe, expect, it } from "vitest";
+import { DEFAULT_RUN } from "../../../src/sim/options.ts";
+import { runSimulation } from "../../../src/sim/run.ts";
+
+/** Each of these seeds finds its bug of `scripts/mutants/bugs/past.ts`. */
+describe("a restored disk in a cluster with a past", () => {
+  it.each([
+    ["is noticed by a voter that has replayed its log", "founders-gone,long-replay", 6],
+    ["is noticed by a newer member after several starts", "grown", 5],
+  ])("%s", async (_title, past, seed) => {
+    const run = await runSimulation({
+      ...DEFAULT_RUN,
+      faults: "restores",
+      faultsMs: 14_000,
+      past,
+      seed,
+    });
+    expect(run.violations).toEqual([]);
+    expect(run.record.trace.map(({ event }) => event)).toContain("disk.forgot");
+  });
+
+  const FORKS = { ...DEFAULT_RUN, faults: "forks", faultsMs: 8000, past: "grown" };
+
+  it("stops serving if it is from the founder's time as a single node", async () => {
+    const { halts, violations } = await runSimulation({ ...FORKS, seed: 36 });
+    expect(violations).toEqual([]);
+    expect(halts).toMatchObject([{ nodeId: "n1", kind: "config" }]);
+  });
+
+  it("makes no node delete committed entries if nobody notices it", async () => {
+    const { record, violations } = await runSimulation({ ...FORKS, seed: 55 });
+    expect(violations).toEqual([]);
+    expect(record.trace.map(({ event }) => event)).toContain("log.conflict");
+  });
+});

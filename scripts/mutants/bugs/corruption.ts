@@ -114,7 +114,7 @@ export const CORRUPTION_BUGS: readonly Mutant[] = [
           '    if (!this.#enforced || !this.isAdmitted(nodeId) || nodeId !== "") return true;\n',
       },
     ],
-    simulation: { faults: "forgetting" },
+    simulation: { faults: "restores" },
   },
   {
     name: "disk-comparison-unsynced",

@@ -1,15 +1,8 @@
-import type { Edit, Mutant } from "../mutant.ts";
+import type { Mutant } from "../mutant.ts";
 
 const SOURCE = "a bug of Balsa in release 50c5a4a1";
 
-/** After a start, the log knows only of the commits that the new process has seen. */
-const COMMITS_FORGOTTEN: Edit = {
-  file: "storage/log/log-contents.ts",
-  find: "Math.max(this.committed, this.committedAtStart) as LogIndex",
-  replace: "this.committed as LogIndex",
-};
-
-/** Bugs that need a cluster with a past, and then a corrupt or restored disk. */
+/** Bugs that need a cluster with a past, and then a restored disk. */
 export const PAST_BUGS: readonly Mutant[] = [
   {
     name: "replay-forgets-marks",
@@ -63,7 +56,13 @@ export const PAST_BUGS: readonly Mutant[] = [
     title: "a node that starts ignores the commits that its files record",
     source: SOURCE,
     breaks: "After a restore that nobody noticed, it deletes the last copy of committed records.",
-    edits: [COMMITS_FORGOTTEN],
+    edits: [
+      {
+        file: "storage/log/log-contents.ts",
+        find: "Math.max(this.committed, this.committedAtStart) as LogIndex",
+        replace: "this.committed as LogIndex",
+      },
+    ],
     simulation: { faults: "forks", past: "grown", faultsMs: 8000 },
   },
 ];

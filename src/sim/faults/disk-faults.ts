@@ -131,12 +131,16 @@ export function createsLargeFile({ simulation }: FaultInjection, { disk }: SimHo
 /**
  * Returns true if the node's checkpoints are too large for the fault `runLow`, which leaves little
  * free space. The node could write two of them before it next measures the free space, and so fill
- * its disk. Seed 62930191 of the fault mix `everything` shows this.
+ * its disk. Seed 62930191 of the fault mix `everything` shows this. With a key index, each segment
+ * also gets a file of keys (seed 91000055, with a past).
  */
 function hasLargeState({ simulation }: FaultInjection, { disk }: SimHost): boolean {
-  const checkpoints = disk.files().filter((path) => path.endsWith(".checkpoint"));
-  const largeBytes = lowBytes(simulation.options) / 8;
-  return checkpoints.some((path) => disk.readFile(path).length > largeBytes);
+  const sizesOf = (ending: string): readonly number[] =>
+    disk.files().flatMap((path) => (path.endsWith(ending) ? disk.readFile(path).length : []));
+  const checkpointBytes = Math.max(0, ...sizesOf(".checkpoint"));
+  const keyBytes = sizesOf(".keys").at(-1) ?? 0;
+  const markBytes = lowBytes(simulation.options);
+  return checkpointBytes > markBytes / 8 || checkpointBytes + keyBytes > markBytes / 5;
 }
 
 export function leaveFree({ disk }: SimHost, freeBytes: number): void {

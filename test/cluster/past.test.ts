@@ -148,6 +148,8 @@ describe("a restored disk", () => {
     await cluster.agreed();
     await cluster.copy("n2");
     await cluster.append(ACKNOWLEDGED);
+    // If n2 leads, n1 learns of the commit only after the client.
+    await cluster.agreed();
     await cluster.kill("n2");
     await own.stop(["n1"]);
 

@@ -107,6 +107,7 @@ export function goodRun(): BreakableRun {
     programs: PROGRAMS,
     progress: PROGRESS,
     overload: OVERLOAD,
+    disks: { unnoticed: [], cuts: [] },
     misdirected: [],
     names: NODES.map((nodeId) => ({ nodeId, appliedIndex: 6, names: NAMES })),
     keyReads: [

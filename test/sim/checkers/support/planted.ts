@@ -4,6 +4,7 @@ import { LOGS } from "./planted-logs.ts";
 import { MEMBERS } from "./planted-members.ts";
 import { PLANTED_HISTORIES } from "./planted-histories.ts";
 import { PLANTED_PROGRAMS } from "./planted-programs.ts";
+import { PLANTED_DISKS } from "./planted-disks.ts";
 import { PLANTED_PROGRESS } from "./planted-progress.ts";
 import { PLANTED_QUEUES } from "./planted-queues.ts";
 import { STABILITY } from "./planted-stability.ts";
@@ -460,6 +461,7 @@ export const PLANTED: readonly Planted[] = [
   ...LIFE,
   ...PLANTED_PROGRAMS,
   ...PLANTED_PROGRESS,
+  ...PLANTED_DISKS,
   ...PLANTED_QUEUES,
   ...PLANTED_HISTORIES,
 ];

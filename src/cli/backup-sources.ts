@@ -7,8 +7,8 @@ import { isDefaultLog, type LogId, type LogRef } from "../common/log-id.ts";
 import { Scope } from "../common/scope.ts";
 import { systemScheduler } from "../common/system-ports.ts";
 import { exactName } from "../common/partition-name.ts";
-import type { BackupSource, BackupSources } from "../storage/backup/copy-log.ts";
-import { isFaultOfLog, type LogToCopy } from "../storage/backup/create-backup.ts";
+import { type BackupSource, type BackupSources, isFaultOfLog } from "../storage/backup/copy-log.ts";
+import type { LogToCopy } from "../storage/backup/create-backup.ts";
 import type { SegmentStatus } from "../storage/types.ts";
 import type { RequestOf, ResponseOf } from "../wire/call-network.ts";
 import type { NodeConnections } from "../wire/grpc/calls.ts";
@@ -27,7 +27,7 @@ export interface BackupAccess {
   readonly client: Client;
   readonly connections: NodeConnections;
   readonly args: ClusterArguments;
-  /** The only node that may be copied. If undefined, any node may be. */
+  /** The node to copy. If undefined, a follower is chosen. */
   readonly wanted: string | undefined;
 }
 
@@ -112,8 +112,8 @@ export async function findSources(
 ): Promise<BackupSources> {
   const { endpoints, timeout } = args;
   const deadlineMs = Date.now() + timeout;
-  const sourceOf = ({ nodeId, clientAddress }: WireNodeStatus) =>
-    new NodeFiles(nodeId, clientAddress, logRef.id, connections, args);
+  const sourceOf = (node: WireNodeStatus) =>
+    new NodeFiles(node, firstIndex, logRef.id, connections, args);
   do {
     const all = await args.connection.askFullStatus(
       resolveEndpoints(endpoints),
@@ -165,23 +165,29 @@ function hasSealed(segments: WireNodeStatus["segments"], firstIndex: number): bo
 /** Reads the files of a running node through its client port. */
 class NodeFiles implements BackupSource {
   readonly nodeId: string;
+  readonly rolledAt: number;
   readonly #address: string;
   readonly #logId: LogId;
   readonly #connections: NodeConnections;
   readonly #args: ClusterArguments;
 
   constructor(
-    nodeId: string,
-    address: string,
+    { nodeId, clientAddress }: WireNodeStatus,
+    rolledAt: number,
     logId: LogId,
     connections: NodeConnections,
     args: ClusterArguments,
   ) {
     this.nodeId = nodeId;
-    this.#address = address;
+    this.rolledAt = rolledAt;
+    this.#address = clientAddress;
     this.#logId = logId;
     this.#connections = connections;
     this.#args = args;
+  }
+
+  async logStartOffset(): Promise<number> {
+    return (await this.#call("Segments", { maxSegments: 1 })).logStartOffset;
   }
 
   async segments(): ReturnType<BackupSource["segments"]> {

@@ -4,6 +4,8 @@ import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
 import { urlProblem } from "../../common/url-as-path.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
+import { planPruning, pruneBackups } from "../../runtime/restore/prune-backups.ts";
+import { faultsOf } from "../../runtime/restore/verify-backup.ts";
 import {
   type Backup,
   type BackupLog,
@@ -11,10 +13,7 @@ import {
   listBackups,
   logsOf,
   missingTexts,
-  planPruning,
-  pruneBackups,
 } from "../../storage/backup/backup-folder.ts";
-import { corruptionOf, readStoredLog, verifyFiles } from "../../storage/backup/check-backup.ts";
 import { createBackup } from "../../storage/backup/create-backup.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import {
@@ -121,7 +120,7 @@ function rangeText({ end, nodeId }: BackupLog): string {
 }
 
 /** Replaces the list of a log's files, which may be long, with their count and total size. */
-function countsOf({ files, ...rest }: BackupLog & Partial<NamedLog>) {
+function countsOf({ files, logStartOffset: _, ...rest }: BackupLog & Partial<NamedLog>) {
   return { ...rest, files: files.length, bytes: files.reduce((sum, one) => sum + one.bytes, 0) };
 }
 
@@ -130,7 +129,8 @@ function summaryOf(backup: Backup) {
   const all = logsOf(backup).map(countsOf);
   const sum = (of: "bytes" | "files" | "newBytes") => all.reduce((s, log) => s + log[of], 0);
   const totals = { files: sum("files"), bytes: sum("bytes"), newBytes: sum("newBytes") };
-  return { ...backup, ...totals, logs: backup.logs && all };
+  const { logStartOffset: _, ...shown } = backup;
+  return { ...shown, ...totals, logs: backup.logs && all };
 }
 
 type Row = ReturnType<typeof countsOf>;
@@ -138,7 +138,7 @@ type Row = ReturnType<typeof countsOf>;
 export const list = defineCommand({
   details:
     "A restore can end anywhere between FROM and TO: what lies before FROM is compacted, or was\n" +
-    "deleted before the backup was made.",
+    "deleted before the backup was made. Only `balsa backup verify FOLDER` checks the contents.",
   positionals: { folder: folderFlag },
   examples: [["backup list /mnt/backup/orders", "oldest first"]],
   async run({ folder, writeOut }) {
@@ -169,15 +169,16 @@ export const list = defineCommand({
 });
 
 export const verify = defineCommand({
-  details: "Exit code 8 when anything is corrupt or missing; the message names the file.",
+  details:
+    "Exit code 8 when anything is corrupt or missing; the message names the file or offsets.",
   positionals: { folder: folderFlag },
   examples: [["backup verify /mnt/backup/orders", "every week, from cron"]],
   async run({ folder, writeOut }) {
     const { backups, corrupt } = await listBackups(nodeFileSystem, folder);
-    const known = new Map<string, string | undefined>();
+    const place = { fileSystem: nodeFileSystem, folder, verified: new Map() };
     const check = async (id: string) => {
       const backup = backups.find((one) => one.id === id) as Backup;
-      const damage = await whyCorrupt(folder, backup, known);
+      const damage = (await faultsOf(place, backup)).join("; ") || undefined;
       return { ...summaryOf(backup), ok: damage === undefined, damage };
     };
     const ids = backups.map(({ id }) => id);
@@ -190,31 +191,16 @@ export const verify = defineCommand({
     );
     const found = verdicts.flatMap(({ damage }) => damage ?? []);
     const all = [...corrupt.map(({ path, what }) => `${path}: ${what}`), ...found];
-    const lacking = backups.findLast(({ missing }) => missing !== undefined);
+    const last = verdicts.findLast(({ ok }) => !ok);
     const hint =
-      lacking &&
-      `once a newer backup has every log, delete ${backupPath(folder, lacking.id)}, or prune it; ` +
+      last &&
+      `once a newer backup is ok, delete ${backupPath(folder, last.id)}, or prune it; ` +
         "records that only the deleted backups have are then lost";
-    if (all.length > 0) throw corruptionFound(lacking ? "incomplete" : "corrupt", all, hint);
+    const lacksLog = backups.some(({ missing }) => missing !== undefined);
+    if (all.length > 0) throw corruptionFound(lacksLog ? "incomplete" : "corrupt", all, hint);
     if (ids.length === 0) throw noBackup(folder);
   },
 });
-
-async function whyCorrupt(
-  folder: string,
-  backup: Backup,
-  known: Map<string, string | undefined>,
-): Promise<string | undefined> {
-  const faults = [...missingTexts(backup)];
-  for (const log of logsOf(backup))
-    try {
-      await verifyFiles(nodeFileSystem, folder, log.files, known);
-      await readStoredLog(nodeFileSystem, folder, log);
-    } catch (thrown) {
-      faults.push(`log ${log.name ?? DEFAULT_LOG_NAME}: ${corruptionOf(thrown).message}`);
-    }
-  return faults.length === 0 ? undefined : faults.join("; ");
-}
 
 /**
  * Returns the error for a folder that exists but has no backup. Probably the path is mistyped, or a
@@ -232,7 +218,7 @@ export function noBackup(folder: string): Failure {
 export const prune = defineCommand({
   details:
     "A backup stays if --keep or --keep-for covers it. The newest one always stays.\n" +
-    "If a backup that stays lacks a log, the last one before it that has the log stays, too.",
+    "Those that stay are verified. If one is corrupt or incomplete, the last good one stays, too.",
   positionals: { folder: folderFlag },
   flags: {
     keep: { read: integer(1), describe: "Keep this many of the newest backups" },
@@ -254,9 +240,11 @@ export const prune = defineCommand({
       const newest = backups.slice(-(keep ?? 1));
       return backups.filter((backup) => newest.includes(backup) || backup.madeAt >= sinceMs);
     };
+    const notes: string[] = [];
     const { backups, files, bytes } = dryRun
-      ? await planPruning(nodeFileSystem, folder, keptOf)
-      : await pruneBackups(nodeFileSystem, folder, keptOf);
+      ? await planPruning(nodeFileSystem, folder, keptOf, notes)
+      : await pruneBackups(nodeFileSystem, folder, keptOf, notes);
+    for (const note of notes) say(note);
     const ids = backups.map(({ id }) => id);
     const what = `${counted(ids.length, "backup")} and ${counted(files, "file")}`;
     const text = `${dryRun ? "would delete" : "deleted"} ${what}, ${sizeText(bytes)}`;

@@ -61,6 +61,11 @@ export const restore = defineCommand({
     const log = given && storedName(given);
     const { backups: all, corrupt } = await listBackups(nodeFileSystem, folder);
     for (const { path, what } of corrupt) say(`${path}: ${what}; this backup is not used`);
+    const unreadable = corrupt.map(({ path }) => path);
+    const wanted = unreadable.filter((path) =>
+      id === undefined ? all.length === 0 : path === backupPath(folder, id),
+    );
+    if (wanted.length > 0) throw corruptionFound("the backup is corrupt", wanted);
     if (all.length === 0) throw noBackup(folder);
     const backups = usable(all, id);
     checkLog(backups, to, log);
@@ -97,9 +102,10 @@ export const restore = defineCommand({
     if (to !== undefined && "offset" in to) warnOfOffset(restored, to.offset, log);
     // Backup files are named after their time, so newer ones sort later.
     const newest = backupPath(folder, (all.at(-1) as Backup).id);
-    const unread = corrupt.map(({ path }) => path).filter((path) => path > newest);
     const wantsNewest = to === undefined || log !== undefined || logs.some(endsEarly);
-    reportShortfall(restored, id === undefined && wantsNewest ? unread : []);
+    const isShort = leftOut.length > 0 || logs.some(({ missing }) => missing.length > 0);
+    const unread = unreadable.filter((path) => isShort || (wantsNewest && path > newest));
+    reportShortfall(restored, id === undefined ? unread : []);
   },
 });
 
@@ -215,7 +221,7 @@ function reportShortfall({ clusterId, leftOut, logs }: Restored, unread: readonl
   if (corrupt.length > 0)
     throw corruptionFound("a backup is corrupt or incomplete", [namesOf(corrupt)], next);
   if (unread.length > 0)
-    throw corruptionFound("a newer backup is corrupt, and may have more records", unread, next);
+    throw corruptionFound("another backup is corrupt, and may have more records", unread, next);
   const later = logs.filter(({ contents, isLater }) => isLater && isCompacted(contents));
   if (later.length > 0)
     throw invalidValue("--to", `compaction left only a later state of ${namesOf(later)}`, next);

@@ -2,32 +2,21 @@ import { FatalError } from "../../common/errors.ts";
 import { timeText } from "../../common/event-text.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { type Cursor, isGroup } from "../../statemachine/cursors.ts";
-import { decodeStateImage, LogState } from "../../statemachine/log-state.ts";
 import { compacts } from "../../statemachine/settings.ts";
 import { type Backup, type BackupLog, logOf } from "../../storage/backup/backup-folder.ts";
 import { corruptionOf } from "../../storage/backup/check-backup.ts";
+import { heldFrom, uncovered } from "../../storage/backup/coverage.ts";
 import {
   type BackupPlace,
-  changesIn,
   type LogContents,
   readContents,
   readManifest,
   type RestorePoint,
 } from "../../storage/backup/restore-log.ts";
 import { deletionsDroppedTo } from "../../storage/compaction/manifest.ts";
-
-/** One log in one backup. */
-interface Copy {
-  readonly backup: Backup;
-  readonly log: BackupLog;
-}
-
-/** The part of a log that is restored. */
-export interface RestoredPart {
-  readonly contents: LogContents;
-  /** The state after the last restored entry. */
-  readonly state: LogState;
-}
+import { parseSegmentFileName } from "../../storage/log/segment-files.ts";
+import { type Copy, readCopy, type RestoredPart } from "./read-copy.ts";
+import { whyIncomplete } from "./verify-backup.ts";
 
 /** The most complete copy that the backups hold of a log as it was at the restore point. */
 export interface BestCopy extends RestoredPart {
@@ -44,7 +33,7 @@ export interface BestCopy extends RestoredPart {
    * are not restored.
    */
   readonly missing: readonly string[];
-  /** The error message, if corruption is the reason why the copy misses the restore point. */
+  /** The error message, if records are missing because a backup is corrupt or incomplete. */
   readonly corruption: string | undefined;
 }
 
@@ -72,7 +61,10 @@ export async function findBestCopy(
   const hasCatalogue = id === DEFAULT_LOG.id && backups.some(({ logs }) => logs !== undefined);
   if (next === undefined || to === undefined || "offset" in to || hasCatalogue) return found;
   const compacted = await compactedAfter(place, next, found, to.timestamp).catch(corruptionOf);
-  return compacted === undefined || compacted instanceof FatalError ? found : compacted;
+  if (!(compacted instanceof FatalError)) return compacted ?? found;
+  const { message } = compacted;
+  const missing = [...found.missing, `what the backup ${next.backup.id} has of them: ${message}`];
+  return { ...found, missing, corruption: message };
 }
 
 /**
@@ -98,7 +90,7 @@ async function compactedAfter(
   const part = await readCopy(place, log, { timestamp });
   const hasMoved = groupsOf(part).some(({ usedMs }) => usedMs > timestamp);
   const missing = [
-    beginningText(part, undefined),
+    ...beginningTexts(part),
     hasMoved ? LATER_GROUPS : undefined,
     hasQueues(part) ? LATER_JOBS : undefined,
   ].filter((text) => text !== undefined);
@@ -127,12 +119,12 @@ async function closestCopy(
     }
     const isLater = !reaching.includes(copy);
     const older = isLater ? [] : copies.slice(0, copies.indexOf(copy));
-    const { contents, used } = await withBeginning(place, read, copy, older, to);
-    const part = { contents, state: read.state };
-    const earlier = older.findLast(({ log }) => hasRecordsBefore(log, part));
+    const { part, used, earlier, fault } = await withBeginning(place, read, copy, older, to);
+    const { contents } = part;
     // This copy has no records, so prefer an older one even though it ends early.
-    if (earlier !== undefined && contents.end.offset === firstOffsetOf(part)) {
+    if (earlier !== undefined && !hasRecords(part)) {
       const other = await readContents(place, earlier.log, to).catch(corruptionOf);
+      if (fault !== undefined) corruption ??= new FatalError("corruption", fault);
       if (!(other instanceof FatalError)) continue;
     }
     const newer = backups.slice(backups.indexOf(copy.backup) + 1);
@@ -141,12 +133,13 @@ async function closestCopy(
     const endsAtPoint = isCovered || isQuiet;
     const ended = isLater || endsAtPoint ? undefined : endedEarly(copy, newer, id, corruption);
     const missing = [
-      isLater ? laterText(copy, part) : beginningText(part, earlier),
+      isLater ? laterText(copy, part) : undefined,
+      ...(isLater && fault === undefined ? [] : beginningTexts(part, earlier, fault)),
       ended && `any records from offset ${contents.end.offset} on: ${ended.why}`,
       isQuiet && groupsOf(part).length > 0 ? EARLIER_GROUPS : undefined,
       isQuiet && hasQueues(part) ? EARLIER_JOBS : undefined,
     ].filter((text) => text !== undefined);
-    const cause = isLater ? corruption?.message : ended?.corruption;
+    const cause = fault ?? (isLater ? corruption?.message : ended?.corruption);
     return { ...part, backups: used, endsAtPoint, isLater, missing, corruption: cause };
   }
   return corruption;
@@ -154,7 +147,12 @@ async function closestCopy(
 
 /** Returns the offset before which a restored log has no records. */
 export function firstOffsetOf({ contents, state }: RestoredPart): number {
-  return Math.max(state.logStartOffset, isCompacted(contents) ? 0 : contents.start.offset);
+  return Math.max(state.logStartOffset, heldFrom(contents));
+}
+
+function hasRecords(part: RestoredPart): boolean {
+  const { start, end } = part.contents;
+  return end.offset > Math.max(firstOffsetOf(part), isCompacted(part.contents) ? 0 : start.offset);
 }
 
 export function isCompacted({ snapshot }: LogContents): boolean {
@@ -166,59 +164,87 @@ function reaches({ start }: BackupLog, to: RestorePoint | undefined): boolean {
   return "offset" in to ? start.offset <= to.offset : start.timestamp <= to.timestamp;
 }
 
-/** @throws FatalError("corruption") naming a corrupt file */
-export async function readCopy(
-  place: BackupPlace,
-  log: BackupLog,
-  to: RestorePoint | undefined,
-): Promise<RestoredPart> {
-  const contents = await readContents(place, log, to);
-  const { checkpoint, start } = contents;
-  const position = { index: start.index, nextOffset: start.offset };
-  const state =
-    checkpoint === undefined
-      ? new LogState()
-      : LogState.restore(decodeStateImage(checkpoint.state), position);
-  for await (const frame of changesIn(place, contents)) state.apply(frame);
-  return { contents, state };
+/** Returns whether the part lacks records that the log had at the restore point. */
+function lacksBeginning(part: RestoredPart): boolean {
+  return gapOf(part) !== undefined || isCompactedLater(part);
 }
 
-/** Returns whether a trim, retention or compaction removed records after the restore point. */
-function lacksBeginning({ contents, state }: RestoredPart): boolean {
-  const { start } = contents;
-  if (start.offset <= state.logStartOffset) return false;
-  return !isCompacted(contents) || start.index > state.snapshot.index;
+function gapOf({ contents, state }: RestoredPart): string | undefined {
+  return uncovered(contents, state.logStartOffset);
+}
+
+function isCompactedLater(part: RestoredPart): boolean {
+  const { start } = part.contents;
+  return firstOffsetOf(part) < start.offset && start.index > part.state.snapshot.index;
 }
 
 /** Returns whether an older copy has records that `part` lacks. */
-function hasRecordsBefore({ start, end }: BackupLog, part: RestoredPart): boolean {
-  const isEarlier = start.index < part.contents.start.index;
-  return lacksBeginning(part) && isEarlier && end.offset > part.state.logStartOffset;
+async function hasRecordsBefore(
+  place: BackupPlace,
+  log: BackupLog,
+  part: RestoredPart,
+): Promise<boolean> {
+  const { logStartOffset } = part.state;
+  if (!lacksBeginning(part) || log.end.offset <= logStartOffset) return false;
+  const manifest = await readManifest(place, log);
+  const first = Math.max(logStartOffset, heldFrom({ start: log.start, manifest }));
+  if (first !== firstOffsetOf(part)) return first < firstOffsetOf(part);
+  return isCompactedLater(part) && log.start.index < part.contents.start.index;
+}
+
+/** A copy with the beginning that older backups add to it. */
+interface Extended {
+  readonly part: RestoredPart;
+  readonly used: readonly Backup[];
+  /** An older copy that has some of the records that are still missing, but cannot be joined. */
+  readonly earlier: Copy | undefined;
+  /** The fault of a backup that should have had the records that are still missing. */
+  readonly fault: string | undefined;
 }
 
 /** Extends `copy` backwards with older copies, while records are missing and no gap arises. */
 async function withBeginning(
   place: BackupPlace,
-  { contents: own, state }: RestoredPart,
+  own: RestoredPart,
   copy: Copy,
   older: readonly Copy[],
   to: RestorePoint | undefined,
-): Promise<{ readonly contents: LogContents; readonly used: readonly Backup[] }> {
-  let [log, contents] = [copy.log, own];
+): Promise<Extended> {
+  let [log, part] = [copy.log, own];
+  let earlier: Copy | undefined;
+  let fault: string | undefined;
   const used = [copy.backup];
-  for (const { backup, log: before } of older.toReversed()) {
-    if (before.end.index < log.start.index) break;
-    if (!hasRecordsBefore(before, { contents, state })) continue;
-    // A sealed segment has the same name and bytes in every backup.
-    const names = new Set(before.files.map(({ name }) => name));
-    const later = log.files.filter(({ kind, name }) => kind === "segment" && !names.has(name));
-    const joined = { ...log, start: before.start, files: [...before.files, ...later] };
-    const read = await readContents(place, joined, to).catch(corruptionOf);
-    if (read instanceof FatalError) continue;
-    [log, contents] = [joined, read];
-    used.unshift(backup);
+  for (const one of [copy, ...older.toReversed()]) {
+    const before = one.log;
+    if (!lacksBeginning(part) || before.end.offset <= part.state.logStartOffset) break;
+    try {
+      if (before.start.offset > part.state.logStartOffset)
+        fault ??= await whyIncomplete(place, one);
+      if (!reaches(before, to) || !(await hasRecordsBefore(place, before, part))) continue;
+      if (before.end.index < log.start.index) {
+        earlier ??= one;
+        continue;
+      }
+      const joined = joinedCopy(before, log);
+      part = { ...part, contents: await readContents(place, joined, to) };
+      log = joined;
+      used.unshift(one.backup);
+    } catch (thrown) {
+      const { message } = corruptionOf(thrown);
+      fault ??= message;
+    }
   }
-  return { contents, used };
+  return lacksBeginning(part)
+    ? { part, used, earlier, fault }
+    : { part, used, earlier: undefined, fault: undefined };
+}
+
+/** Returns the older copy, followed by the later segments of the newer one. */
+function joinedCopy(older: BackupLog, newer: BackupLog): BackupLog {
+  const later = newer.files.filter(
+    ({ name }) => (parseSegmentFileName(name)?.firstIndex ?? 0) > older.end.index,
+  );
+  return { ...newer, start: older.start, files: [...older.files, ...later] };
 }
 
 /** Returns whether the copy has every entry that the log had at the restore point. */
@@ -285,16 +311,15 @@ const EARLIER_JOBS = `${JOBS}: earlier ones are restored, so jobs may run again`
 
 const REMOVED = "retention, compaction or a trim removed";
 
-function beginningText(part: RestoredPart, earlier: Copy | undefined): string | undefined {
-  if (!lacksBeginning(part)) return undefined;
-  const { contents, state } = part;
-  const range = `offset ${state.logStartOffset} to ${contents.start.offset - 1}`;
-  const records = isCompacted(contents) ? "the overwritten records" : "the records";
+function beginningTexts(part: RestoredPart, earlier?: Copy, fault?: string): readonly string[] {
+  const range = `offset ${firstOffsetOf(part)} to ${part.contents.start.offset - 1}`;
+  const overwritten = isCompactedLater(part) ? `the overwritten records from ${range}` : undefined;
+  const why = fault ?? `${REMOVED} them after that point`;
   const others =
     earlier === undefined
       ? ""
       : `; the backup ${earlier.backup.id} has some, but ends at offset ${earlier.log.end.offset}`;
-  return `${records} from ${range}: ${REMOVED} them after that point${others}`;
+  return [gapOf(part), overwritten].flatMap((what) => (what ? `${what}: ${why}${others}` : []));
 }
 
 function laterText({ backup, log }: Copy, { contents }: RestoredPart): string {

@@ -15,7 +15,8 @@ import {
   NO_CONTENTS,
   type RestorePoint,
 } from "../../storage/backup/restore-log.ts";
-import { type BestCopy, findBestCopy, readCopy } from "./best-copy.ts";
+import { type BestCopy, findBestCopy } from "./best-copy.ts";
+import { readCopy } from "./read-copy.ts";
 
 export interface RestoreRequest extends BackupPlace {
   /** The backups that may be used, oldest first. There is at least one. */

@@ -87,6 +87,11 @@ export interface BackupLog {
   /** A restore can end anywhere between `start` and `end`. */
   readonly start: BackupPosition;
   readonly end: BackupPosition;
+  /**
+   * The log start offset when the files were copied. A trim after `end` may have moved it. Releases
+   * up to 0.4.0 did not record it.
+   */
+  readonly logStartOffset?: number | undefined;
   /** The number of bytes that no earlier backup had. */
   readonly newBytes: number;
   /** The files of the snapshot, if there is one, followed by the segments, oldest first. */
@@ -118,8 +123,10 @@ export interface MissingLog extends NamedLog {
 
 /** Returns the logs that a backup holds, with the default log first. */
 export function logsOf(backup: Backup): readonly (BackupLog & Partial<NamedLog>)[] {
-  const { nodeId, start, end, newBytes, files, logs = [] } = backup;
-  return lacks(backup, "") ? logs : [{ nodeId, start, end, newBytes, files }, ...logs];
+  const { nodeId, start, end, logStartOffset, newBytes, files, logs = [] } = backup;
+  return lacks(backup, "")
+    ? logs
+    : [{ nodeId, start, end, logStartOffset, newBytes, files }, ...logs];
 }
 
 /** Returns the backup's copy of the log with this id. The id of the default log is "". */
@@ -311,13 +318,20 @@ function namedLogsIn(value: unknown): readonly (BackupLog & NamedLog)[] | string
 }
 
 function logIn(fields: JsonFields): BackupLog | string {
-  const { nodeId, newBytes, files } = fields;
+  const { nodeId, logStartOffset, newBytes, files } = fields;
   const [start, end] = [positionIn(fields["start"]), positionIn(fields["end"])];
   if (!isText(nodeId)) return "a name is missing";
   if (!isCount(newBytes)) return "a number is missing";
   if (start === undefined || end === undefined) return "a position is missing";
   if (!Array.isArray(files) || !files.every(isBackupFile)) return "it lists a file that no log has";
-  return { nodeId, start, end, newBytes, files };
+  return {
+    nodeId,
+    start,
+    end,
+    ...(isCount(logStartOffset) && { logStartOffset }),
+    newBytes,
+    files,
+  };
 }
 
 function positionIn(value: unknown): BackupPosition | undefined {
@@ -351,61 +365,14 @@ function isStoredName(stored: string): boolean {
   return name !== undefined && Object.values(IS_NAME_OF).some((isName) => isName(name));
 }
 
-/** What {@link pruneBackups} deletes. */
-interface Pruned {
-  readonly backups: readonly Backup[];
-  readonly files: number;
-  readonly bytes: number;
-}
-
-/**
- * Deletes all backups except those that `keptOf` chooses, and then the files that no remaining
- * backup needs. If a chosen backup lacks a log, the last earlier backup with that log is also kept.
- * @throws FatalError("corruption") if a `.backup` file cannot be read, because it may need any file
- */
-export async function pruneBackups(
+/** Returns the paths of the stored files that none of these backups lists. */
+export async function unusedPaths(
   fileSystem: FileSystem,
   folder: string,
-  keptOf: (backups: readonly Backup[]) => readonly Backup[],
-): Promise<Pruned> {
-  // The lock excludes a backup in progress, which relies on the files of older backups.
-  const lock = await fileSystem.lock(folder);
-  try {
-    const { paths, ...pruned } = await planPruning(fileSystem, folder, keptOf);
-    for (const { id } of pruned.backups) await fileSystem.unlink(backupPath(folder, id));
-    await fileSystem.syncDirectory(folder);
-    for (const path of paths) await fileSystem.unlink(path);
-    return pruned;
-  } finally {
-    await lock.release();
-  }
-}
-
-/** Returns what {@link pruneBackups} would delete, with the paths of the files. */
-export async function planPruning(
-  fileSystem: FileSystem,
-  folder: string,
-  keptOf: (backups: readonly Backup[]) => readonly Backup[],
-): Promise<Pruned & { readonly paths: readonly string[] }> {
-  const { backups, corrupt } = await listBackups(fileSystem, folder);
-  const [unread] = corrupt;
-  if (unread !== undefined)
-    throw new FatalError(
-      "corruption",
-      `${unread.path}: ${unread.what}; next: delete this file if its backup is not needed`,
-    );
-  const kept = keptOf(backups).flatMap((backup) => {
-    const older = backups.slice(0, backups.indexOf(backup));
-    const lastWith = ({ id }: MissingLog) => older.findLast((one) => logOf(one, id)) ?? [];
-    return [backup, ...(backup.missing ?? []).flatMap(lastWith)];
-  });
-  const needed = new Set(kept.flatMap(filesOf).map((one) => storedPath(folder, one)));
+  backups: readonly Backup[],
+): Promise<readonly string[]> {
+  const needed = new Set(backups.flatMap(filesOf).map((one) => storedPath(folder, one)));
   const directory = join(folder, FILES);
   const names = ((await fileSystem.list(directory)) ?? []).filter(isStoredName);
-  const paths = names.map((name) => join(directory, name)).filter((path) => !needed.has(path));
-  let bytes = 0;
-  for (const path of paths)
-    bytes += await withFile(fileSystem, path, "read", (file) => file.size());
-  const going = backups.filter((backup) => !kept.includes(backup));
-  return { backups: going, files: paths.length, bytes, paths };
+  return names.map((name) => join(directory, name)).filter((path) => !needed.has(path));
 }

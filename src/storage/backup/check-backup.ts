@@ -54,7 +54,7 @@ async function faultInSegment(file: File, expected: BackupFile): Promise<FileFau
 }
 
 /** Returns whether a valid footer was found and belongs to the segment with this SHA-256. */
-export function isFooterOf(
+function isFooterOf(
   footer: Awaited<ReturnType<typeof readFooter>>,
   { sha256 }: Pick<BackupFile, "sha256">,
 ): footer is Footer {
@@ -127,7 +127,8 @@ export async function verifyFiles(
   }
 }
 
-async function whyUnusable(
+/** Reads a stored file, and returns what is wrong with it, or undefined if it is intact. */
+export async function whyUnusable(
   fileSystem: FileSystem,
   path: string,
   file: BackupFile,

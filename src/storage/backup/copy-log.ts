@@ -1,10 +1,9 @@
 import { createHash } from "node:crypto";
 import type { LogIndex } from "../../common/brand.ts";
-import { FatalError, LogError } from "../../common/errors.ts";
+import { type ErrorCode, FatalError, LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { decodeManifest, manifestName } from "../compaction/manifest.ts";
+import { decodeManifest, type Manifest, manifestName } from "../compaction/manifest.ts";
 import type { File, FileSystem } from "../disk/file-system.ts";
-import { exists } from "../disk/files.ts";
 import { startBehind } from "../log/log-tail.ts";
 import type { SegmentStart } from "../log/index-entry.ts";
 import { type Footer, readFooter } from "../log/sealed-segment.ts";
@@ -22,7 +21,8 @@ import {
   storedPath,
   storeFile,
 } from "./backup-folder.ts";
-import { faultInFile, isFooterOf } from "./check-backup.ts";
+import { faultInFile, whyUnusable } from "./check-backup.ts";
+import { uncovered } from "./coverage.ts";
 
 /**
  * Identifies a file of a node. `index` is the first entry of a segment, or the last entry that a
@@ -36,6 +36,10 @@ export type SourceFile =
 /** A running node, as a backup reads it. */
 export interface BackupSource {
   readonly nodeId: string;
+  /** The first entry after the backup's roll. The copy must have all entries before it. */
+  readonly rolledAt?: number;
+  /** Returns the oldest offset that the node offers to readers now. */
+  logStartOffset(): Promise<number>;
   /** Lists the segments of the node's log, oldest first, including those in remote storage. */
   segments(): Promise<readonly Pick<SegmentStatus, "state" | "firstIndex" | "bytes">[]>;
   /** Reads a piece of a file from `position`. Returns undefined if the node has no intact copy. */
@@ -62,39 +66,74 @@ interface CopyOptions {
 const MAX_PLANS = 10;
 
 /**
- * Copies the sealed part of a log into `folder`, except for files that are already there.
+ * Copies the sealed part of a log into `folder`, except for files that are already there. If a node
+ * cannot provide the whole log, the next node is copied.
  * @returns Undefined if the log has no sealed segment and no snapshot yet.
- * @throws FatalError("corruption") if no node has an intact copy of a file
+ * @throws the error of the first node if no node provides the whole log
  */
 export async function copyLog(options: CopyOptions): Promise<BackupLog | undefined> {
+  const { name = DEFAULT_LOG_NAME, notes, sources } = options;
+  const stored = new Map<string, number>();
+  let failure: FatalError | LogError | undefined;
+  for (const source of sources)
+    try {
+      const others = sources.filter((other) => other !== source);
+      const copied = await copyNode({ ...options, sources: [source, ...others] }, stored);
+      if (failure === undefined) return copied;
+      if (copied === undefined) continue;
+      notes.push(`log ${name}: ${source.nodeId} is copied instead, because ${failure.message}`);
+      return copied;
+    } catch (thrown) {
+      if (failure === undefined && !isFaultOfLog(thrown)) throw thrown;
+      // All nodes have the same segments, and each node has been asked for this one.
+      if (thrown instanceof FileGone && thrown.file.kind === "segment")
+        throw await missingSegment(source, thrown.file.index);
+      if (isFaultOfLog(thrown)) failure ??= thrown;
+      else unlessUnavailable(thrown);
+    }
+  throw failure;
+}
+
+async function copyNode(options: CopyOptions, stored: StoredFiles): Promise<BackupLog | undefined> {
   for (let plans = 1; ; plans++)
     try {
-      return await new Copy(options).run();
+      return await new Copy(options, stored).run();
     } catch (thrown) {
-      if (!(thrown instanceof FileGone)) throw thrown;
-      if (plans === MAX_PLANS) throw await missing(options, thrown.file);
+      if (!(thrown instanceof FileGone) || plans === MAX_PLANS) throw thrown;
     }
 }
 
-/** Retention or compaction has deleted the file since the node listed it. */
+/** The paths of the files that are known to be intact, each with the bytes copied for it. */
+type StoredFiles = Map<string, number>;
+
+const FAULTS_OF_LOG: readonly ErrorCode[] = [
+  "CORRUPT",
+  "NO_QUORUM",
+  "NOT_LEADER",
+  "TIMEOUT",
+  "UNAVAILABLE",
+];
+
+/** Returns whether the error may concern only one log, so that the others can still be copied. */
+export function isFaultOfLog(thrown: unknown): thrown is FatalError | LogError {
+  if (thrown instanceof FatalError) return thrown.kind === "corruption";
+  return thrown instanceof LogError && FAULTS_OF_LOG.includes(thrown.code);
+}
+
+/** The node cannot read a file, or retention or compaction has deleted it since it was listed. */
 class FileGone extends LogError {
   readonly file: SourceFile;
 
   constructor(nodeId: string, file: SourceFile) {
-    super("UNAVAILABLE", `${nodeId} no longer has a ${file.kind} file that it listed`);
+    super("UNAVAILABLE", `${nodeId} does not provide a ${file.kind} file that the backup needs`);
     this.file = file;
   }
 }
 
-/** Returns the error for a file that no node delivered in any attempt. */
-async function missing({ sources }: CopyOptions, file: SourceFile): Promise<LogError> {
-  if (file.kind !== "segment")
-    return new LogError(
-      "UNAVAILABLE",
-      `no node provides a ${file.kind} file that the backup needs`,
-    );
-  const listed = (await sources[0].segments()).find(({ firstIndex }) => firstIndex === file.index);
-  const what = `no node provides the segment that begins with entry ${file.index}`;
+/** Returns the error for a segment that no node delivered in any attempt. */
+async function missingSegment(source: BackupSource, index: LogIndex): Promise<LogError> {
+  const listed = (await source.segments()).find(({ firstIndex }) => firstIndex === index);
+  const what = `no node provides the segment that begins with entry ${index}`;
   if (listed?.state !== "remote") return new LogError("UNAVAILABLE", what);
   return new LogError("UNAVAILABLE", `${what}, which is only in remote storage`, {
     hint:
@@ -107,45 +146,54 @@ async function missing({ sources }: CopyOptions, file: SourceFile): Promise<LogE
 interface Base {
   readonly start: SegmentStart;
   readonly position: BackupPosition;
+  readonly manifest: Manifest | undefined;
 }
 
 class Copy {
   readonly #options: CopyOptions;
   readonly #files: BackupFile[] = [];
+  readonly #stored: StoredFiles;
   #newBytes = 0;
 
-  constructor(options: CopyOptions) {
+  constructor(options: CopyOptions, stored: StoredFiles) {
+    this.#stored = stored;
     this.#options = options;
   }
 
   async run(): Promise<BackupLog | undefined> {
-    const { sources } = this.#options;
+    const { name = DEFAULT_LOG_NAME, sources } = this.#options;
+    const [{ nodeId, rolledAt = 1 }] = sources;
+    const lacking = (what: string): LogError =>
+      new LogError("UNAVAILABLE", `${nodeId} does not provide ${what} of the log ${name}`);
     const segments = await sources[0].segments();
+    // An open log has at least its active segment.
+    if (segments.length === 0) throw lacking("the segments");
     const base = await this.#copySnapshot(((segments[0]?.firstIndex ?? 1) - 1) as LogIndex);
-    const from = (base?.position.index ?? 0) + 1;
+    const start = base?.position ?? LOG_BEGIN;
+    // The node is asked after the snapshot, so the answer includes every trim that shortened it.
+    const logStartOffset = await sources[0].logStartOffset();
+    const gap = uncovered({ start, manifest: base?.manifest }, logStartOffset);
+    if (gap !== undefined) throw lacking(gap);
     let end = base?.position;
     let expected = base?.start;
     for (const segment of segments) {
-      const isComplete = segment.state === "sealed" || segment.state === "remote";
-      if (!isComplete || segment.firstIndex < from) continue;
+      if (segment.firstIndex <= start.index) continue;
+      if (segment.state !== "sealed" && segment.state !== "remote") break;
       const footer = await this.#copySegment(segment, expected);
       expected = startAfter(footer);
       end = endOf(footer);
     }
+    const next = (end ?? start).index + 1;
+    if (next < rolledAt) throw lacking(`the entries ${next} to ${rolledAt - 1}`);
     if (end === undefined) return undefined;
-    return {
-      nodeId: sources[0].nodeId,
-      start: base?.position ?? LOG_BEGIN,
-      end,
-      newBytes: this.#newBytes,
-      files: this.#files,
-    };
+    return { nodeId, start, end, logStartOffset, newBytes: this.#newBytes, files: this.#files };
   }
 
   /**
    * Copies the snapshot that replaces the entries before the log start. It consists of a checkpoint
    * and, if it reaches the log start, the compacted log. InstallSnapshot sends the same files
-   * (docs/internals/log-maintenance.md).
+   * (docs/internals/log-maintenance.md). A node that cannot read its manifest answers like one that
+   * has none, so the caller must check what the snapshot covers.
    */
   async #copySnapshot(logStart: LogIndex): Promise<Base | undefined> {
     const { sources } = this.#options;
@@ -163,7 +211,11 @@ class Copy {
       }
     }
     const { nextOffset: offset, timestamp } = start;
-    return { start: startBehind(start), position: { index, offset, timestamp } };
+    return {
+      start: startBehind(start),
+      position: { index, offset, timestamp },
+      manifest: isCompacted ? manifest : undefined,
+    };
   }
 
   /**
@@ -212,7 +264,10 @@ class Copy {
   async #storeBytes(kind: BackupFile["kind"], name: string, content: Uint8Array): Promise<void> {
     const sha256 = createHash("sha256").update(content).digest("hex");
     const file: BackupFile = { kind, name, bytes: content.length, sha256 };
-    await this.#storeWith(file, (into) => into.write([content], 0));
+    const fault = await this.#storeWith(file, (into) => into.write([content], 0));
+    if (fault === undefined) return;
+    const path = storedPath(this.#options.folder, file);
+    throw new FatalError("corruption", `${path}: ${fault.what}; next: check this disk`);
   }
 
   /** Copies a file from the first node whose copy is intact, unless the folder has it. */
@@ -239,19 +294,24 @@ class Copy {
     write: (into: File) => Promise<void>,
   ): Promise<FileFault | undefined> {
     const { fileSystem, folder } = this.#options;
-    if (!(await isStored(fileSystem, folder, file))) {
+    const path = storedPath(folder, file);
+    // The file of an earlier backup may have become corrupt since. It is then copied again.
+    if (!this.#stored.has(path) && (await whyUnusable(fileSystem, path, file)) === undefined)
+      this.#stored.set(path, 0);
+    if (!this.#stored.has(path)) {
       const fault = await storeFile(fileSystem, folder, file, write, (written) =>
         faultInFile(written, file),
       );
       if (fault !== undefined) return fault;
-      this.#newBytes += file.bytes;
+      this.#stored.set(path, file.bytes);
     }
+    this.#newBytes += this.#stored.get(path) ?? 0;
     this.#files.push(file);
     return undefined;
   }
 }
 
-/** Reads a small file. Returns undefined if the node does not have it. */
+/** Reads a small file. Returns undefined if the node does not provide it. */
 async function readWhole(
   source: BackupSource,
   wanted: SourceFile,
@@ -263,26 +323,6 @@ async function readWhole(
     return Buffer.concat(pieces);
   } catch (thrown) {
     return unlessUnavailable(thrown);
-  }
-}
-
-/**
- * Returns whether the folder has the file. A file gets its name only when it is complete, so this
- * checks only the size and, for a segment, the footer.
- */
-async function isStored(
-  fileSystem: FileSystem,
-  folder: string,
-  file: BackupFile,
-): Promise<boolean> {
-  const path = storedPath(folder, file);
-  if (!(await exists(fileSystem, path))) return false;
-  const stored = await fileSystem.open(path, "read");
-  try {
-    if ((await stored.size()) !== file.bytes) return false;
-    return file.kind !== "segment" || isFooterOf(await readFooter(stored, file.bytes), file);
-  } finally {
-    await stored.close();
   }
 }
 

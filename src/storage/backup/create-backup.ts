@@ -1,4 +1,4 @@
-import { type ErrorCode, FatalError, LogError } from "../../common/errors.ts";
+import { FatalError, LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, isDefaultLog, type LogRef, type NamedLog } from "../../common/log-id.ts";
 import { byCreation, topicOf } from "../../common/topics.ts";
 import type { FileSystem } from "../disk/file-system.ts";
@@ -12,7 +12,7 @@ import {
   prepareFolder,
   writeBackup,
 } from "./backup-folder.ts";
-import { type BackupSources, copyLog } from "./copy-log.ts";
+import { type BackupSources, copyLog, isFaultOfLog } from "./copy-log.ts";
 
 export interface LogToCopy {
   /** If omitted, this is the default log. */
@@ -86,9 +86,11 @@ async function copyAll(
   for (const log of outputsFirst(options.logs)) {
     const { logRef = DEFAULT_LOG } = log;
     try {
-      if (isDefaultLog(logRef))
+      if (isDefaultLog(logRef)) {
         defaultLog = await copyLog({ ...options, sources: await log.sources() });
-      else if (exists(logRef)) {
+        // A default log that lists other logs cannot be empty.
+        if (defaultLog === undefined && options.logs.length > 1) throw notSealed(logRef.name);
+      } else if (exists(logRef)) {
         const copied = await copyNamed(options, log, logRef);
         if (copied === undefined) deletedTopics.add(topicOf(logRef.name));
         else copies.push(copied);
@@ -114,18 +116,10 @@ async function copyAll(
   return { ...(defaultLog ?? withoutFiles(previous)), logs, missing };
 }
 
-const FAULTS_OF_LOG: readonly ErrorCode[] = [
-  "CORRUPT",
-  "NO_QUORUM",
-  "NOT_LEADER",
-  "TIMEOUT",
-  "UNAVAILABLE",
-];
-
-/** Returns whether the error may concern only one log, so that the others can still be copied. */
-export function isFaultOfLog(thrown: unknown): thrown is FatalError | LogError {
-  if (thrown instanceof FatalError) return thrown.kind === "corruption";
-  return thrown instanceof LogError && FAULTS_OF_LOG.includes(thrown.code);
+function notSealed(name: string): LogError {
+  return new LogError("UNAVAILABLE", `the log ${name} has no sealed segment`, {
+    hint: "try again",
+  });
 }
 
 /** Returns the placeholder for the default log in a backup that lacks it. */
@@ -145,9 +139,7 @@ async function copyNamed(
   try {
     const copied = await copyLog({ ...options, name, sources: await log.sources() });
     if (copied !== undefined) return { id, name, ...copied };
-    throw new LogError("UNAVAILABLE", `the log ${name} has no sealed segment`, {
-      hint: "try again",
-    });
+    throw notSealed(name);
   } catch (thrown) {
     if (!(thrown instanceof LogError) || thrown.code !== "LOG_NOT_FOUND") throw thrown;
     options.notes.push(`the log ${topicOf(name)} was deleted meanwhile, and is not in this backup`);

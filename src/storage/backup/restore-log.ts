@@ -2,14 +2,14 @@ import { LogIndex, type Offset, Term } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
 import type { Frame, FrameHeader } from "../../common/frame.ts";
 import { decodeManifest, type Manifest } from "../compaction/manifest.ts";
-import { type FileSystem, withFile } from "../disk/file-system.ts";
+import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { copyBytes, readWhole } from "../disk/files.ts";
 import { HARD_STATE_FORMAT, HardStateStore, SKIPPED_TERMS } from "../disk/hard-state.ts";
 import { initialChain } from "../disk/identity.ts";
 import { KNOWN_DISKS_FORMAT } from "../disk/known-disks.ts";
 import { join, LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
 import { readRecordPair, writeRecord } from "../disk/paired-record.ts";
-import { FrameWalk } from "../log/frame-scan.ts";
+import { type FoundFrames, FrameWalk } from "../log/frame-scan.ts";
 import { stampBlock } from "../log/log-tail.ts";
 import type { FooterSummary } from "../log/sealed-segment.ts";
 import { segmentStem } from "../log/segment-files.ts";
@@ -25,6 +25,7 @@ import {
   storedPath,
 } from "./backup-folder.ts";
 import { readStoredLog, type StoredSegment, verifyFiles } from "./check-backup.ts";
+import type { Beginning } from "./coverage.ts";
 
 /** Where a restored log ends: before this offset, or after the last entry of this time. */
 export type RestorePoint = { readonly offset: Offset } | { readonly timestamp: number };
@@ -41,12 +42,10 @@ export interface BackupPlace {
 }
 
 /** The part of one log that is restored. */
-export interface LogContents extends Pick<Cut, "activeBytes" | "segments"> {
+export interface LogContents extends Beginning, Pick<Cut, "activeBytes" | "segments"> {
   /** The files of the snapshot that replaces the entries before the segments. */
   readonly snapshot: readonly BackupFile[];
   readonly checkpoint: Checkpoint | undefined;
-  /** The position before the first segment. */
-  readonly start: BackupPosition;
   readonly end: BackupPosition;
   /** The chain value before entry 1, if the backup has that entry. */
   readonly firstChain: number | undefined;
@@ -56,6 +55,7 @@ export interface LogContents extends Pick<Cut, "activeBytes" | "segments"> {
 export const NO_CONTENTS: LogContents = {
   snapshot: [],
   checkpoint: undefined,
+  manifest: undefined,
   segments: [],
   activeBytes: 0,
   start: LOG_BEGIN,
@@ -81,7 +81,17 @@ export async function readContents(
   const { segments, activeBytes, end = log.start } = await cutAt(place, begun, to);
   const first = all[0]?.footer;
   const firstChain = first?.firstIndex === 1 ? first.prevChain : undefined;
-  return { snapshot, checkpoint, segments, activeBytes, start: log.start, end, firstChain };
+  const manifest = await readManifest(place, log);
+  return {
+    snapshot,
+    checkpoint,
+    manifest,
+    segments,
+    activeBytes,
+    start: log.start,
+    end,
+    firstChain,
+  };
 }
 
 /**
@@ -95,8 +105,23 @@ export async function readManifest(
   const file = files.find(({ kind }) => kind === "manifest");
   if (file === undefined) return undefined;
   await verifyFiles(fileSystem, folder, [file], verified);
-  const manifest = decodeManifest(await readWhole(fileSystem, storedPath(folder, file)));
-  return typeof manifest === "object" ? manifest : undefined;
+  const path = storedPath(folder, file);
+  const manifest = decodeManifest(await readWhole(fileSystem, path));
+  if (typeof manifest === "object") return manifest;
+  throw new FatalError("corruption", `${path}: the manifest is corrupt, or of a newer version`);
+}
+
+/**
+ * Yields all frames of a stored segment.
+ * @throws FatalError("corruption") if a frame is unreadable, which must not look like the end
+ */
+async function* framesIn(stored: File, footer: FooterSummary): AsyncIterable<FoundFrames> {
+  const walk = new FrameWalk(stored, footer.frameBytes, footer);
+  for (let found = await walk.read(); found !== undefined; found = await walk.read()) {
+    if (found.kind !== "frames")
+      throw new FatalError("corruption", `${stored.path}: byte ${found.position}: ${found.what}`);
+    yield found;
+  }
 }
 
 /** Yields the restored entries that change the state of the log, in order. */
@@ -107,9 +132,7 @@ export async function* changesIn(
   for (const { file, footer } of segments) {
     const stored = await fileSystem.open(storedPath(folder, file), "read");
     try {
-      const walk = new FrameWalk(stored, footer.frameBytes, footer);
-      for (let found = await walk.read(); found?.kind === "frames"; found = await walk.read()) {
-        const { frames } = found;
+      for await (const { frames } of framesIn(stored, footer)) {
         for (let at = 0; at < frames.count && frames.index(at) <= end.index; at++)
           if (frames.changesState(at)) yield frames.frame(at);
       }
@@ -161,9 +184,8 @@ async function lastFrameBefore(
   to: RestorePoint,
 ): Promise<Pick<Cut, "activeBytes" | "end"> | undefined> {
   return withFile(fileSystem, path, "read", async (stored) => {
-    const walk = new FrameWalk(stored, footer.frameBytes, footer);
     let cut: Pick<Cut, "activeBytes" | "end"> | undefined;
-    for (let found = await walk.read(); found?.kind === "frames"; found = await walk.read()) {
+    for await (const found of framesIn(stored, footer)) {
       let activeBytes = found.position;
       for (const { header, bytes } of found.frames.frames()) {
         if (!isBefore(header, to)) return cut;

@@ -3,6 +3,7 @@ import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import type { NamedLog } from "../../../src/common/log-id.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
+import { pruneBackups } from "../../../src/runtime/restore/prune-backups.ts";
 import { restoreBackup } from "../../../src/runtime/restore/restore-backup.ts";
 import { ALL_LOST, everyBoundary, SimDisk } from "../../../src/sim/disk/index.ts";
 import {
@@ -10,7 +11,6 @@ import {
   type BackupFile,
   filesOf,
   listBackups,
-  pruneBackups,
   storedPath,
 } from "../../../src/storage/backup/backup-folder.ts";
 import type { BackupSources } from "../../../src/storage/backup/copy-log.ts";
@@ -59,7 +59,13 @@ function toCopy(cluster: ManyLogsCluster, named?: NamedLog, before?: () => Promi
     const { fileServer } = node.replica();
     const segments = async () => node.status().segments;
     return [
-      { nodeId: node.nodeId, segments, read: (...at) => cluster.result(fileServer.read(...at)) },
+      {
+        nodeId: node.nodeId,
+        rolledAt: firstIndex,
+        logStartOffset: async () => node.status().logStartOffset,
+        segments,
+        read: (...at) => cluster.result(fileServer.read(...at)),
+      },
     ];
   };
   return { logRef: named, sources };

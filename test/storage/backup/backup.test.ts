@@ -1,12 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../src/common/brand.ts";
+import { planPruning, pruneBackups } from "../../../src/runtime/restore/prune-backups.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
-import {
-  type Backup,
-  listBackups,
-  planPruning,
-  pruneBackups,
-} from "../../../src/storage/backup/backup-folder.ts";
+import { type Backup, listBackups } from "../../../src/storage/backup/backup-folder.ts";
 import { verifyFiles } from "../../../src/storage/backup/check-backup.ts";
 import type { BackupSource } from "../../../src/storage/backup/copy-log.ts";
 import { createBackup } from "../../../src/storage/backup/create-backup.ts";
@@ -118,7 +114,7 @@ describe("a backup", () => {
     const source = nodeOn(await writtenDisk());
     let lists = 0;
     const trimming: BackupSource = {
-      nodeId: "n2",
+      ...source,
       segments: async () => (lists++, source.segments()),
       read: async (file, position) => (lists === 1 ? undefined : source.read(file, position)),
     };
@@ -130,7 +126,7 @@ describe("a backup", () => {
   it("names a segment that only the remote store should have", async () => {
     const source = nodeOn(await writtenDisk());
     const lost: BackupSource = {
-      nodeId: "n2",
+      ...source,
       segments: async () => (await source.segments()).map((one) => ({ ...one, state: "remote" })),
       read: async () => undefined,
     };

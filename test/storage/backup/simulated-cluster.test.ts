@@ -32,6 +32,7 @@ async function during<T>(simulation: Simulation, work: Promise<T>): Promise<T> {
 function sourceOf(node: NodeApi): BackupSource {
   return {
     nodeId: node.nodeId,
+    logStartOffset: async () => node.defaultLog.status().logStartOffset,
     segments: async () => node.defaultLog.status().segments,
     read: (file, position) => node.defaultLog.replica().fileServer.read(file, position),
   };

@@ -21,6 +21,7 @@ export function nodeOn(disk: SimDisk, nodeId = "n2"): BackupSource {
   const fileSystem = disk.mount();
   return {
     nodeId,
+    logStartOffset: async () => 0,
     segments: () => listSegments(fileSystem, "data"),
     async read(file, position) {
       if (file.kind !== "segment") return undefined;

@@ -41,6 +41,7 @@ async function backedUp(cluster: RemoteCluster, disk: SimDisk) {
           sources: async () => [
             {
               nodeId: leader.nodeId,
+              logStartOffset: async () => leader.defaultLog.status().logStartOffset,
               segments: async () =>
                 leader.defaultLog
                   .replica()

@@ -94,6 +94,15 @@ export function hasDeleted({ created, logs }: CatalogueIds, id: LogId): boolean 
   return sequenceOf(id) <= created && findLog(logs, id) === undefined;
 }
 
+/**
+ * Whether another log has the sequence number of this one. No deletion leads to that: the catalogue
+ * comes from a history that never had the log.
+ */
+export function isDisplaced(catalogue: CatalogueIds, id: LogId): boolean {
+  if (!hasDeleted(catalogue, id)) return false;
+  return catalogue.logs.some((other) => sequenceOf(other.id) === sequenceOf(id));
+}
+
 /** Finds a log by its id. It takes constant time, so that a loop over all logs is not quadratic. */
 export function findLog<Log extends Pick<NamedLog, "id">>(
   logs: readonly Log[],

@@ -78,6 +78,14 @@ export function isDeleted(
   return nextOffset <= logStartOffset && baseOffset < logStartOffset;
 }
 
+/** Returns the first offset that is neither trimmed nor in the store, so a node must have it. */
+export function unlocatedFrom(state: {
+  readonly logStartOffset: Offset;
+  readonly remote: RemoteSegments | undefined;
+}): Offset {
+  return Math.max(state.logStartOffset, state.remote?.segments.at(-1)?.nextOffset ?? 0) as Offset;
+}
+
 /** Applies a trim. Objects whose records are all below `logStartOffset` are marked for deletion. */
 export function trimmed(remote: RemoteSegments, logStartOffset: Offset): RemoteSegments {
   const gone = remote.segments.filter((segment) => isDeleted(segment, logStartOffset));

@@ -64,7 +64,7 @@ export const rescue = defineCommand({
       if (isText) await writeText(planText(survivors, plan));
       if (!dryRun) await confirmCluster(clusterId, cluster, paths);
       const newClusterId = dryRun ? undefined : await found.run();
-      const { best, why, log, lost, deleted } = plan;
+      const { best, why, log, lost, deleted, firstOffset, isComplete, missing } = plan;
       const logs = plan.logs.map(({ survivors: all, best: own, ...one }) => ({
         ...one,
         best: own.path,
@@ -78,10 +78,13 @@ export const rescue = defineCommand({
           best: best.path,
           why,
           log,
+          firstOffset,
+          missing,
+          isComplete,
           logs,
           lost,
           deleted,
-          warnings: [...plan.gaps, ...plan.stopped, ...plan.queues],
+          warnings: [...plan.gaps, ...plan.unchecked, ...plan.stopped, ...plan.queues],
           newClusterId,
         },
         newClusterId === undefined
@@ -120,7 +123,7 @@ function tableOf(survivors: readonly Survivor[]): string {
 
 /** Describes what the rescue would do, and what would be lost. */
 function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
-  const { best, log, logs, majority, why } = plan;
+  const { best, logs, majority, why } = plan;
   const all = [plan, ...logs];
   const cut = all.filter((one) => one.log.cutAt !== undefined);
   const isCut = cut.length > 0;
@@ -128,7 +131,7 @@ function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
   const hasLogs = logs.length + plan.lost.length > 0;
   const { log: found, nodeId, path } = best;
   const others = survivors.filter((one) => one !== best).map((one) => one.path);
-  const newest = found.newestRecordMs;
+  const newest = plan.cutRecords > 0 ? undefined : found.newestRecordMs;
   const voters = found.members.voters.join(", ");
   const lines = [
     majority === undefined
@@ -143,14 +146,13 @@ function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
     `Best ${hasLogs ? "default " : ""}log: ${path} (${why}).`,
     ...logs.map((one) => `Best log ${one.name}: ${one.best.path} (${one.why}).`),
     "If you go on:",
-    `- ${nodeId} becomes the only member of a new cluster, with all records before offset ` +
-      `${grouped(log.nextOffset)}.`,
+    `- ${nodeId} becomes the only member of a new cluster, with ${keptText(plan)}.`,
     ...(newest === undefined
       ? []
       : [`- The newest record was written ${elapsedText(Date.now() - newest)} ago.`]),
-    majority === undefined || all.some((one) => one.log.unreadable.length > 0)
+    !plan.isComplete
       ? "- Records that were acknowledged, and are in none of these directories, are lost."
-      : "- No acknowledged record is lost: a majority has each of them.",
+      : "- No acknowledged record is lost, unless one of these directories is an old copy.",
     ...corruptionLines(plan, hasLogs ? "the default log" : "the log"),
     ...logs.flatMap((one) => namedLines(one, path)),
     ...plan.lost.map(
@@ -165,6 +167,7 @@ function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
         `- The earlier log ${name} (${id}) does not come back: ${reason}.`,
     ),
     ...plan.gaps.map((text) => `- INCOMPLETE: ${text}.`),
+    ...plan.unchecked.map((text) => `- REMOTE: ${text}.`),
     ...plan.stopped.map((text) => `- STOPPED: ${text}.`),
     ...plan.queues.map((text) => `- JOBS: ${text}.`),
     ...(others.length === 0 ? [] : [`- No node starts in ${others.join(" or ")} any more.`]),
@@ -176,10 +179,10 @@ function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
 }
 
 function namedLines(one: NamedLogPlan, directory: string): readonly string[] {
-  const { best, formerName, id, isAdopted, log, name } = one;
+  const { best, formerName, id, isAdopted, name } = one;
   const own = namedLogPath(directory, id);
   const facts = [
-    `- The log ${name} goes on with all records before offset ${grouped(log.nextOffset)}.`,
+    `- The log ${name} goes on with ${keptText(one)}.`,
     ...(best.path === own
       ? []
       : [`It is copied to ${own}; what is there now is renamed and kept.`]),
@@ -191,9 +194,16 @@ function namedLines(one: NamedLogPlan, directory: string): readonly string[] {
   return [facts.join(" "), ...corruptionLines(one, `the log ${name}`).map((line) => `  ${line}`)];
 }
 
-function corruptionLines({ best, log }: LogChoice, logText: string): readonly string[] {
+function keptText({ best, firstOffset, log, missing }: LogChoice): string {
+  const from = firstOffset === 0 ? "" : `from offset ${grouped(firstOffset)} and `;
+  const hasHoles =
+    missing.length + best.log.corruptFiles.length > 0 ||
+    log.unreadable.some(({ index }) => index < (log.cutAt?.index ?? Infinity));
+  return `${hasHoles ? "only some of the" : "all"} records ${from}before offset ${grouped(log.nextOffset)}`;
+}
+
+function corruptionLines({ best, cutRecords, log }: LogChoice, logText: string): readonly string[] {
   const { cutAt, nextOffset, repaired, unreadable } = log;
-  const lostRecords = best.log.nextOffset - nextOffset;
   const [first] = unreadable;
   const place = ({ file, index, position }: FaultyEntry) =>
     `entry ${index} of ${logText} (${file}, byte ${position}) is corrupt in every directory`;
@@ -202,11 +212,11 @@ function corruptionLines({ best, log }: LogChoice, logText: string): readonly st
     lines.push(
       `- Corrupt entries of ${logText} are repaired from other directories: ${repaired.length}.`,
     );
-  if (first !== undefined && first !== cutAt)
+  if (first !== undefined && first.index !== cutAt?.index)
     lines.push(`- CORRUPT: ${place(first)}. Readers and new nodes stop there.`);
   if (cutAt !== undefined)
     lines.push(
-      `- LOST: ${counted(lostRecords, "record")} from offset ${grouped(nextOffset)} on, because ` +
+      `- LOST: ${counted(cutRecords, "record")} from offset ${grouped(nextOffset)} on, because ` +
         `${place(cutAt)}.`,
     );
   for (const file of best.log.corruptFiles)

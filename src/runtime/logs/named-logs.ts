@@ -13,6 +13,7 @@ import {
   EMPTY_CATALOGUE,
   findLog,
   hasDeleted,
+  isDisplaced,
   type LogDescriptor,
 } from "../../statemachine/catalogue.ts";
 import { settingsOf } from "../../statemachine/settings.ts";
@@ -530,15 +531,6 @@ export class NamedLogs {
     if (replica?.replay.isOver !== true) return [];
     return replica.state.encryptionKeys.map(({ keyId }) => keyId);
   }
-}
-
-/**
- * Whether another log has the sequence number of this one. No deletion leads to that: the catalogue
- * comes from a history that never had the log.
- */
-function isDisplaced(catalogue: CatalogueIds, id: LogId): boolean {
-  if (!hasDeleted(catalogue, id)) return false;
-  return catalogue.logs.some((other) => sequenceOf(other.id) === sequenceOf(id));
 }
 
 function byCreation(one: NamedLog, other: NamedLog): number {

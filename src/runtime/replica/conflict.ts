@@ -21,7 +21,10 @@ export async function recordConflict(
  * Describes the recorded conflict. It is over when the log has an entry of a later term, because a
  * leader has then continued this log.
  */
-export function conflictOf({ directory, log }: ReplicaContext): string | undefined {
+export function conflictOf({
+  directory,
+  log,
+}: Pick<ReplicaContext, "directory" | "log">): string | undefined {
   const { conflict } = directory.disks.current;
   if (conflict === undefined || log.tail.last.term > conflict.lastTerm) return undefined;
   return (

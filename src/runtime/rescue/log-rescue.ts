@@ -1,9 +1,12 @@
 import { type NodeId, Term } from "../../common/brand.ts";
-import { hasMajority } from "../../common/membership.ts";
+import { hasMajority, type Membership } from "../../common/membership.ts";
 import type { Control } from "../../statemachine/control.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import { SKIPPED_TERMS } from "../../storage/disk/hard-state.ts";
 import type { Voter } from "../../storage/types.ts";
+import { finishCut } from "./cut.ts";
+import { hasOtherHistory, isMembersDisk } from "./evidence.ts";
+import { cutWarnings, type Holdings, holdingsOf, rangeText } from "./holdings.ts";
 import {
   type LogPlace,
   makeWhole,
@@ -18,23 +21,20 @@ import {
   requireCompactedLog,
   type RescuedLog,
 } from "./renew-log.ts";
-import {
-  compare,
-  isUsable,
-  type Survivor,
-  type Trial,
-  type UsableSurvivor,
-  whyBetter,
-} from "./survivors.ts";
+import { ranked, type Survivor, type Trial, type UsableSurvivor, whyBetter } from "./survivors.ts";
 
 /** The choice of the copy from which a log continues. */
-export interface LogChoice {
+export interface LogChoice extends Holdings {
   /** All copies of the log, including the best one. */
   readonly survivors: readonly Survivor[];
   readonly best: UsableSurvivor;
   /** The reason why `best` was chosen, for the operator. */
   readonly why: string;
   readonly log: RescuedLog;
+  /** The surviving voters, if they are enough to elect a leader of this log, or else undefined. */
+  readonly majority: readonly NodeId[] | undefined;
+  /** What the rescued log lacks or may lack, apart from the corrupt entries that `log` lists. */
+  readonly losses: readonly string[];
 }
 
 /** Rescues one log from its surviving copies. */
@@ -67,11 +67,7 @@ export class LogRescue {
    * @returns undefined if no copy can be used
    */
   static async plan(ports: RescuePorts, trials: readonly Trial[]): Promise<LogRescue | undefined> {
-    const usable = trials.flatMap(({ place, survivor }) =>
-      isUsable(survivor) ? [{ place, survivor }] : [],
-    );
-    usable.sort((one, other) => compare(other.survivor.log, one.survivor.log));
-    const [first, ...rest] = usable;
+    const [first, ...rest] = ranked(trials);
     if (first === undefined) return undefined;
     const { place, survivor: best } = first;
     const others = rest.map((one) => one.place);
@@ -80,24 +76,33 @@ export class LogRescue {
       // Require intact compacted files only for the default log. A node cannot run without that
       // log, but it can run without any of the others.
       if (place.identity.log === undefined) await requireCompactedLog(opened);
+      const forks = trials.filter(
+        (one) => one.history?.hasConflict === true || hasOtherHistory(one, opened.log),
+      );
       const repaired = await repairFromCopies(ports, others, opened, best);
       const survivors = trials.map(({ survivor }) => survivor);
       const why = whyBetter(best, rest[0]?.survivor);
-      const choice = { survivors, best, why, log: repaired.result };
+      const holdings = holdingsOf(opened, repaired);
+      // A repair may have uncovered a newer configuration.
+      const newest = repaired.cut ? undefined : repaired.state.configuration?.membership;
+      const majority =
+        forks.length > 0 ? undefined : majorityAmong(trials, newest ?? best.log.members, place);
+      const unusable = majority ? [] : survivors.filter(({ log }) => log === undefined);
+      const losses = [
+        ...forks.map(({ survivor }) => forkText(survivor, best)),
+        ...unusable.map(({ path }) => `${path} cannot be used, and may have newer records`),
+        ...holdings.missing.map(
+          (range) =>
+            `${rangeText(range)} cannot be read, because the entry that trimmed them or moved ` +
+            "them to the remote storage is lost; delete nothing from that storage",
+        ),
+        ...cutWarnings(repaired, trials),
+      ];
+      const choice = { survivors, best, why, log: repaired.result, majority, losses, ...holdings };
       return new LogRescue(ports, choice, [place, ...others], repaired);
     } finally {
       await opened.data.close();
     }
-  }
-
-  /** The surviving voters, if they are enough to elect a leader of this log, or else undefined. */
-  get majority(): readonly NodeId[] | undefined {
-    const { best, survivors } = this.choice;
-    const { members } = best.log;
-    const able = survivors.filter(({ log, note }) => log !== undefined && note === undefined);
-    const names = new Set(able.map(({ nodeId }) => nodeId));
-    if (!hasMajority(members, (voter) => names.has(voter))) return undefined;
-    return [...names].filter((nodeId) => members.voters.includes(nodeId));
   }
 
   /**
@@ -133,6 +138,7 @@ export class LogRescue {
       const { data, events, log } = opened;
       await log.close();
       if (events.failure !== undefined) throw events.failure;
+      await finishCut(opened);
       // The default log is the last to be renewed, so no log needs the journal any more.
       await data.hardState.update({ journalId: undefined });
       await data.hardState.beginCluster(term);
@@ -143,6 +149,27 @@ export class LogRescue {
       await opened.data.close();
     }
   }
+}
+
+function majorityAmong(
+  trials: readonly Trial[],
+  members: Membership,
+  best: LogPlace,
+): readonly NodeId[] | undefined {
+  const able = trials.filter(
+    (one) => one.survivor.note === undefined && isMembersDisk(one, members, best),
+  );
+  const names = new Set(able.map(({ survivor }) => survivor.nodeId));
+  if (!hasMajority(members, (voter) => names.has(voter))) return undefined;
+  const { outgoing = [], voters } = members;
+  return [...names].filter((nodeId) => voters.includes(nodeId) || outgoing.includes(nodeId));
+}
+
+function forkText(fork: Survivor, best: Survivor): string {
+  return (
+    `${fork.path} shows that there are two histories, and only that of ${best.path} is kept; ` +
+    "save the records of the other one first (docs/guide/troubleshooting.md#two-histories)"
+  );
 }
 
 /**

@@ -2,11 +2,17 @@ import { crc32 } from "node:zlib";
 import { FIRST_CLUSTER_VERSION, SINCE_VERSION } from "../../common/cluster-version.ts";
 import { FatalError } from "../../common/errors.ts";
 import { type LogId, type NamedLog, sequenceOf } from "../../common/log-id.ts";
-import { type Catalogue, hasDeleted, type LogDescriptor } from "../../statemachine/catalogue.ts";
+import {
+  type Catalogue,
+  hasDeleted,
+  isDisplaced,
+  type LogDescriptor,
+} from "../../statemachine/catalogue.ts";
 import { settingsOf } from "../../statemachine/settings.ts";
 import { LOG_DIRECTORY, join, namedLogPath, nameOf } from "../../storage/disk/layout.ts";
 import { type StoredLog, storedLogs } from "../../storage/recovery/stored-logs.ts";
 import type { Voter } from "../../storage/types.ts";
+import { compareDisks } from "./evidence.ts";
 import { newCluster } from "./identities.ts";
 import { LogRescue } from "./log-rescue.ts";
 import type { RescuePorts } from "./opened-log.ts";
@@ -70,11 +76,18 @@ async function tryCopy(
 ): Promise<Trial | undefined> {
   const { place: root } = ofRoot;
   const { cluster, log } = identity ?? {};
+  const segments = () => ports.fileSystem.list(join(path, LOG_DIRECTORY));
+  // In a retired directory, a copy without an identity is one that a rescue has not finished.
+  const needsIdentity = state === "ready" && root.identity.retired === undefined;
+  if (identity === undefined && needsIdentity && ((await segments()) ?? []).length > 0) {
+    const note = "it has no valid identity file";
+    const survivor = { path, nodeId: root.identity.nodeId, log: undefined, note };
+    return { survivor, place: { ...root, path } };
+  }
   if (identity === undefined || cluster === undefined || log === undefined) return undefined;
   // An interrupted rescue may have given some logs the id of a cluster that was never completed.
   const isOurs = cluster.clusterId === root.identity.cluster.clusterId || root.identity.retired;
-  const hasBegun = (await ports.fileSystem.list(join(path, LOG_DIRECTORY))) !== undefined;
-  if (!isOurs || !hasBegun || state === "deleting") return undefined;
+  if (!isOurs || (await segments()) === undefined || state === "deleting") return undefined;
   return tryStart(ports, { ...root, path, identity: { ...identity, cluster } }, ofRoot);
 }
 
@@ -93,13 +106,18 @@ export async function planNamedLogs(
   const lost: LeftOutLog[] = [];
   const deleted: LeftOutLog[] = [];
   for (const id of [...ids].sort((one, other) => sequenceOf(one) - sequenceOf(other))) {
-    const trials = copies.get(id) ?? [];
+    const trials = compareDisks(copies.get(id) ?? []);
     const known = catalogue.logs.find((log) => log.id === id);
     const name = known?.name ?? trials[0]?.place.identity.log?.name ?? id;
     // If two logs have the same sequence number, a catalogue can hold only one of them.
     const last = kept.at(-1)?.id;
-    if (hasDeleted(catalogue, id) || (last !== undefined && sequenceOf(last) === sequenceOf(id))) {
-      deleted.push({ id, name, why: "the best default log has deleted it" });
+    const isTaken = last !== undefined && sequenceOf(last) === sequenceOf(id);
+    if (isTaken || hasDeleted(catalogue, id)) {
+      const why =
+        isTaken || isDisplaced(catalogue, id)
+          ? "it belongs to another history, so keep its directory"
+          : "the best default log has deleted it";
+      deleted.push({ id, name, why });
       continue;
     }
     // Copies without entries are ignored. Among equal copies, the one in the chosen data directory

@@ -18,6 +18,7 @@ import { writeRecord } from "../../storage/disk/paired-record.ts";
 import { parseSegmentFileName } from "../../storage/log/segment-files.ts";
 import { parseCheckpointName } from "../../storage/snapshots/checkpoint-file.ts";
 import type { Voter } from "../../storage/types.ts";
+import { CUT_FILE } from "./cut.ts";
 import type { JoinedIdentity } from "./identities.ts";
 import type { LogRescue } from "./log-rescue.ts";
 import { type LogPlace, makeWhole, type RescuePorts } from "./opened-log.ts";
@@ -27,6 +28,7 @@ const RECORD_FILES = [
   ...pairOf(KNOWN_DISKS_FILE),
   ...pairOf(SAVED_GROUPS_FILE),
   JOURNAL_FILE,
+  CUT_FILE,
 ];
 
 /**

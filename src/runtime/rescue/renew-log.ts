@@ -17,6 +17,7 @@ import { isIntact } from "../../storage/snapshots/checkpoints.ts";
 import type { FaultyEntry, StampInput } from "../../storage/types.ts";
 import { controlEntry, membersEntry } from "../offline-entries.ts";
 import { checkpointBefore } from "../replica/checkpoints/checkpoints.ts";
+import { carriedControls, type Cut, planCut, saveCut, unfinishedCut } from "./cut.ts";
 import { type LogPlace, type OpenedLog, openLog, stateAtEnd } from "./opened-log.ts";
 
 /** The result of repairing the copy from which the new cluster continues. */
@@ -33,6 +34,7 @@ export interface RescuedLog {
 /** A log that has been repaired as far as the surviving copies allow. */
 export interface RepairedLog {
   readonly result: RescuedLog;
+  readonly cut: Cut | undefined;
   /** The state after the log's last entry. */
   readonly state: LogState;
   /** Appends `controls`, and then an entry that makes `nodeId` the only member. */
@@ -54,25 +56,35 @@ export async function repairEntries(
     const isRepaired = await repairFrom(others, opened.log, entry);
     (isRepaired ? repaired : unreadable).push(entry);
   }
-  const cutAt = lostEnd(opened.log, unreadable);
-  const wasSealed = cutAt !== undefined && (await unsealBefore(opened, cutAt, unreadable));
+  const lost = lostEnd(opened.log, unreadable);
+  const cut = (await unfinishedCut(opened)) ?? (lost && (await planCut(opened, lost)));
+  const cutAt = cut?.at;
+  if (cut !== undefined) await saveCut(opened, cut);
+  if (cutAt !== undefined) await unsealBefore(opened, cutAt, unreadable);
   if (cutAt !== undefined) await giveUpCommit(opened, cutAt.index);
   const { log } = opened;
   if (cutAt !== undefined) log.truncateSuffix(cutAt.index);
-  if (unreadable.some((entry) => entry !== cutAt)) await checkpointSealed(opened);
+  if (unreadable.some(({ index }) => index !== cutAt?.index)) await checkpointSealed(opened);
   const { committed, state } = await stateAtEnd(opened);
   const unapplied = [...log.faulty, ...unreadable].find(
     ({ index }) => index > committed && index <= log.tail.last.index,
   );
   if (unapplied !== undefined) throw cannotApply(opened, unapplied);
-  // A segment that was sealed must not grow, so the new entries go into a new segment.
-  const rolling = { segmentBytes: wasSealed ? 1 : Number.MAX_SAFE_INTEGER, segmentMs: undefined };
+  // A segment that was sealed must not grow, so the entries after a cut go into a new segment.
+  const tail = { ...log.tail, rollRequested: log.tail.rollRequested || cut !== undefined };
+  const rolling = { segmentBytes: Number.MAX_SAFE_INTEGER, segmentMs: undefined };
+  // Time 0 keeps the log's last timestamp, because the clock of this machine may be wrong.
+  const stamp = (term: Term, inputs: readonly StampInput[]) =>
+    stampBlock(tail, rolling, term, 0, inputs);
+  const carried = cut ? carriedControls(cut, state, tail.nextOffset).map(controlEntry) : [];
+  const frames = stamp(tail.last.term, carried);
+  for (let at = 0; at < frames.count; at++) state.apply(frames.frame(at));
   return {
-    result: { nextOffset: log.tail.nextOffset, repaired, unreadable, cutAt },
+    result: { nextOffset: tail.nextOffset, repaired, unreadable, cutAt },
+    cut,
     state,
     end(term, nodeId, controls) {
-      // Time 0 keeps the log's last timestamp, because the clock of this machine may be wrong.
-      log.append(stampBlock(log.tail, rolling, term, 0, lastEntries(state, nodeId, controls)));
+      log.append(stamp(term, [...carried, ...lastEntries(state, nodeId, controls)]));
     },
   };
 }
@@ -140,17 +152,16 @@ function lostEnd(log: WriteAheadLog, unreadable: readonly FaultyEntry[]): Faulty
 /**
  * Removes the footer just before `entry` and its checkpoint, so that the log can be truncated
  * there. A footer would prove that the next entry was committed. A node writes both again later.
- * @returns whether there was such a footer
  * @throws FatalError("corruption") if the log cannot end there
  */
 async function unsealBefore(
   opened: OpenedLog,
   entry: FaultyEntry,
   unreadable: readonly FaultyEntry[],
-): Promise<boolean> {
+): Promise<void> {
   const { data, log, place, ports } = opened;
   const sealed = log.segments().findLast(({ state }) => state === "sealed");
-  if (sealed === undefined || entry.index > sealed.lastIndex + 1) return false;
+  if (sealed === undefined || entry.index > sealed.lastIndex + 1) return;
   const { file, lastIndex, storedBytes } = sealed;
   const last = await log.locateEntry(lastIndex);
   const isWhole = unreadable.every((one) => one.file !== file);
@@ -168,7 +179,6 @@ async function unsealBefore(
     await segment.sync();
   });
   Object.assign(opened, await openLog(ports, place));
-  return true;
 }
 
 /** Removes the proof that the entries from `from` on are committed, which forbids their cut. */

@@ -7,6 +7,7 @@ import {
   applyCatalogue,
   type CatalogueControl,
   hasDeleted,
+  isDisplaced,
   type LogDescriptor,
 } from "../../statemachine/catalogue.ts";
 import { LogState } from "../../statemachine/log-state.ts";
@@ -19,6 +20,8 @@ import type { Voter } from "../../storage/types.ts";
 import { foundingOf } from "../logs/log-founding.ts";
 import { type NewLog, readerControls, stoppedGroupWarnings } from "../offline-entries.ts";
 import { queueWarnings } from "../offline-queues.ts";
+import { compareDisks } from "./evidence.ts";
+import { rangeText } from "./holdings.ts";
 import { clusterOfAll, identityIn, type JoinedIdentity, newCluster, retire } from "./identities.ts";
 import { type LogChoice, LogRescue } from "./log-rescue.ts";
 import {
@@ -62,8 +65,15 @@ export interface RescuePlan extends LogChoice {
   readonly stopped: readonly string[];
   /** Warnings about queues that cannot continue or that lose dead letters. */
   readonly queues: readonly string[];
-  /** One warning for each journal that is absent or corrupt, with the logs that needed it. */
+  /** One warning for each journal that is absent or corrupt, and the `losses` of all logs. */
   readonly gaps: readonly string[];
+  /** One warning for each log with records that only the remote store has. */
+  readonly unchecked: readonly string[];
+  /**
+   * Whether every acknowledged record is kept. This relies on the remote store, and on there being
+   * no old copy that the other directories do not expose.
+   */
+  readonly isComplete: boolean;
 }
 
 interface Decided extends NamedPlan {
@@ -123,7 +133,8 @@ export class Rescue {
         const journal = new SalvagedJournal(ports.fileSystem, path);
         trials.push(await tryStart(ports, { path, identity, journal }));
       }
-      return new Rescue(ports, clusterId, locks, trials, await findNamedCopies(ports, trials));
+      const compared = compareDisks(trials);
+      return new Rescue(ports, clusterId, locks, compared, await findNamedCopies(ports, compared));
     } catch (thrown) {
       for (const lock of locks) await lock.release();
       throw thrown;
@@ -144,13 +155,19 @@ export class Rescue {
       isEmptied: true as const,
     }));
     const lost = [...decided.lost, ...partitions];
-    const hasMajorities = lost.length === 0 && kept.every(({ rescue }) => rescue.majority);
+    const hasMajorities = lost.length === 0 && kept.every(({ rescue }) => rescue.choice.majority);
     const stopped = stoppedGroupWarnings(newLogsOf(decided));
     const queues = queueWarnings(newLogsOf(decided));
     const logs = kept.map(({ rescue, ...log }) => ({ ...log, ...rescue.choice }));
-    const majority = hasMajorities ? main.majority : undefined;
-    const gaps = gapWarnings(decided);
-    return { ...main.choice, majority, logs, lost, deleted, stopped, queues, gaps };
+    const majority = hasMajorities ? main.choice.majority : undefined;
+    const all = [{ ...DEFAULT_LOG, ...main.choice }, ...logs];
+    const gaps = [
+      ...gapWarnings(decided),
+      ...all.flatMap(({ losses, name }) => losses.map((text) => `the log ${name}: ${text}`)),
+    ];
+    const isComplete = majority !== undefined && all.every(isWhole);
+    const warnings = { stopped, queues, gaps, unchecked: all.flatMap(remoteWarnings) };
+    return { ...main.choice, majority, isComplete, logs, lost, deleted, ...warnings };
   }
 
   /** Carries out the rescue, and returns the id of the new cluster. */
@@ -246,7 +263,9 @@ export class Rescue {
     const { created, logs } = changes.reduce(applyCatalogue, catalogue);
     const before = winnerOf(await readRecordPair(fileSystem, path, LOG_LIST_FORMAT))?.value;
     if (created === 0 && before === undefined) return undefined;
-    const going = [...(before?.logs.keys() ?? [])].filter((id) => hasDeleted(catalogue, id));
+    const going = [...(before?.logs.keys() ?? [])].filter(
+      (id) => hasDeleted(catalogue, id) && !isDisplaced(catalogue, id),
+    );
     const listed = [
       ...going.map((id) => [id, "deleting"] as const),
       ...readyList(created, logs).logs,
@@ -264,6 +283,18 @@ function newLogsOf({ emptied, kept, main }: Decided): readonly NewLog[] {
   });
   const empty = { state: new LogState(), firstOffset: 0, nextOffset: 0 };
   return [...surviving, ...emptied.map(({ id, name }) => ({ id, name, ...empty }))];
+}
+
+function isWhole({ best, log, losses }: LogChoice): boolean {
+  return [log.unreadable, best.log.corruptFiles, losses].every(({ length }) => length === 0);
+}
+
+function remoteWarnings({ name, remote }: LogChoice & { readonly name: string }): string[] {
+  if (remote === undefined) return [];
+  return [
+    `${rangeText(remote)} of the log ${name} are only in the remote storage, which the rescue ` +
+      "does not read; keep all its folders, and give the node the same remote.storage.location",
+  ];
 }
 
 function gapWarnings({ kept, main }: Decided): readonly string[] {

@@ -4,9 +4,13 @@ import type { Membership } from "../../common/membership.ts";
 import type { EntryId } from "../../raft/types.ts";
 import { corruptionIn } from "../../storage/disk/corruption.ts";
 import type { FileSystem } from "../../storage/disk/file-system.ts";
+import { KNOWN_DISKS_FORMAT } from "../../storage/disk/known-disks.ts";
+import { readRecordPair, winnerOf } from "../../storage/disk/paired-record.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { type SnapshotFile, snapshotFiles } from "../../storage/recovery/list.ts";
-import type { DiskIdentity, FaultyEntry } from "../../storage/types.ts";
+import type { DiskIdentity, FaultyEntry, KnownDisks } from "../../storage/types.ts";
+import { termAt } from "../replica/checkpoints/checkpoints.ts";
+import { conflictOf } from "../replica/conflict.ts";
 import { factOf } from "./identities.ts";
 import {
   type LogPlace,
@@ -50,7 +54,25 @@ export interface Trial {
   readonly survivor: Survivor;
   readonly place: LogPlace;
   /** The identity of the data directory, or undefined if its default log cannot be used. */
-  readonly disk?: Pick<DiskIdentity, "diskId" | "forgot" | "retired"> | undefined;
+  readonly disk?: SurvivingDisk | undefined;
+  /** What the copy knows about its own disk and those of the other voters. */
+  readonly disks?: KnownDisks | undefined;
+  readonly history?: History;
+}
+
+interface SurvivingDisk extends Pick<DiskIdentity, "diskId" | "forgot" | "retired"> {
+  /** The evidence of another directory that this one is an old copy. */
+  readonly oldCopy?: string | undefined;
+}
+
+/** What shows whether two copies have the same history. */
+interface History {
+  readonly firstIndex: number;
+  readonly committed: EntryId;
+  readonly last: EntryId;
+  readonly chain: number;
+  /** Whether the node has met a leader that lacked one of its committed entries. */
+  readonly hasConflict: boolean;
 }
 
 /**
@@ -67,39 +89,40 @@ export async function tryStart(ports: RescuePorts, place: LogPlace, root?: Trial
     const disk = root === undefined ? { ...opened.data.identity.current, retired } : root.disk;
     const unsure = identity.log !== undefined && !opened.data.hardState.trusted;
     const gap = place.journal.gapOf(path);
+    const disks = opened.data.disks.current;
+    const history = historyOf(opened, log.committed);
     const note =
       (gap && "its newest entries may be missing") ??
-      noteOn(disk, log, place) ??
+      noteOn(disk) ??
       (root?.survivor.gap && "its node cannot start") ??
       (unsure ? "its hard state was lost" : undefined);
-    return { survivor: { path, nodeId, log, note, gap }, place, disk };
+    return { survivor: { path, nodeId, log, note, gap }, place, disk, disks, history };
   } catch (thrown) {
     const isCorrupt = thrown instanceof LogError || thrown instanceof FatalError;
     if (!isCorrupt || (thrown instanceof FatalError && thrown.kind !== "corruption")) throw thrown;
     // Drop the error's advice, which is meant for a halted node and not for a rescue.
     const note = corruptionIn(thrown) ?? thrown.message;
-    return { survivor: { path, nodeId, log: undefined, note }, place };
+    const disks = winnerOf(await readRecordPair(ports.fileSystem, path, KNOWN_DISKS_FORMAT))?.value;
+    return { survivor: { path, nodeId, log: undefined, note }, place, disks };
   } finally {
     await opened?.data.close();
   }
 }
 
-/**
- * Returns why the disk does not count as a member of this log, or undefined if it counts. A disk
- * that lost data counts again once the log names its new id.
- */
-function noteOn(
-  disk: Trial["disk"],
-  { members }: SurvivingLog,
-  { identity }: LogPlace,
-): string | undefined {
+function noteOn(disk: Trial["disk"]): string | undefined {
   if (disk === undefined) return "its default log cannot be used";
-  if (disk.retired !== undefined) return factOf(disk.retired);
-  const known = [...(members.nodes ?? []), ...identity.cluster.voters].find(
-    ({ diskId, nodeId }) => nodeId === identity.nodeId && diskId !== undefined,
-  );
-  if (known?.diskId === disk.diskId) return undefined;
-  return disk.forgot ?? (known && "the log knows this node on another disk");
+  return disk.retired && factOf(disk.retired);
+}
+
+function historyOf({ data, log }: OpenedLog, index: LogIndex): History {
+  const { chain, last } = log.tail;
+  return {
+    firstIndex: log.start.last.index + 1,
+    committed: { index, term: termAt(log.terms(), index) ?? last.term },
+    last,
+    chain,
+    hasConflict: conflictOf({ directory: data, log }) !== undefined,
+  };
 }
 
 const SCRUB_BYTES = 16 << 20;
@@ -139,7 +162,7 @@ async function newestRecordMs(log: WriteAheadLog): Promise<number | undefined> {
  * Compares two logs as an election does (Raft paper, section 5.4.1), and then by their corruption.
  * The result is positive if `one` is better.
  */
-export function compare(one: SurvivingLog, other: SurvivingLog): number {
+function compare(one: SurvivingLog, other: SurvivingLog): number {
   const byEnd = one.last.term - other.last.term || one.last.index - other.last.index;
   return byEnd || countCorrupt(other) - countCorrupt(one);
 }
@@ -148,7 +171,14 @@ function countCorrupt({ corrupt, corruptFiles }: SurvivingLog): number {
   return corrupt.length + corruptFiles.length;
 }
 
-export function isUsable(survivor: Survivor): survivor is UsableSurvivor {
+/** Returns the usable copies, the best one first. */
+export function ranked(trials: readonly Trial[]): (Trial & { survivor: UsableSurvivor })[] {
+  return trials
+    .flatMap(({ survivor, ...rest }) => (isUsable(survivor) ? [{ ...rest, survivor }] : []))
+    .sort((one, other) => compare(other.survivor.log, one.survivor.log));
+}
+
+function isUsable(survivor: Survivor): survivor is UsableSurvivor {
   return survivor.log !== undefined;
 }
 

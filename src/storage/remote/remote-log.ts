@@ -129,7 +129,7 @@ export class RemoteLog {
 
   /**
    * Fetches the checkpoint file for the state before entry `firstIndex`, which begins a segment.
-   * Returns undefined if the store does not have it.
+   * Returns undefined if the log lists no such object, or if it is the first of the log.
    */
   async checkpointBefore(firstIndex: LogIndex): Promise<Uint8Array | undefined> {
     const segment = this.#segments().find((one) => one.firstIndex === firstIndex);
@@ -138,7 +138,9 @@ export class RemoteLog {
       throw thrown instanceof FileCorruption ? this.#corrupt(thrown) : thrown;
     });
     const position = checkpointPosition(objectFile(segment.object, segment.bytes, footer));
-    return storedCheckpoint(this.#needStore(), segment.object, position);
+    const checkpoint = await storedCheckpoint(this.#needStore(), segment.object, position);
+    if (checkpoint === undefined) throw this.noteMissing(segment.object);
+    return checkpoint;
   }
 
   /** Notes that the store lacks an object, and returns the error for its readers. */

@@ -1,6 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { FatalError, LogError } from "../../../src/common/errors.ts";
-import type { Membership } from "../../../src/common/membership.ts";
+import { FatalError } from "../../../src/common/errors.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
 import { Rescue } from "../../../src/runtime/rescue/rescue.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
@@ -14,50 +13,7 @@ import { Heard } from "../../storage/log/support/log-bench.ts";
 import { lines, verify } from "../../storage/support/written-disk.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
 import { gathered, putBack } from "./many-logs-cluster.ts";
-
-const rescueOf = (disk: SimDisk, paths: readonly string[], seed = 1) =>
-  Rescue.open({ fileSystem: disk.mount(), random: seededRandom(seed) }, paths);
-
-async function rescued(disk: SimDisk, paths: readonly string[]) {
-  const rescue = await rescueOf(disk, paths);
-  const plan = await rescue.preview();
-  const clusterId = await rescue.run();
-  await rescue.close();
-  disk.kill();
-  return { ...plan, clusterId };
-}
-
-const begin = (leader: LogNode, wanted: Membership) =>
-  leader.defaultLog.replica().members.change(wanted);
-
-/** Changes the members; tries again while the disk of a new voter is not known yet. */
-async function change(cluster: SmallCluster, wanted: Membership): Promise<void> {
-  for (;;) {
-    const changing = begin(await cluster.leader(), wanted);
-    const error = await cluster.result(changing).catch((thrown: unknown) => LogError.from(thrown));
-    if (error === undefined) return;
-    if (error.code !== "UNAVAILABLE") throw error;
-    await cluster.simulation.runFor(100);
-  }
-}
-
-/** Adds a node with an empty disk, first as a learner. */
-async function join(cluster: SmallCluster, host: SimHost): Promise<void> {
-  host.disk.wipe();
-  cluster.simulation.start(host);
-  const { nodeId } = host;
-  const now = async () =>
-    (await cluster.leader()).defaultLog.status().raft?.configuration.membership;
-  const { nodes = [], voters = [] } = (await now()) ?? {};
-  const added = { nodeId, peerAddress: nodeId, clientAddress: nodeId };
-  await change(cluster, { voters, learners: [nodeId], nodes: [...nodes, added] });
-  await cluster.until(
-    `${nodeId} takes part`,
-    () => host.node?.defaultLog.status().raft !== undefined,
-  );
-  await change(cluster, { voters: [...voters, nodeId] });
-  while ((await now())?.outgoing !== undefined) await cluster.simulation.runFor(100);
-}
+import { begin, change, corrupt, join, rescued, rescueOf } from "./rescue-steps.ts";
 
 /** Two stopped nodes, of which one lacks the last record, and their directories on one disk. */
 async function twoLogs(seed: number, records = 30) {
@@ -72,17 +28,6 @@ async function twoLogs(seed: number, records = 30) {
   for (const host of hosts) if (host !== behind) cluster.simulation.kill(host);
   const ahead = hosts.find((host) => host !== behind) as SimHost;
   return { cluster, behind, ahead, disk: gathered([behind, ahead]) };
-}
-
-/** Flips a byte of `text` in the segments of a directory. */
-function corrupt(disk: SimDisk, directory: string, text: string): void {
-  const segments = disk.files().filter((path) => path.startsWith(`${directory}/log/`));
-  const found = segments.flatMap((path) => {
-    const at = Buffer.from(disk.readFile(path)).indexOf(text);
-    return at < 0 || !path.endsWith(".log") ? [] : [{ path, at }];
-  });
-  for (const { path, at } of found) disk.flip(path, at);
-  expect(found).toHaveLength(1);
 }
 
 const compactedFiles = (disk: SimDisk, directory: string) =>

@@ -13,12 +13,12 @@ import {
   type RemoteSegment,
   segmentObjectOf,
 } from "../../../common/remote-segment.ts";
-import { continues, isDeleted } from "../../../statemachine/remote-segments.ts";
+import { continues, isDeleted, unlocatedFrom } from "../../../statemachine/remote-segments.ts";
 import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
 import { FileCorruption } from "../../../storage/compaction/types.ts";
 import { type File, withFile } from "../../../storage/disk/file-system.ts";
 import { unlessDeleted } from "../../../storage/disk/files.ts";
-import { join, LOG_DIRECTORY } from "../../../storage/disk/layout.ts";
+import { directoryOf, join, LOG_DIRECTORY } from "../../../storage/disk/layout.ts";
 import type { Footer } from "../../../storage/log/sealed-segment.ts";
 import { footerOf, upload } from "../../../storage/remote/remote-object.ts";
 import type { RemoteStore } from "../../../storage/remote/remote-store.ts";
@@ -155,7 +155,7 @@ export class RemoteTier {
     const [failed] = this.#tasks.flatMap(({ failure }) => failure?.error ?? []);
     return problemsOf({
       remoteDelayed: failed ? `cannot move old segments: ${failed.message}` : this.#whyUnusable(),
-      remoteLost: this.#lostRecords(),
+      remoteLost: this.#lostRecords() ?? this.#unlocatedRecords() ?? this.#unreachableRecords(),
       unknownObjects: this.#leads ? this.#unknownObjects : undefined,
     });
   }
@@ -172,6 +172,31 @@ export class RemoteTier {
         ? `offsets ${baseOffset} to ${nextOffset - 1}`
         : `the entries before offset ${nextOffset}`;
     return `${part} cannot be read: ${what}${others}`;
+  }
+
+  /**
+   * Describes the records that are neither on this node nor listed as uploaded. Only a leader can
+   * tell, because a follower may not have applied the uploads yet.
+   */
+  #unlocatedRecords(): string | undefined {
+    const { compacted, log, state } = this.#context;
+    if (state.remote === undefined || !this.#leads) return undefined;
+    const from = unlocatedFrom(state);
+    if (from >= log.logStartOffset || compacted.upTo.index >= log.start.last.index)
+      return undefined;
+    return (
+      `offsets ${from} to ${log.logStartOffset - 1} cannot be read: the log has lost the entries ` +
+      "that name their objects, so delete nothing from the remote storage"
+    );
+  }
+
+  /** Describes the records that have moved to the store, if this node has none. */
+  #unreachableRecords(): string | undefined {
+    const { log, remote, replay, state } = this.#context;
+    if (remote.store !== undefined || !replay.isOver) return undefined;
+    const end = Math.min(unlocatedFrom(state), log.logStartOffset);
+    if (end <= state.logStartOffset) return undefined;
+    return `offsets ${state.logStartOffset} to ${end - 1} cannot be read: this node has no remote storage`;
   }
 
   async #retryLost(): Promise<boolean> {
@@ -359,6 +384,7 @@ export class RemoteTier {
     const present = new Set(listed);
     for (const { object } of segments)
       if (this.#isOurs(object) && !present.has(object)) remote.noteMissing(object);
+    await this.#findInherited(store, segments);
     const isUnknown = (object: string) => this.#isOurs(object) && !named.has(object);
     const unknown = listed.filter((name) => isUnknown(segmentObjectOf(name)));
     const [first] = unknown;
@@ -368,6 +394,19 @@ export class RemoteTier {
     this.#listedInTerm = leader.term;
     this.#listAtMs = clock.nowMs() + LIST_EVERY_MS;
     return false;
+  }
+
+  /** Reports the missing objects that a rescued log still needs from an earlier cluster. */
+  async #findInherited(store: RemoteStore, segments: readonly RemoteSegment[]): Promise<void> {
+    const { log, remote } = this.#context;
+    const needed = segments
+      .filter(({ lastIndex, object }) => !this.#isOurs(object) && lastIndex <= log.start.last.index)
+      .map(({ object }) => object);
+    for (const folder of new Set(needed.map(directoryOf))) {
+      const present = new Set(await store.list(folder));
+      for (const object of needed)
+        if (isObjectOf(folder, object) && !present.has(object)) remote.noteMissing(object);
+    }
   }
 
   async #upload(store: RemoteStore, segment: SegmentStatus): Promise<void> {

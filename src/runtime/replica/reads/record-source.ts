@@ -3,6 +3,7 @@ import { LogError } from "../../../common/errors.ts";
 import { timeText } from "../../../common/event-text.ts";
 import { FRAME_HEADER_BYTES } from "../../../common/frame.ts";
 import type { TimePeriod } from "../../../common/time-period.ts";
+import { unlocatedFrom } from "../../../statemachine/remote-segments.ts";
 import type { CompactedLog } from "../../../storage/compaction/index.ts";
 import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
 import type { LookupTrail } from "../../../storage/lookup-trail.ts";
@@ -229,9 +230,8 @@ export class RecordSource {
    *   records below `offset` are
    */
   #needAllBefore(offset: Offset): void {
-    const { logStartOffset, remote } = this.#state;
-    const known = Math.max(logStartOffset, remote?.segments.at(-1)?.nextOffset ?? 0);
-    if (known < offset) throw notKnownYet(Offset(known));
+    const known = unlocatedFrom(this.#state);
+    if (known < offset) throw notKnownYet(known);
   }
 
   get #usesRemote(): boolean {

@@ -1,0 +1,72 @@
+// Works out which records a rescued log really has, and words the warnings about the others.
+import { Offset } from "../../common/brand.ts";
+import { unlocatedFrom } from "../../statemachine/remote-segments.ts";
+import type { OpenedLog } from "./opened-log.ts";
+import type { RepairedLog } from "./renew-log.ts";
+import type { Trial } from "./survivors.ts";
+
+interface OffsetRange {
+  readonly baseOffset: Offset;
+  readonly nextOffset: Offset;
+}
+
+export interface Holdings {
+  /** The records before this offset are trimmed. */
+  readonly firstOffset: Offset;
+  /** The records that are not known to be trimmed, but that the log cannot find any more. */
+  readonly missing: readonly OffsetRange[];
+  /** The records that only the remote store has. A rescue does not read them. */
+  readonly remote: OffsetRange | undefined;
+  /** The number of records that a cut removes. */
+  readonly cutRecords: number;
+}
+
+export function holdingsOf(
+  { data, log }: OpenedLog,
+  { cut, result, state }: RepairedLog,
+): Holdings {
+  const { logStartOffset: firstOffset, remote } = state;
+  const isCompacted = data.hardState.current.compactedTo >= log.start.last.index;
+  const local = isCompacted ? firstOffset : log.logStartOffset;
+  const notLocal = (baseOffset: Offset, end: Offset): OffsetRange[] => {
+    const nextOffset = Offset(Math.min(end, local));
+    return baseOffset < nextOffset ? [{ baseOffset, nextOffset }] : [];
+  };
+  // The log still lists an erased object if the entry that trimmed it is the corrupt one.
+  const erased = cut?.controls.flatMap((one) => (one.control === "erased" ? one.objects : []));
+  const gone = remote?.segments.findLast(({ object }) => erased?.includes(object));
+  const storedFrom = gone?.nextOffset ?? firstOffset;
+  const storedTo = unlocatedFrom(state);
+  return {
+    firstOffset,
+    missing: [...notLocal(firstOffset, storedFrom), ...notLocal(storedTo, local)],
+    remote: notLocal(storedFrom, storedTo)[0],
+    cutRecords: cut === undefined ? 0 : cut.nextOffset - result.nextOffset,
+  };
+}
+
+export function rangeText({ baseOffset, nextOffset }: OffsetRange): string {
+  return `offsets ${baseOffset} to ${nextOffset - 1}`;
+}
+
+/** Describes what a cut removes apart from records, and where its records may still be. */
+export function cutWarnings({ cut }: RepairedLog, trials: readonly Trial[]): readonly string[] {
+  if (cut === undefined) return [];
+  const warnings: string[] = [];
+  if (cut.unknown > 0)
+    warnings.push(
+      `corrupt entries without records are dropped (${cut.unknown}), so a setting, a trim, a ` +
+        "change of the key or the deletion of a log may be undone",
+    );
+  if (cut.undoesReaders)
+    warnings.push("its groups, queues and named producers go back to their state before the cut");
+  if (cut.objects.length > 0)
+    warnings.push(`keep the remote objects from ${cut.objects[0]} on, which have lost records`);
+  for (const { history, survivor } of trials)
+    if (history !== undefined && history.firstIndex > cut.at.index)
+      warnings.push(
+        `${survivor.path} does not need the corrupt entry and ends at offset ` +
+          `${survivor.log?.nextOffset}, so a rescue without the best copy may keep more`,
+      );
+  return warnings;
+}

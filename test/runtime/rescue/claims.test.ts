@@ -1,0 +1,220 @@
+import { describe, expect, it } from "vitest";
+import { Offset } from "../../../src/common/brand.ts";
+import { seededRandom } from "../../../src/common/ports.ts";
+import { Rescue } from "../../../src/runtime/rescue/rescue.ts";
+import type { SimHost } from "../../../src/sim/cluster/host.ts";
+import { ALL_LOST, everyBoundary, type SimDisk } from "../../../src/sim/disk/index.ts";
+import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
+import { SmallCluster } from "../../support/small-cluster.ts";
+import { LogsCluster } from "../logs/logs-cluster.ts";
+import { RemoteCluster } from "../replica/maintenance/remote-cluster.ts";
+import { gathered, putBack } from "./many-logs-cluster.ts";
+import { change, corrupt, join, rescued, rescueOf } from "./rescue-steps.ts";
+
+const LARGE = { segmentBytes: 1 << 20 };
+const range = (from: number, to: number) => Array.from({ length: to - from }, (_, at) => from + at);
+const planOf = async (disk: SimDisk, paths = ["n1"]) =>
+  (await rescueOf(disk.fork(), paths)).preview();
+const replicaOf = async (cluster: SmallCluster) => (await cluster.leadingLog()).replica();
+
+function killAll({ simulation }: SmallCluster): void {
+  for (const host of simulation.hosts) if (host.node !== undefined) simulation.kill(host);
+}
+
+/** Stops the cluster, and returns the directory of n1 with all entries in its segments. */
+async function lastDisk(cluster: SmallCluster): Promise<SimDisk> {
+  await cluster.agreed();
+  await cluster.result((await cluster.restarted(stopped(cluster, "n1"))).close());
+  killAll(cluster);
+  return gathered([cluster.host("n1")]);
+}
+
+function stopped(cluster: SmallCluster, nodeId: string): SimHost {
+  killAll(cluster);
+  return cluster.host(nodeId);
+}
+
+async function startFrom(cluster: SmallCluster, disk: SimDisk, nodeId = "n1") {
+  putBack(disk, stopped(cluster, nodeId));
+  await cluster.restarted(cluster.host(nodeId));
+  return cluster.leader();
+}
+
+/** Returns the disk with an earlier copy of a directory and the present directory of `host`. */
+function together(copy: SimDisk, host: SimHost): SimDisk {
+  const disk = gathered([host]);
+  for (const path of copy.files()) disk.put(path, copy.readFile(path));
+  return disk;
+}
+
+describe("the directories of a rescue", () => {
+  it("are no majority with a disk that was replaced", async () => {
+    const cluster = await SmallCluster.started(1, {});
+    await cluster.fill(3);
+    const replaced = await cluster.follower();
+    const other = await cluster.follower(replaced.nodeId);
+    const paths = [replaced.nodeId, other.nodeId];
+    cluster.simulation.kill(replaced);
+    const old = gathered([replaced]);
+    await change(cluster, { voters: cluster.nodes.map(({ nodeId }) => nodeId) });
+    await join(cluster, replaced);
+    await cluster.agreed();
+    cluster.simulation.kill(other);
+    await cluster.fill(5);
+    const plan = await planOf(together(old, other), paths);
+    expect(plan).toMatchObject({ majority: undefined, isComplete: false, log: { nextOffset: 3 } });
+    const whole = await planOf(gathered([replaced, other]), paths);
+    expect(whole).toMatchObject({ majority: paths, isComplete: true, log: { nextOffset: 8 } });
+  });
+
+  it("are no majority with an old copy that another directory exposes", async () => {
+    const cluster = await SmallCluster.started(2, {});
+    await cluster.fill(3);
+    const [n1, n2] = [cluster.host("n1"), cluster.host("n2")];
+    cluster.simulation.kill(n1);
+    const old = gathered([n1]);
+    await cluster.restarted(n1);
+    await cluster.simulation.runFor(3000);
+    const { majority, survivors } = await planOf(together(old, n2), ["n1", "n2"]);
+    expect([majority, survivors[0]?.note]).toEqual([undefined, expect.stringMatching(/old copy/)]);
+    expect((await planOf(gathered([n1, n2]), ["n1", "n2"])).isComplete).toBe(true);
+  });
+
+  it("show two histories, of which the operator may keep either", async () => {
+    const cluster = await SmallCluster.started(3, {});
+    await cluster.fill(3);
+    await cluster.simulation.runFor(2000);
+    const keeper = cluster.host((await cluster.leader()).nodeId);
+    const others = cluster.simulation.hosts.filter((host) => host !== keeper);
+    const old = gathered(others);
+    await cluster.append("k", "first");
+    await cluster.simulation.runFor(3000);
+    killAll(cluster);
+    for (const host of others) putBack(old, host);
+    for (const host of others) await cluster.restarted(host);
+    await cluster.append("k", "second");
+    await cluster.agreed();
+    const warned = { isComplete: false, gaps: [expect.stringContaining("two histories")] };
+    const all = () => gathered(cluster.simulation.hosts);
+    expect(await planOf(all(), ["n1", "n2", "n3"])).toMatchObject(warned);
+
+    const { defaultLog } = await cluster.restarted(keeper);
+    await cluster.until("it reports the conflict", () => defaultLog.problems().length > 0);
+    const disk = all();
+    expect(await planOf(disk, [keeper.nodeId])).toMatchObject(warned);
+    for (const { nodeId } of cluster.simulation.hosts) {
+      await rescued(disk, [nodeId]);
+      const node = await startFrom(cluster, disk, nodeId);
+      const { value } = (await cluster.records(node)).at(-1) ?? {};
+      expect(value).toBe(nodeId === keeper.nodeId ? "first" : "second");
+      expect(node.defaultLog.problems()).toEqual([]);
+    }
+  });
+
+  it("may be that of a node which has removed itself", async () => {
+    const cluster = await SmallCluster.started(4, {});
+    await cluster.fill(3);
+    const { nodeId } = await cluster.leader();
+    await change(cluster, { voters: ["n1", "n2", "n3"].filter((one) => one !== nodeId) });
+    await cluster.simulation.runFor(3000);
+    const disk = gathered([cluster.host(nodeId)]);
+    expect((await rescued(disk, [nodeId])).best.log.members.voters).not.toContain(nodeId);
+    await startFrom(cluster, disk, nodeId);
+    expect((await cluster.append("k", "alone")).offset).toBe(3);
+  });
+});
+
+/** Returns a log of 30 records that were uploaded and trimmed to 5 after one more record. */
+async function uploadedLate() {
+  const cluster = await RemoteCluster.with(5, { remoteStorageEnable: true, ...LARGE });
+  const { maintenance, settings } = await replicaOf(cluster);
+  await cluster.result(settings.change({ remoteStorageEnable: false, ...LARGE }));
+  for (let segment = 0; segment < 3; segment++) {
+    await cluster.fill(10);
+    await cluster.result(maintenance.roll());
+  }
+  await cluster.append("k", "the corrupt one");
+  await cluster.result(settings.change({ remoteStorageEnable: true, localRetentionBytes: 1 }));
+  await cluster.until("all have moved", () =>
+    cluster.openLogs.every((log) => log.status().segments.length === 1),
+  );
+  await cluster.result(maintenance.trim(Offset(5)));
+  return { cluster, disk: await lastDisk(cluster) };
+}
+
+const lostIn = async (cluster: SmallCluster) => {
+  await cluster.simulation.runFor(3000);
+  return (await cluster.leadingLog()).problems().find(({ kind }) => kind === "remoteLost")?.what;
+};
+
+describe("a rescue that cuts a log", () => {
+  const KEPT = { firstOffset: 5, missing: [], remote: { baseOffset: 5, nextOffset: 30 } };
+
+  it("keeps the later uploads, trims and settings", async () => {
+    const { cluster, disk } = await uploadedLate();
+    corrupt(disk, "n1", "the corrupt one");
+    const old = [...cluster.store.objects.keys()];
+    expect(await rescued(disk, ["n1"])).toMatchObject({ ...KEPT, cutRecords: 1 });
+    expect(await cluster.offsetsOf(await startFrom(cluster, disk))).toEqual(range(5, 30));
+    expect(await lostIn(cluster)).toBeUndefined();
+    for (const name of old) cluster.store.objects.delete(name);
+    for (let start = 0; start < 2; start++) {
+      await cluster.restarted(stopped(cluster, "n1"));
+      expect(await cluster.offsetsOf(await cluster.leader())).toEqual(range(5, 30));
+    }
+  });
+
+  it("keeps them wherever it is interrupted, and in a second rescue", async () => {
+    const { disk } = await uploadedLate();
+    corrupt(disk, "n1", "the corrupt one");
+    const run = async (fileSystem: FileSystem) =>
+      void (await (await Rescue.open({ fileSystem, random: seededRandom(1) }, ["n1"])).run());
+    for await (const { disk: crashed, label, side } of everyBoundary(() => undefined, run, disk)) {
+      if (side === "before") continue;
+      const killed = crashed.fork();
+      killed.kill();
+      crashed.crash(ALL_LOST);
+      for (const left of [killed, crashed]) {
+        expect(await rescued(left, ["n1"]), label).toMatchObject(KEPT);
+        const log = { nextOffset: 30, cutAt: undefined };
+        expect(await planOf(left), label).toMatchObject({ ...KEPT, log });
+      }
+    }
+  });
+
+  it("names the records whose upload is the corrupt entry, and so does the node", async () => {
+    const { cluster, disk } = await uploadedLate();
+    corrupt(disk, "n1", '"baseOffset":20');
+    const { missing } = await rescued(disk, ["n1"]);
+    expect(missing).toEqual([{ baseOffset: 20, nextOffset: 30 }]);
+    await startFrom(cluster, disk);
+    expect(await lostIn(cluster)).toContain("offsets 20 to 29 cannot be read");
+  });
+
+  it("leaves a node that notices when the old objects or its store are gone", async () => {
+    const { cluster, disk } = await uploadedLate();
+    corrupt(disk, "n1", '"localRetentionBytes":1,');
+    await rescued(disk, ["n1"]);
+    cluster.store.objects.clear();
+    await startFrom(cluster, disk);
+    expect(await lostIn(cluster)).toContain("has no object");
+    cluster.others.clear();
+    await startFrom(cluster, disk);
+    expect(await lostIn(cluster)).toContain("offsets 5 to 29 cannot be read");
+  });
+
+  it("keeps a log whose creation is corrupt, and brings no deleted log back", async () => {
+    const cluster = await LogsCluster.withLogs(6);
+    await cluster.result((await replicaOf(cluster)).settings.change(LARGE));
+    const deleted = await cluster.create("deleted");
+    for (const name of ["orders", "bills"]) await cluster.appendTo(await cluster.create(name), "1");
+    const before = gathered([cluster.host("n1")]);
+    await cluster.delete(deleted);
+    const disk = await lastDisk(cluster);
+    for (const path of before.files())
+      if (path.includes(deleted)) disk.put(path, before.readFile(path));
+    corrupt(disk, "n1", '"orders"');
+    const { logs, lost } = await rescued(disk, ["n1"]);
+    expect([logs.map(({ name }) => name), lost]).toEqual([["orders", "bills"], []]);
+  });
+});

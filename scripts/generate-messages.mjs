@@ -46,6 +46,7 @@ const SOMETIMES_OMITTED = new Set([
   "Segment.reason",
   "SegmentsRequest.fromIndex",
   "SegmentsRequest.maxSegments",
+  "SegmentsResponse.stateKeys",
   "StatusRequest.brief",
   "StatusRequest.fromIndex",
   "StatusRequest.maxSegments",

@@ -1,6 +1,7 @@
 import { CLIENT_BUGS } from "./bugs/clients.ts";
 import { CONSENSUS_BUGS } from "./bugs/consensus.ts";
 import { CORRUPTION_BUGS } from "./bugs/corruption.ts";
+import { ERASURE_BUGS } from "./bugs/erasure.ts";
 import { JOURNAL_BUGS } from "./bugs/journal.ts";
 import { KAFKA_BUGS } from "./bugs/kafka.ts";
 import { KEY_INDEX_BUGS } from "./bugs/key-index.ts";
@@ -25,6 +26,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...LOG_LIFE_BUGS,
   ...MEMBER_BUGS,
   ...PAST_BUGS,
+  ...ERASURE_BUGS,
   ...REPLAY_BUGS,
   ...NAME_BUGS,
   ...CLIENT_BUGS,

@@ -270,7 +270,10 @@ export interface Admin extends QueueAdmin {
     name: string,
     options?: CallOptions,
   ): Promise<void>;
-  segments(options?: MemberOptions): Promise<MemberSegments>;
+  /** With `keys`, the member first catches up with the log, and also returns `stateKeys`. */
+  segments(
+    options?: MemberOptions & { readonly keys?: boolean | undefined },
+  ): Promise<MemberSegments>;
   snapshots(options?: MemberOptions): Promise<MemberSnapshots>;
 }
 
@@ -302,7 +305,7 @@ const SIGNATURES: Signatures<Admin> = {
   names: [MEMBER_OPTIONS],
   seekGroup: [true, FROM_NAMES, { source: true, kafka: "boolean", ...CALL_OPTIONS }],
   forgetName: [true, true, CALL_OPTIONS],
-  segments: [MEMBER_OPTIONS],
+  segments: [{ keys: "boolean", ...MEMBER_OPTIONS }],
   snapshots: [MEMBER_OPTIONS],
   ...QUEUE_SIGNATURES,
 };
@@ -409,7 +412,7 @@ function uncheckedAdmin(context: ClientContext): Admin {
     },
     segments: (options = {}) =>
       atMember(context, options, (channel, signal) =>
-        allSegments((page) => channel.unary("Segments", page, signal)),
+        allSegments((page) => channel.unary("Segments", { ...page, keys: options.keys }, signal)),
       ),
     snapshots: (options = {}) => callMember(context, "Snapshots", {}, options),
     ...createQueueAdmin(context, (options, ask) => atMember(context, options, ask), confirmedNames),

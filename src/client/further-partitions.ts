@@ -1,12 +1,9 @@
 // This file handles calls on a topic with several partitions. Each call either covers all
 // partitions, or warns that it uses only partition 0. "Further" partitions are those after 0.
-import { LogError } from "../common/errors.ts";
 import { deletedLog } from "../common/log-errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { partitionName, type PartitionUse, usesOnlyFirst } from "../common/partition-name.ts";
-import type { WireConsistency } from "../wire/messages/log-messages.ts";
 import { callCluster, type CallOptions, type ClientContext, openScope } from "./calls.ts";
-import { MAJORITY_PATIENCE_MS } from "./log-binding.ts";
 import type { Mistakes } from "./mistakes.ts";
 
 /** The result of a call on a topic. The top-level fields are the result for partition 0. */
@@ -37,26 +34,17 @@ export function reportPartitions(
 /**
  * Returns the names of a topic's partitions after partition 0. They are fetched on every call,
  * because partitions may have been added. The lookup needs a majority for the default log, which
- * stores the list of logs. Without one, a single node's possibly stale list is used.
+ * stores the list of logs, because a single node may not know the newest partitions.
  */
 export async function furtherPartitions(
   { binding, forLog }: ClientContext,
   { signal, timeoutMs }: CallOptions = {},
 ): Promise<readonly string[]> {
   const { name } = binding;
-  const ask = (consistency: WireConsistency, limit: CallOptions) =>
-    callCluster(forLog(DEFAULT_LOG_NAME), "read", "ResolveLog", { name, consistency }, limit);
-  const { id, partitions = 1 } = await ask("CONSISTENCY_LINEARIZABLE", {
-    signal,
-    timeoutMs: Math.min(timeoutMs ?? Infinity, MAJORITY_PATIENCE_MS),
-  }).catch(async (thrown: unknown) => {
-    if (LogError.from(thrown).code === "LOG_NOT_FOUND") throw thrown;
-    const local = await ask("CONSISTENCY_LOCAL", { signal, timeoutMs });
-    // This answer comes from one node, which may be behind and still know a deleted log of the same
-    // name. It is therefore used only if the log's id is the expected one.
-    if (local.id === (binding.id ?? local.id)) return local;
-    throw thrown;
-  });
+  const request = { name, consistency: "CONSISTENCY_LINEARIZABLE" } as const;
+  const cluster = forLog(DEFAULT_LOG_NAME);
+  const limit = { signal, timeoutMs };
+  const { id, partitions = 1 } = await callCluster(cluster, "read", "ResolveLog", request, limit);
   if (id !== (binding.id ?? id)) throw deletedLog(name);
   return Array.from({ length: partitions - 1 }, (_, at) => partitionName(name, at + 1));
 }

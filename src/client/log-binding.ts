@@ -13,7 +13,7 @@ import type { ClusterBinding } from "./binding.ts";
 /** The client gives up on a node that does not resolve a name in this time: it may be paused. */
 const RESOLVE_TIMEOUT_MS = 3000;
 /** How long a caller that accepts a local answer waits for a majority first. */
-export const MAJORITY_PATIENCE_MS = 500;
+const MAJORITY_PATIENCE_MS = 500;
 
 /**
  * Binds calls to one log of the cluster. The first call resolves the name to an id, which never

@@ -29,11 +29,12 @@
  * - 10: the setting `compaction.keep.last.record`.
  * - 10: `retention.bytes` below `segment.bytes`.
  * - 10: the catalogue remembers which topics were deleted.
+ * - 11: `control: reencrypt`.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
  */
-export const CLUSTER_VERSION = 10;
+export const CLUSTER_VERSION = 11;
 
 /** The version of clusters and programs that do not report one. */
 export const FIRST_CLUSTER_VERSION = 1;
@@ -65,4 +66,5 @@ export const SINCE_VERSION = {
   keepLastRecord: 10,
   fittedSegments: 10,
   rememberedDeletions: 10,
+  reencryption: 11,
 } as const;

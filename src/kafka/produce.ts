@@ -35,7 +35,7 @@ const FIRST_SERVED_VERSION = 3;
 const NO_TRANSACTIONS = "Balsa has no transactions; remove the setting transactional.id";
 
 /** Handles InitProducerId. It writes nothing: a log learns of a producer with its first batch. */
-export const initProducerId: Handler<typeof INIT_PRODUCER_ID> = (context, request) => {
+export const initProducerId: Handler<typeof INIT_PRODUCER_ID> = async (context, request) => {
   if (request.transactionalId !== null)
     return {
       error: "TRANSACTIONAL_ID_AUTHORIZATION_FAILED",
@@ -43,7 +43,7 @@ export const initProducerId: Handler<typeof INIT_PRODUCER_ID> = (context, reques
       producerId: -1,
       producerEpoch: -1,
     };
-  return { error: "NONE", producerId: newProducerId(context), producerEpoch: 0 };
+  return { error: "NONE", producerId: await newProducerId(context), producerEpoch: 0 };
 };
 
 /** Handles Produce. Each batch becomes one entry, which a majority syncs whatever `acks` says. */

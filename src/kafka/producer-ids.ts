@@ -10,6 +10,7 @@
 import { KAFKA_PRODUCER_IDLE_MS } from "../common/limits.ts";
 import { randomInteger } from "../common/ports.ts";
 import type { LogApi } from "../runtime/node-api.ts";
+import { confirmedLogs } from "../service/confirmation.ts";
 import type { KafkaContext } from "./context.ts";
 
 /**
@@ -22,7 +23,11 @@ const QUARTERS = 2 ** 7;
 /** `random` guarantees only 32 random bits, so an id's 36 random bits are drawn in two halves. */
 const HALF = 2 ** 18;
 
-export function newProducerId({ clock, node, random }: KafkaContext): number {
+export async function newProducerId(context: KafkaContext): Promise<number> {
+  const { clock, node, random, scheduler } = context;
+  // A node that lags would date the id too early. But producers must also be able to start while
+  // the default log has no leader, so the wait is limited.
+  await confirmedLogs([node.defaultLog], scheduler);
   const deletions = node.catalogue.deletions().count % DELETION_COUNTS;
   const date = deletions * QUARTERS + quarterOf(clock.wallMs());
   const half = (): number => randomInteger(random, 0, HALF - 1);
@@ -35,30 +40,20 @@ export function newProducerId({ clock, node, random }: KafkaContext): number {
  * topic was deleted and created again.
  */
 export async function mayBeForgotten(
-  context: KafkaContext,
-  topic: string,
-  log: LogApi,
-  producerId: number,
-): Promise<boolean> {
-  if (seemsForgotten(context, topic, log, producerId)) return true;
-  // After a restart, this node may lead a re-created topic before it has replayed the deletion of
-  // the old topic. So the node brings its list of logs up to date, and checks once more.
-  await context.node.catalogue.list("linearizable");
-  return seemsForgotten(context, topic, log, producerId);
-}
-
-function seemsForgotten(
   { clock, node }: KafkaContext,
   topic: string,
   log: LogApi,
   producerId: number,
-): boolean {
-  const deletions = node.catalogue.deletions();
-  const replacesProducers = log.replica().cursors.isFull("kafkaProducer");
-  if (producerId < FIRST_DATED_ID)
-    return replacesProducers || Number.isFinite(deletions.since(topic));
+): Promise<boolean> {
+  const isDated = producerId >= FIRST_DATED_ID;
   const date = Math.floor((producerId - FIRST_DATED_ID) / HALF ** 2);
-  if (replacesProducers && date % QUARTERS !== quarterOf(clock.wallMs())) return true;
+  const isRecent = isDated && date % QUARTERS === quarterOf(clock.wallMs());
+  if (!isRecent && log.replica().cursors.isFull("kafkaProducer")) return true;
+  // A node that lags could miss the deletion of this topic. It could also count fewer deletions
+  // than the id does, so that the difference would wrap.
+  await node.catalogue.list("linearizable");
+  const deletions = node.catalogue.deletions();
+  if (!isDated) return Number.isFinite(deletions.since(topic));
   const deletedSinceIssue =
     (deletions.count + DELETION_COUNTS - Math.floor(date / QUARTERS)) % DELETION_COUNTS;
   return deletions.since(topic) < deletedSinceIssue;

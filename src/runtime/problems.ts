@@ -43,6 +43,12 @@ export const PROBLEM_KINDS = {
     severity: "warning",
     fix: "remove that cause: until then this node may refuse reads and conditions by key",
   },
+  keyMissing: {
+    severity: "warning",
+    fix:
+      "put that key back before the last one in the key file, and restart the node " +
+      "(docs/guide/encryption.md#what-goes-wrong)",
+  },
   lagIgnored: {
     severity: "warning",
     fix:

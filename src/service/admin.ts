@@ -80,18 +80,21 @@ export async function transferLeadership(
   return log.replica().transfer.request(to === "" ? undefined : to);
 }
 
-export function segments(
+export async function segments(
   { log }: ServiceContext,
   page: SegmentsRequest,
   _signal: AbortSignal,
   { rights = ALL_RIGHTS }: ServerCall,
 ): Promise<admin.SegmentsResponse> {
+  // A node that is starting or lags does not know all keys that it needs.
+  if (page.keys === true) await log.replica().reader.offsets("linearizable");
   const { logStartOffset, highWatermark } = log.status();
   const maySee = (name: string): boolean => grants(rights, "inspect", name);
   const statuses =
     replicaOf(log)?.maintenance.retentionStatus((all) => pageOf(all, page), maySee) ?? [];
-  return Promise.resolve({
+  return {
     nodeId: log.nodeId,
+    ...(page.keys === true && { stateKeys: { keyIds: log.replica().maintenance.stateKeys() } }),
     logStartOffset,
     highWatermark,
     segments: statuses.map(({ segment, goesAtWallMs, keyIds = [], object = "", ...why }) => ({
@@ -103,7 +106,7 @@ export function segments(
       object,
       goesAt: goesAtWallMs === undefined ? undefined : Math.max(0, Math.floor(goesAtWallMs)),
     })),
-  });
+  };
 }
 
 export function snapshots({ log }: ServiceContext): Promise<admin.SnapshotsResponse> {

@@ -1,12 +1,14 @@
 /** Changes the settings of a log and all its partitions, for gRPC and Kafka clients. */
 import { LogError } from "../common/errors.ts";
 import { noOwnSettings } from "../common/log-errors.ts";
+import { isDefaultLog } from "../common/log-id.ts";
 import { partitionOf, partitionsOf } from "../common/partition-name.ts";
 import { sleep } from "../common/scope.ts";
 import type { LogApi, NodeApi } from "../runtime/node-api.ts";
 import { areSameSettings, type LogSettings } from "../runtime/settings-api.ts";
 import type { ChangeSettingsRequest, WireLogSettings } from "../wire/messages/admin-messages.ts";
 import { MILLION, UNLIMITED_SETTINGS } from "../wire/settings-fields.ts";
+import { confirmedLogs } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";
 
 /**
@@ -29,12 +31,27 @@ export async function changeTopicSettings(
   if (proposals.open) checkPartitions(node, log, changes);
   const changed = await settings.change(changes);
   const untilMs = clock.nowMs() + PARTITIONS_PATIENCE_MS;
+  if (isDefaultLog(log)) return changed;
+  // This node may not have heard of the newest partitions.
+  while ((await confirmedLogs([node.defaultLog], scheduler)).size === 0) {
+    if (clock.nowMs() >= untilMs)
+      throw new LogError(
+        "TIMEOUT",
+        "the settings have changed, but further partitions may lack them",
+        {
+          outcome: "unknown",
+          hint: "they follow by themselves; the default log, which lists them, has no majority",
+        },
+      );
+    await sleep(scheduler, PARTITIONS_POLL_MS);
+  }
   for (;;) {
+    const further = partitionsOf(await node.catalogue.list("local"), log.name).slice(1);
     // The partitions are compared with the current settings and not with `changed`, because a later
     // change may have replaced this one.
     const wanted = settings.current() ?? changed;
-    const late = furtherPartitions(node, log).find(({ recoveredReplica }) => {
-      const copied = recoveredReplica?.settings.current();
+    const late = further.find(({ id }) => {
+      const copied = node.find(id)?.recoveredReplica?.settings.current();
       return copied === undefined || !areSameSettings(copied, wanted);
     });
     if (late === undefined) return changed;

@@ -7,6 +7,7 @@ import {
   remoteSegmentFields,
   remoteSegmentOf,
 } from "../common/remote-segment.ts";
+import { type Reencryption, reencryptionOf } from "./ciphertexts.ts";
 import { type CatalogueControl, catalogueControlOf, descriptorFields } from "./catalogue.ts";
 import { type CursorControl, nameControlFields, nameControlOf } from "./cursors.ts";
 import { type HoldControl, holdControlOf } from "./holds.ts";
@@ -43,6 +44,7 @@ export type Control =
   | CatalogueControl
   | QueueControl
   | HoldControl
+  | Reencryption
   /** From here on the log may contain what cluster version `version` allows. */
   | { readonly control: "version"; readonly version: number };
 
@@ -87,6 +89,7 @@ export function decodeControl(payload: Uint8Array): Control {
     remoteControlOf(fields) ??
     nameControlOf(fields) ??
     holdControlOf(fields) ??
+    reencryptionOf(fields) ??
     catalogueControlOf(fields);
   if (other !== undefined) return other;
   if (control !== "settings") throw unknown(payload);

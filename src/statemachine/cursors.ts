@@ -2,6 +2,7 @@ import type { LogIndex, Offset, Term } from "../common/brand.ts";
 import { FIRST_NAMED_ID, type FrameHeader } from "../common/frame.ts";
 import { kafkaSequenceAfter } from "../common/kafka-sequence.ts";
 import { DEFAULT_LOG, isLogId, type LogId } from "../common/log-id.ts";
+import { type Ciphertext, type Reencryption, replacementOf } from "./ciphertexts.ts";
 import {
   type GenerationControl,
   generationControlOf,
@@ -212,6 +213,30 @@ export class CursorTable {
         const { metadata, next } = change;
         this.#put({ ...kept, ...(metadata && { metadata }), next, usedMs: timestamp });
       }
+    }
+  }
+
+  *ciphertexts(): Iterable<Ciphertext> {
+    for (const { encrypted, hash, metadata, name } of this.#cursors.values()) {
+      if (encrypted) yield { hash, text: name };
+      if (metadata?.encrypted === true) yield { hash, text: metadata.text };
+    }
+    for (const generation of this.#generations.values()) if (generation.encrypted) yield generation;
+  }
+
+  reencrypt(change: Reencryption): void {
+    const replacement = (stored: StoredText | undefined): string | undefined =>
+      stored?.encrypted === true ? replacementOf(change, stored.text) : undefined;
+    for (const cursor of this.#cursors.values()) {
+      const name = replacement({ encrypted: cursor.encrypted, text: cursor.name });
+      const text = replacement(cursor.metadata);
+      if (name === undefined && text === undefined) continue;
+      const metadata = text === undefined ? {} : { metadata: { encrypted: true, text } };
+      this.#put({ ...cursor, name: name ?? cursor.name, ...metadata });
+    }
+    for (const generation of this.#generations.values()) {
+      const text = replacement(generation);
+      if (text !== undefined) this.#setGeneration(generation.hash, { ...generation, text });
     }
   }
 

@@ -26,6 +26,22 @@ export class JobErrors {
     return copy;
   }
 
+  all(): readonly StoredText[] {
+    return this.#texts.filter((text) => text !== undefined);
+  }
+
+  /** Replaces each message unless the new one is stored already. The numbers stay the same. */
+  replaceAll(replace: (text: StoredText) => StoredText): void {
+    for (const [number, text] of this.#texts.entries()) {
+      if (text === undefined) continue;
+      const next = replace(text);
+      if (this.#numbers.has(keyOf(next))) continue;
+      this.#numbers.delete(keyOf(text));
+      this.#numbers.set(keyOf(next), number);
+      this.#texts[number] = next;
+    }
+  }
+
   textOf(number: number): StoredText | undefined {
     return this.#texts[number];
   }

@@ -27,7 +27,7 @@ import {
 } from "./holds.ts";
 import { configurationIn, membersFields, membersOfFields } from "./members.ts";
 import { isCursorControl, CursorTable, namesFields, namesOfFields } from "./cursors.ts";
-import { nextPurge, type PurgeMark, purgeOfFields } from "./purge.ts";
+import { keepsLess, nextPurge, type PurgeMark, purgeOfFields } from "./purge.ts";
 import { isQueueControl } from "./queue-controls.ts";
 import { queuesImage, queuesOfImage } from "./queue-image.ts";
 import { QueueTable } from "./queues.ts";
@@ -83,6 +83,7 @@ export class LogState {
   #logStartOffset = Offset(0);
   #snapshot = NO_SNAPSHOT;
   #purge: PurgeMark | undefined;
+  #isPurgeOutdated = false;
   #settings: LogSettings | undefined;
   #periods: readonly TimePeriod[] = [];
   #configuration: Configuration | undefined;
@@ -130,6 +131,15 @@ export class LogState {
   /** The latest snapshot that ordered a purge, which is a compaction of all files of the log. */
   get purge(): PurgeMark | undefined {
     return this.#purge;
+  }
+
+  /**
+   * Whether the latest purge may have kept records that the present settings remove, or have used
+   * an earlier encryption key. Checkpoints do not store this, so it is assumed of a purge that is
+   * known only from a checkpoint. Nodes may therefore differ, at the cost of one more purge.
+   */
+  get isPurgeOutdated(): boolean {
+    return this.#purge !== undefined && this.#isPurgeOutdated;
   }
 
   /** The time periods after the first one, oldest first. */
@@ -213,6 +223,7 @@ export class LogState {
     this.#logStartOffset = image.logStartOffset;
     this.#snapshot = image.snapshot;
     this.#purge = image.purge;
+    this.#isPurgeOutdated = true;
     this.#periods = image.periods ?? [];
     this.#configuration = image.configuration;
     this.#encryptionKeys = image.keys ?? [];
@@ -243,6 +254,7 @@ export class LogState {
     if (control.control === "version") this.#reachVersion(control.version);
     if (control.control === "settings") {
       this.#holds = holdsUnder(this.#holds, control.settings, this.#settings === undefined);
+      this.#isPurgeOutdated ||= keepsLess(control.settings, this.#settings);
       this.#settings = control.settings;
       this.#remote = switched(this.#remote, control.settings.remoteStorageEnable, index);
     }
@@ -260,8 +272,11 @@ export class LogState {
     if (isQueueControl(control)) this.#queues.apply(control, timestamp);
     if (isCatalogueControl(control)) this.#catalogue = applyCatalogue(this.#catalogue, control);
     if (isHoldControl(control)) this.#holds = applyHold(this.#holds, control, index);
-    if (control.control === "key" && control.keyId !== this.#encryptionKeys.at(-1)?.keyId)
-      this.#encryptionKeys = [...this.#encryptionKeys, { from: baseOffset, keyId: control.keyId }];
+    if (control.control === "key") this.#useKey({ from: baseOffset, keyId: control.keyId });
+    if (control.control === "reencrypt") {
+      this.#cursors.reencrypt(control);
+      this.#queues.reencrypt(control);
+    }
     if (control.control === "trim") {
       const reached = Math.min(control.logStartOffset, baseOffset);
       this.#logStartOffset = Offset(Math.max(this.#logStartOffset, reached));
@@ -273,7 +288,14 @@ export class LogState {
       if (control.purgeTo === undefined) return;
       const nextOffset = Offset(Math.min(control.purgeTo, baseOffset));
       this.#purge = nextPurge(this.#purge, { index: reached, nextOffset, timestamp }, this.period);
+      this.#isPurgeOutdated = false;
     }
+  }
+
+  #useKey(key: KeyInForce): void {
+    if (key.keyId === this.#encryptionKeys.at(-1)?.keyId) return;
+    this.#encryptionKeys = [...this.#encryptionKeys, key];
+    this.#isPurgeOutdated = true;
   }
 
   #reachVersion(version: number): void {

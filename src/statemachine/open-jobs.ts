@@ -65,7 +65,7 @@ export interface StoredRows {
   readonly errors: readonly StoredText[];
 }
 
-export type ReadonlyOpenJobs = Omit<OpenJobs, "delete" | "set">;
+export type ReadonlyOpenJobs = Omit<OpenJobs, "delete" | "replaceErrors" | "set">;
 
 /**
  * The unfinished (*open*) jobs of a queue, by offset. Hundreds of thousands may wait, so a job that
@@ -93,6 +93,19 @@ export class OpenJobs {
   /** The error messages of the jobs that are not assigned to a worker. */
   get errors(): Pick<JobErrors, "size" | "usesOf"> {
     return this.#errors;
+  }
+
+  /** Returns the error messages of all jobs, also of those that workers hold. */
+  allErrors(): readonly StoredText[] {
+    const ofHeld = [...this.#held.values()].flatMap(({ error }) => error ?? []);
+    return [...this.#errors.all(), ...ofHeld];
+  }
+
+  replaceErrors(replace: (error: StoredText) => StoredText): void {
+    this.#errors.replaceAll(replace);
+    for (const job of this.#held.values())
+      if (job.error !== undefined)
+        this.#held.set(job.offset, { ...job, error: replace(job.error) });
   }
 
   copy(): OpenJobs {

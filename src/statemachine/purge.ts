@@ -1,6 +1,7 @@
 import { LogIndex, type Offset } from "../common/brand.ts";
 import { isCount, type JsonFields } from "../common/json-fields.ts";
 import { type TimePeriod, writtenMs } from "../common/time-period.ts";
+import type { LogSettings } from "./settings.ts";
 
 /**
  * The newest snapshot that ordered a purge. A *purge* is a full compaction: it processes all files,
@@ -40,6 +41,15 @@ export function nextPurge(
   // A checkpoint is JSON whose keys must be sorted, but the code that writes it does not sort the
   // keys of this object. So keep these fields in alphabetical order.
   return { coveredMs, index, nextOffset, period: newest?.index ?? LogIndex(0), timestamp };
+}
+
+/** Whether a purge under `next` may remove records that one under `before` had to keep. */
+export function keepsLess(next: LogSettings, before: LogSettings = next): boolean {
+  return (
+    next.minCompactionLagMs < before.minCompactionLagMs ||
+    next.deleteRetentionMs < before.deleteRetentionMs ||
+    (before.compactionKeepLastRecord && !next.compactionKeepLastRecord)
+  );
 }
 
 /** Reads a {@link PurgeMark} from a checkpoint. Returns undefined if the fields are not valid. */

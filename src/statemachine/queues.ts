@@ -6,6 +6,7 @@ import {
   MAX_QUEUES,
 } from "../common/limits.ts";
 import type { LogId } from "../common/log-id.ts";
+import { type Ciphertext, type Reencryption, replacementOf } from "./ciphertexts.ts";
 import {
   JOB_ROW_BYTES,
   type OpenJob,
@@ -39,7 +40,7 @@ export type QueueTotals = Record<Closing | "failedAttempts", number>;
 interface QueueState {
   /** No other queue of the log ever has this id. */
   id: number;
-  readonly definition: QueueDefinition;
+  definition: QueueDefinition;
   /** Every record below this offset is an open job or a closed one. */
   next: number;
   readonly jobs: OpenJobs;
@@ -145,6 +146,24 @@ export class QueueTable {
     const queue = producer && this.#queues.get(producer.id - QUEUE_ID_BASE);
     if (producer !== undefined && queue?.jobs.delete(producer.sequence) === true)
       queue.totals.finished++;
+  }
+
+  *ciphertexts(): Iterable<Ciphertext> {
+    for (const { definition, jobs, secret } of this.#queues.values())
+      for (const stored of [definition.name, secret, ...jobs.allErrors()])
+        if (typeof stored === "object") yield { hash: definition.hash, text: stored.sealed };
+  }
+
+  reencrypt(change: Reencryption): void {
+    const replace = (stored: StoredText): StoredText => {
+      const sealed = typeof stored === "string" ? undefined : replacementOf(change, stored.sealed);
+      return sealed === undefined ? stored : { sealed };
+    };
+    for (const queue of this.#queues.values()) {
+      queue.definition = { ...queue.definition, name: replace(queue.definition.name) };
+      queue.secret &&= replace(queue.secret);
+      queue.jobs.replaceErrors(replace);
+    }
   }
 
   #create(definition: QueueDefinition, next: number, room: number): void {

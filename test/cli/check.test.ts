@@ -356,6 +356,12 @@ describe("stopping a node", () => {
     expect(mayStop(five, "n1")).toBe("n2, n3, n4 and n5 go on without n1; 1 more may fail");
   });
 
+  it("is not allowed on the word of a needed voter whose metrics cannot be read", () => {
+    const observed = cluster();
+    const metrics = new Map(observed.metrics).set("n3", new LogError("TIMEOUT", "no answer"));
+    expect(mayStop({ ...observed, metrics }, "n1")).toMatchObject([{ level: "unknown" }]);
+  });
+
   it("is allowed when the node does not vote", () => {
     const observed = cluster({ down: ["n3"], members: { n4: "learner" } });
     expect(mayStop(observed, "n4")).toMatch(/^n4 does not vote/);

@@ -48,6 +48,23 @@ describe("The handle of a topic", () => {
     expect(await valuesIn("people@2")).toEqual([]);
   });
 
+  it("does not take one node's word that there is no further partition", async () => {
+    const { client, cluster, people, viewOf } = await started(1, 3);
+    const view = people.view();
+    await view.del("u1");
+    await cluster.sleep(1000);
+    cluster.kill("n3");
+    await client.logs.extend("people", 2);
+    await viewOf("people@1").put("u7", "secret");
+    for (const node of ["n1", "n2"]) cluster.kill(node);
+    await cluster.restart("n3");
+    const deletion = view.del("u7");
+    await cluster.sleep(3000);
+    for (const node of ["n1", "n2"]) await cluster.restart(node);
+    await deletion;
+    expect(await viewOf("people@1").get("u7")).toBeUndefined();
+  });
+
   it("deletes in one partition with a condition, or under the name of that one", async () => {
     const { people, viewOf } = await started(2);
     await viewOf("people@1").put("u7", "secret");

@@ -7,6 +7,7 @@ import { CREATE_TOPICS } from "../../src/kafka/protocol/topics.ts";
 import { writeBatches } from "../../src/kafka/records/batches.ts";
 import { lowBytes } from "../../src/sim/options.ts";
 import type { KafkaCaller } from "../support/kafka-caller.ts";
+import type { LogNode } from "../../src/runtime/node.ts";
 import { batchOf, fetchFrom, KafkaCluster, produce } from "./kafka-cluster.ts";
 
 const CLOSED = "the connection is closed";
@@ -116,7 +117,8 @@ describe("a producer that a log does not know", () => {
     const cluster = await KafkaCluster.start();
     const newId = async () => {
       const caller = cluster.connect(await cluster.leaderOf());
-      return (await caller.call(INIT_PRODUCER_ID, { transactionalId: null })).producerId;
+      const asked = caller.call(INIT_PRODUCER_ID, { transactionalId: null });
+      return (await cluster.result(asked)).producerId;
     };
     const send = async (id: number, sequence: number, topic = "t") => {
       const caller = cluster.connect(await cluster.leaderOf(topic));
@@ -146,6 +148,24 @@ describe("a producer that a log does not know", () => {
     expect(await send(fresh, 1)).toBe("UNKNOWN_PRODUCER_ID");
     for (const id of [old, ofEarlierRelease])
       expect(await send(id, 1, "other")).toBe("UNKNOWN_PRODUCER_ID");
+  });
+
+  it("is not taken for an old one by a leader that has missed a deletion", async () => {
+    const { cluster, newId, remove, send } = await started();
+    await remove(await cluster.createTopic("t"));
+    await cluster.createTopic("t");
+    const leader = await cluster.leaderOf("t");
+    const { catalogue } = cluster.host(leader).node as LogNode;
+    const stale = catalogue.deletions();
+    await remove(await cluster.createTopic("unrelated"));
+    const fresh = await newId();
+    const lag = vi.spyOn(catalogue, "deletions").mockReturnValue(stale);
+    const list = catalogue.list.bind(catalogue);
+    vi.spyOn(catalogue, "list").mockImplementation((consistency) => {
+      if (consistency === "linearizable") lag.mockRestore();
+      return list(consistency);
+    });
+    expect(await send(fresh, 1)).toBe("UNKNOWN_PRODUCER_ID");
   });
 
   it("cannot overtake its batch that has found no topic", async () => {

@@ -72,12 +72,12 @@ async function sideEffects(
 ): Promise<readonly string[]> {
   const source = queue.source ? client.log(queue.source) : log;
   const { cleanupPolicy } = await source.admin.settings();
-  const others = (await askAllReaders(args))
+  const effects: string[] = [];
+  const others = (await askAllReaders(args, (gap) => effects.push(gap)))
     .filter(({ sourceId }) => sourceId === (source.id ?? DEFAULT_LOG.id))
     .filter(
       (one) => !(one.kind === "queue" && one.log.name === log.name && one.name === queue.name),
     );
-  const effects: string[] = [];
   if (others.length > 0)
     effects.push(`${listed(others.map(readerText))} will get these records again`);
   if (cleanupPolicy.includes("compact"))

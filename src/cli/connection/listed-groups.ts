@@ -48,20 +48,24 @@ export function askGroups(args: LogCommandArguments, only?: string): Promise<Sel
     const isDefault = log.name === DEFAULT_LOG_NAME;
     if (namesOnePartition(given) || (isDefault && !groups.some(({ kafka }) => kafka)))
       return { groups, notes: [] };
-    const logs = await client.logs.list({ timeoutMs: PATIENCE_MS }).catch(() => []);
+    const gaps: string[] = [];
+    const logs = await client.logs.list({ timeoutMs: PATIENCE_MS }).catch((thrown: unknown) => {
+      gaps.push(`further partitions may be left out: ${LogError.from(thrown).message}`);
+      return [];
+    });
     const further = new Set(
       partitionsOf(logs, given)
         .slice(1)
         .map(({ name }) => name),
     );
-    const readers = further.size === 0 ? [] : await askAllReaders(args);
+    const readers = further.size === 0 ? [] : await askAllReaders(args, (gap) => gaps.push(gap));
     const keepers = readers
       .filter((one) => one.kind === "group" && further.has(one.log.name) && isMeant(one))
       .map((one) => one.log.name);
     const elsewhere = [...new Set(keepers)].map(
       (name) => `${name} stores groups of its own: ${namingLog("`balsa group list`", name)}`,
     );
-    return { groups, notes: [...missingPositions(groups, logs), ...elsewhere] };
+    return { groups, notes: [...missingPositions(groups, logs), ...elsewhere, ...gaps] };
   });
 }
 

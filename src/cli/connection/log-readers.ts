@@ -1,3 +1,5 @@
+import { reasonOf } from "../../common/error-reasons.ts";
+import { LogError } from "../../common/errors.ts";
 import { listed } from "../../common/event-text.ts";
 import { namingLog } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
@@ -34,7 +36,7 @@ export async function askReaders(
   sources: readonly LogId[],
   args: ClusterArguments,
 ): Promise<readonly string[]> {
-  const readers = await askAllReaders(args);
+  const readers = await askAllReaders(args, (gap) => say(`warning: ${gap}`));
   const outside = readers.filter(
     ({ log, sourceId }) => sources.some((id) => id === sourceId) && !sources.includes(log.id),
   );
@@ -68,12 +70,12 @@ export async function mentionOtherLogs(
 /**
  * Returns the groups and queues of all logs, as far as one node knows them. The result is used only
  * for hints and warnings, so a log whose request fails is left out.
+ * @param onGap is told if that has happened, unless the caller has no right to the log
  */
-export async function askAllReaders({
-  connection,
-  endpoints,
-  timeout,
-}: ClusterArguments): Promise<readonly Reader[]> {
+export async function askAllReaders(
+  { connection, endpoints, timeout }: ClusterArguments,
+  onGap?: (text: string) => void,
+): Promise<readonly Reader[]> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { logService } = await import("../../wire/protos.ts");
   const { ListLogs, Names, Queues } = logService();
@@ -90,11 +92,18 @@ export async function askAllReaders({
     return { address, logs };
   });
   const { address, logs } = await Promise.any(lists).catch(() => ({ address: "", logs: [] }));
+  let failure = address === "" ? "no node lists the logs" : undefined;
   const readersIn = async (log: Reader["log"]): Promise<readonly Reader[]> => {
     const access = await connection.access(log.id);
+    const failed = (thrown: unknown): undefined => {
+      const { code, message } = LogError.from(thrown);
+      const isExpected = code === "PERMISSION_DENIED" || code === "LOG_NOT_FOUND";
+      if (!isExpected && reasonOf(thrown) !== "nodeTooOld")
+        failure ??= `the log ${log.name} does not list them: ${message}`;
+    };
     const [names, queues] = await Promise.all([
-      callNode(address, Names, { local: true }, timeoutMs, access).catch(() => undefined),
-      callNode(address, Queues, { local: true }, timeoutMs, access).catch(() => undefined),
+      callNode(address, Names, { local: true }, timeoutMs, access).catch(failed),
+      callNode(address, Queues, { local: true }, timeoutMs, access).catch(failed),
     ]);
     const all = [
       ...(names?.names ?? []).filter(({ kind }) => kind === "group" || kind === "kafkaGroup"),
@@ -111,5 +120,6 @@ export async function askAllReaders({
   const found = await connection.sharing(() =>
     Promise.all(logs.map((log) => turns.run(() => readersIn(log)))),
   );
+  if (failure !== undefined) onGap?.(`not all groups and queues are known, because ${failure}`);
   return found.flat();
 }

@@ -1,10 +1,14 @@
+import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { exactName } from "../../common/partition-name.ts";
+import { stateKeys } from "../../runtime/replica/stored-texts.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { Journals } from "../../storage/recovery/journal-scan.ts";
 import { type ClusterArguments, withClient } from "../connection/cluster-client.ts";
 import { askEveryLog } from "../connection/cluster-logs.ts";
-import { logsIn } from "./directory-logs.ts";
+import { say } from "../output/terminal.ts";
+import { logsIn, warnIfIncomplete } from "./directory-logs.ts";
+import { stateIn } from "./directory-state.ts";
 import { isPath, segmentsIn, type SegmentView } from "./segment-view.ts";
 
 export interface NeededKey {
@@ -13,37 +17,53 @@ export interface NeededKey {
   readonly logs: readonly string[];
 }
 
-/** The segments of each log, by the log's name. */
-type Segments = Map<string, readonly Pick<SegmentView, "keyIds">[]>;
+/** The ids of the keys that each log needs, by the log's name. */
+type KeysOfLogs = Map<string, readonly string[]>;
 
-/** The keys that the records of all logs need, on a node or in a data directory. */
+/** The keys that the records and the state of all logs need, on a node or in a data directory. */
 export async function neededKeys(
   args: ClusterArguments,
   where: string | undefined,
 ): Promise<readonly NeededKey[]> {
   const all = where !== undefined && isPath(where) ? await allIn(where) : await allOn(where, args);
   const needs = new Map<string, readonly string[]>();
-  for (const [name, segments] of all)
-    for (const keyId of new Set(segments.flatMap(({ keyIds = [] }) => keyIds)))
-      needs.set(keyId, [...(needs.get(keyId) ?? []), name]);
+  for (const [name, keyIds] of all)
+    for (const keyId of new Set(keyIds)) needs.set(keyId, [...(needs.get(keyId) ?? []), name]);
   return [...needs].map(([keyId, logs]) => ({ keyId, logs }));
 }
 
-async function allIn(directory: string): Promise<Segments> {
-  const all: Segments = new Map();
+async function allIn(directory: string): Promise<KeysOfLogs> {
+  const all: KeysOfLogs = new Map();
   const journals = new Journals(nodeFileSystem);
-  for (const { name, path } of await logsIn(directory))
-    all.set(name, await segmentsIn(path, journals));
+  for (const { name, path } of await logsIn(directory)) {
+    await warnIfIncomplete(path, journals);
+    const segments = await segmentsIn(path, journals);
+    const state = await stateIn(path, journals);
+    if (state !== undefined) all.set(name, [...keysIn(segments), ...stateKeys(state)]);
+    else if (segments.some(({ lastIndex }) => lastIndex > 0))
+      throw new LogError("CORRUPT", `the state of the log ${name} in ${path} cannot be read`, {
+        hint: "its keys are not known, so ask a running node",
+      });
+  }
   return all;
 }
 
-function allOn(member: string | undefined, args: ClusterArguments): Promise<Segments> {
+function allOn(member: string | undefined, args: ClusterArguments): Promise<KeysOfLogs> {
   return withClient(args, async (client) => {
-    const all: Segments = new Map();
+    const all: KeysOfLogs = new Map();
+    const oldNodes = new Set<string>();
     for (const { id, name } of await askEveryLog(args)) {
       const { admin } = id === DEFAULT_LOG.id ? client : client.log(exactName(name), { id });
-      all.set(name, (await admin.segments({ member })).segments);
+      const answer = await admin.segments({ member, keys: true });
+      if (!answer.stateKeys) oldNodes.add(answer.nodeId);
+      all.set(name, [...keysIn(answer.segments), ...(answer.stateKeys?.keyIds ?? [])]);
     }
+    for (const nodeId of oldNodes)
+      say(`warning: ${nodeId} lists only the keys of records: upgrade it before you remove a key`);
     return all;
   });
+}
+
+function keysIn(segments: readonly Pick<SegmentView, "keyIds">[]): readonly string[] {
+  return segments.flatMap(({ keyIds = [] }) => keyIds);
 }

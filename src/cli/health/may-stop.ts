@@ -4,7 +4,7 @@ import { majorityOf } from "../../common/membership.ts";
 import { MAX_LAG_ENTRIES } from "../../runtime/readiness.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import { invalidValue } from "../failure.ts";
-import { critical, type Finding } from "./finding.ts";
+import { critical, type Finding, unknown } from "./finding.ts";
 import { valueIn } from "./metrics-page.ts";
 import { isDown, lagsOf, type Observed } from "./observed.ts";
 
@@ -48,8 +48,11 @@ export function mayStop(cluster: Observed, nodeId: string): string | readonly Fi
   }
   const ready = others.filter((one) => !problems.has(one));
   const needed = majorityOf(voters);
+  const unseen = ready.filter((one) => metrics.get(one) instanceof LogError);
+  if (ready.length >= needed && ready.length - unseen.length < needed)
+    return [unknown(`the disks and entries of ${listed(unseen)} could not be checked`)];
   if (ready.length >= needed) {
-    const spare = ready.length - needed;
+    const spare = ready.length - unseen.length - needed;
     const more = spare === 0 ? "no other voter may fail meanwhile" : `${spare} more may fail`;
     return `${listed(ready)} go on without ${nodeId}; ${more}`;
   }

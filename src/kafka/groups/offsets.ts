@@ -159,6 +159,12 @@ export const offsetDelete: Handler<typeof OFFSET_DELETE> = async (context, reque
   }
 };
 
+/** A consumer may keep its state in the metadata, so it must not continue without it. */
+const KEY_MISSING: Outcome = {
+  error: "POLICY_VIOLATION",
+  message: "the node lacks the key of the position's metadata; `balsa check` names it",
+};
+
 /** Handles OffsetFetch. The answer reflects every OffsetCommit that was accepted earlier. */
 export const offsetFetch: Handler<typeof OFFSET_FETCH> = async (context, request, call) => {
   const answer = (asked: AskedGroup): Promise<FetchedGroup> =>
@@ -204,6 +210,7 @@ async function fetchOffsets(
     // OffsetFetch. Failing the later commits would not be enough: clients hide the errors of
     // automatic commits, so the user would not notice.
     if (position === undefined) return fits(id) ? none : { ...none, ...REFUSALS.full };
+    if (position.lacksKey) return { ...none, ...KEY_MISSING };
     const { metadata = "", next, stopped } = position;
     return stopped ? { ...none, ...REFUSALS.stopped } : { ...none, offset: next, metadata };
   });

@@ -29,6 +29,7 @@ import { Fitness } from "./fitness/fitness.ts";
 import { groupStatistics, type ReplicaStatistics, type SourceLogs } from "./gauges.ts";
 import { KeyIndex } from "./key-index/key-index.ts";
 import { StoredConsumers } from "./holds/stored-consumers.ts";
+import { KeyRetirement } from "./key-retirement.ts";
 import { LeaderDuties } from "./leader-duties.ts";
 import { Leadership } from "./leadership.ts";
 import { checkpointRoom, withLongerSegments } from "./checkpoints/large-state.ts";
@@ -97,6 +98,7 @@ export class Replica implements ReplicaApi {
    */
   readonly #restored: Omit<RestoredState, "changes">;
   readonly #cleaner: Cleaner;
+  readonly #keyRetirement: KeyRetirement;
   readonly #purgeDeadline: PurgeDeadline;
   readonly #tier: RemoteTier;
   readonly #applier: Applier;
@@ -146,6 +148,7 @@ export class Replica implements ReplicaApi {
       return MAX_HELD_BACK_SEGMENTS * segmentBytes + extraBytes;
     });
     this.settings = new Settings(context, this.proposals);
+    this.#keyRetirement = new KeyRetirement(context, this.proposals);
     this.duties = new LeaderDuties(context, this.proposals);
     this.rolls = new Rolls(context, this.proposals);
     this.purges = new Purges(context, this.proposals, this.rolls);
@@ -303,6 +306,7 @@ export class Replica implements ReplicaApi {
     if (this.leader.role === "leader") {
       this.rest.reportContacts();
       this.duties.check();
+      this.#keyRetirement.check();
       this.settings.followTopic();
       this.purges.orderIfDue();
     }
@@ -378,6 +382,7 @@ export class Replica implements ReplicaApi {
       queueSpace: this.queues.spaceProblem,
       clock: leadsCluster ? this.#context.time.wrongClocks : undefined,
       settingIgnored: leadsCluster ? ignoredRetention(this.#context) : undefined,
+      keyMissing: this.#keyRetirement.missingKeys,
       keyAwaited: leadsCluster ? awaitedKey(this.#context) : undefined,
     });
     return [...own, ...this.fitness.problems, ...this.#tier.problems];

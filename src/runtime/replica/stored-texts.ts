@@ -1,14 +1,39 @@
 // Control entries are not encrypted, but some contain texts that users chose, such as the name of a
 // group or the error of a job. An encrypted log encrypts each of these texts separately. The
 // encrypted texts have one format for queues, and another for named producers and consumer groups.
+import { KEY_ID_BYTES } from "../../common/limits.ts";
+import { type Ciphertext, ciphertextId } from "../../statemachine/ciphertexts.ts";
 import type { Cursor, OpenedCursor } from "../../statemachine/cursors.ts";
 import type { StoredText as CursorText } from "../../statemachine/kafka-generations.ts";
+import type { LogState } from "../../statemachine/log-state.ts";
 import type { StoredText } from "../../statemachine/queue-controls.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 
 const RECENT_TEXTS = 256;
 
 type Context = Pick<ReplicaContext, "encryption" | "random" | "state">;
+
+export function* ciphertextsOf({ cursors, queues }: LogState): Iterable<Ciphertext> {
+  yield* cursors.ciphertexts();
+  yield* queues.ciphertexts();
+}
+
+export function keyIdOf(ciphertext: string): string {
+  return Buffer.from(ciphertextId(ciphertext), "base64").toString("hex", 0, KEY_ID_BYTES);
+}
+
+/** Returns the keys that a log needs even without records: for its texts, and to encrypt more. */
+export function stateKeys(state: LogState): readonly string[] {
+  const needed = new Set<string>();
+  for (const { text } of ciphertextsOf(state)) needed.add(keyIdOf(text));
+  for (const { keyId } of state.encryptionKeys.slice(-1)) needed.add(keyId);
+  return [...needed];
+}
+
+/** Returns what a user sees in place of a text that this node cannot decrypt. */
+export function unreadableText(ciphertext: string): string {
+  return `(encrypted with the missing key ${keyIdOf(ciphertext)})`;
+}
 
 /**
  * Returns `text` in the form in which the log stores it: encrypted if the log is encrypted.
@@ -94,6 +119,11 @@ export class QueueTexts {
   isExposed(text: StoredText): boolean {
     const { encryption, state } = this.#context;
     return typeof text === "string" && state.encryptionKeys.length > 0 && encryption !== undefined;
+  }
+
+  /** Returns the plain form of a text, or else names the key that this node lacks. */
+  show(text: StoredText): string {
+    return typeof text === "string" ? text : (this.open(text) ?? unreadableText(text.sealed));
   }
 
   /** Returns the plain form of a text, or undefined if this node lacks the key. */

@@ -261,6 +261,8 @@ export interface SegmentsRequest {
    */
   readonly fromIndex?: number | undefined;
   readonly maxSegments?: number | undefined;
+  /** Asks for state_keys. The node first catches up with the log, which needs a majority. */
+  readonly keys?: boolean | undefined;
 }
 
 export interface SegmentsResponse {
@@ -269,6 +271,16 @@ export interface SegmentsResponse {
   readonly highWatermark: number;
   /** The segments, oldest first. */
   readonly segments: readonly WireSegmentOutlook[];
+  /** Missing unless the request has asked for it, and from nodes of release 0.4.0 or earlier. */
+  readonly stateKeys?: WireStateKeys | null | undefined;
+}
+
+/**
+ * The encryption keys that a log needs even without records: its current key, and those of stored
+ * names, metadata and errors.
+ */
+export interface WireStateKeys {
+  readonly keyIds: readonly string[];
 }
 
 export interface WireSegmentOutlook {

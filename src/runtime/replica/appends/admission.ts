@@ -73,6 +73,7 @@ export class Admission {
       const { timestamp } = frame.header;
       if (control === undefined) this.#cursors.appended(frame.header);
       else if (isCursorControl(control)) this.#cursors.apply(control, timestamp);
+      else if (control.control === "reencrypt") this.#cursors.reencrypt(control);
       else if (control.control === "time") this.#cursors.startPeriod(timestamp);
     }
   }

@@ -549,7 +549,8 @@ function ownEntry(entry: Control | "noop", settle: Settle | undefined): Proposed
 type Space = "ordinary" | "allowance" | "all";
 
 function spaceFor(entry: Control): Space {
-  if (["settings", "createLog", "createLogs"].includes(entry.control)) return "ordinary";
+  if (["settings", "createLog", "createLogs", "reencrypt"].includes(entry.control))
+    return "ordinary";
   // A queue or consumer group can keep retention from freeing space, so deleting one must work even
   // on a full disk.
   if (entry.control === "deleteQueue" || entry.control === "forget") return "all";

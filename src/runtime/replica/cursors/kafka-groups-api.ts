@@ -14,6 +14,8 @@ export interface KafkaPosition {
   readonly stopped: boolean;
   /** The metadata that the consumer has committed with the offset. Omitted if it is empty. */
   readonly metadata?: string;
+  /** Set if there is metadata, but this node lacks the key to decrypt it. */
+  readonly lacksKey?: true;
 }
 
 /** Why a commit has not moved a position: the position is stopped, or there is no room for it. */

@@ -14,7 +14,7 @@ import { endOfGeneration, type StoredText } from "../../../statemachine/kafka-ge
 import type { ProposalQueue } from "../appends/proposals.ts";
 import { needsHold, type StoredConsumers, type WantedHold } from "../holds/stored-consumers.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { plainName, plainText, storedName, storedText } from "../stored-texts.ts";
+import { plainName, plainText, storedName, storedText, unreadableText } from "../stored-texts.ts";
 import { checkKept, checkName, hashOf, nextOpening } from "./cursor-names.ts";
 import type {
   CommitOptions,
@@ -65,6 +65,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     await this.#proposals.changeCursors(() => []);
     return cursorsOf(this.#context.state.cursors, group).map((cursor) => {
       const metadata = this.#metadataOf(cursor);
+      if (metadata === undefined) return { ...positionOf(cursor), lacksKey: true };
       return { ...positionOf(cursor), ...(metadata !== "" && { metadata }) };
     });
   }
@@ -77,8 +78,8 @@ export class KafkaGroups implements KafkaGroupsApi {
     // possibly encrypted. The name is read from the offset that was added last, because that one is
     // the most likely to use the current encryption key.
     for (const [hash, newest] of new Map(cursorsOf(cursors).map((one) => [one.hash, one]))) {
-      const name = plainName(this.#context, newest);
-      if (name !== undefined) groups.set(name, cursors.withHash(hash).map(positionOf));
+      const name = plainName(this.#context, newest) ?? `${hash} ${unreadableText(newest.name)}`;
+      groups.set(name, cursors.withHash(hash).map(positionOf));
     }
     return groups;
   }
@@ -182,8 +183,9 @@ export class KafkaGroups implements KafkaGroupsApi {
     return storedText(this.#context, text, hash);
   }
 
-  #metadataOf({ hash, metadata }: Cursor): string {
-    return (metadata && plainText(this.#context, metadata, hash)) ?? "";
+  /** Returns undefined if this node lacks the key. */
+  #metadataOf({ hash, metadata }: Cursor): string | undefined {
+    return metadata === undefined ? "" : plainText(this.#context, metadata, hash);
   }
 
   get #isUpgraded(): boolean {

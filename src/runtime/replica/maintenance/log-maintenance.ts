@@ -14,6 +14,7 @@ import type { MaySee } from "../holds/consumers.ts";
 import type { StoredConsumers } from "../holds/stored-consumers.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Settings } from "../settings.ts";
+import { stateKeys } from "../stored-texts.ts";
 import type { Cleaner } from "./cleaner.ts";
 import { diskBytesOf, type LogStatistics } from "./log-statistics.ts";
 import type {
@@ -336,6 +337,10 @@ export class LogMaintenance implements MaintenanceApi {
     const found = retentionStatusOf(this.#retentionInput(), select, maySee);
     if (keys.length === 0) return found;
     return found.map((one) => ({ ...one, keyIds: keysOf(keys, one.segment) }));
+  }
+
+  stateKeys(): readonly string[] {
+    return stateKeys(this.#context.state);
   }
 
   diskBytes(): number {

@@ -36,6 +36,8 @@ export interface MaintenanceApi {
    * @param maySee without it, no consumer is named
    */
   retentionStatus(select?: SegmentSelection, maySee?: MaySee): readonly SegmentRetention[];
+  /** Returns the encryption keys that the log needs even without records. */
+  stateKeys(): readonly string[];
   snapshots(): SnapshotStatus;
   /** Returns the bytes that the segments take on this node's disk. */
   diskBytes(): number;

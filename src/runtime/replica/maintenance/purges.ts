@@ -16,7 +16,7 @@ import type { Rolls } from "./rolls.ts";
  */
 const RESERVED_MS = 6000;
 
-type State = Pick<LogState, "highWatermark" | "period" | "purge">;
+type State = Pick<LogState, "highWatermark" | "isPurgeOutdated" | "period" | "purge">;
 
 /**
  * On the leader, schedules purges. A purge is a snapshot of all records that forces every node to
@@ -134,6 +134,7 @@ function purgeDueMs(
   const { coveredMs, lastMs } = timesOf(state);
   const due: number[] = [];
   if (hasNewRecords(state)) due.push(Math.max(lastMs, firstNewMs(state, segments)) + waitMs);
+  if (state.isPurgeOutdated) due.push(lastMs + waitMs);
   // The last forced compaction had to keep records younger than `min.compaction.lag.ms`, even
   // superseded ones, so another must follow.
   if (lastMs < coveredMs + minCompactionLagMs) due.push(lastMs + waitMs);
@@ -148,7 +149,9 @@ function isPurgeUseful(settings: LogSettings, state: State, nowMs: number): bool
   const { coveredMs, lastMs } = timesOf(state);
   const hasEnded = (keptMs: number) => lastMs < coveredMs + keptMs && coveredMs + keptMs <= nowMs;
   const { deleteRetentionMs, minCompactionLagMs } = settings;
-  return hasNewRecords(state) || hasEnded(minCompactionLagMs) || hasEnded(deleteRetentionMs);
+  // The records that were too young for the last purge reach the minimum lag one after another.
+  const keptYoung = lastMs < coveredMs + minCompactionLagMs;
+  return hasNewRecords(state) || state.isPurgeOutdated || keptYoung || hasEnded(deleteRetentionMs);
 }
 
 function hasNewRecords({ highWatermark, purge }: State): boolean {

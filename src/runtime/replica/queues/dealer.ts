@@ -89,7 +89,7 @@ export class Dealer {
     this.#ports = ports;
     this.#queue = queue;
     this.#texts = new QueueTexts(context, queue.definition.hash);
-    this.#name = this.#texts.open(queue.definition.name) ?? "";
+    this.#name = this.#texts.show(queue.definition.name);
     this.#schedule = new JobSchedule(queue, new JobKeys(queue, this.#texts, context.random));
     this.space = new SpaceWait(ports.proposals);
     this.pool = new WorkerPool(context, queue, this.#name, () => this.#wake());

@@ -23,6 +23,8 @@ export class JobKeys {
   readonly #texts: QueueTexts;
   readonly #secret: string;
   readonly #storedSecret: StoredText;
+  /** The queue's secret when it was last decrypted, and whether it was `#secret`. */
+  #compared: { readonly stored: StoredText; readonly isSet: boolean } | undefined;
   /** The key hashes that are not in the replicated state yet, by the job's offset. */
   readonly #hashes = new Map<number, number>();
   /** The first bytes of a limited number of keys, by hash, for display to operators. */
@@ -54,8 +56,11 @@ export class JobKeys {
    * it. Undefined if it is stored already.
    */
   get newSecret(): StoredText | undefined {
-    const isSet = contentOf(this.#queue.secret ?? "") === contentOf(this.#storedSecret);
-    return isSet ? undefined : this.#storedSecret;
+    const { secret: stored = "" } = this.#queue;
+    // The same secret gets another ciphertext after a change of the encryption key.
+    if (this.#compared?.stored !== stored)
+      this.#compared = { stored, isSet: this.#texts.open(stored) === this.#secret };
+    return this.#compared.isSet ? undefined : this.#texts.seal(this.#secret);
   }
 
   hashOf(job: JobKey): number {
@@ -124,8 +129,4 @@ export class JobKeys {
     const digest = createHash("sha256").update(this.#secret).update(key).digest("hex");
     return NO_KEY + 1 + Number.parseInt(digest.slice(0, 13), 16);
   }
-}
-
-function contentOf(text: StoredText): string {
-  return typeof text === "string" ? text : text.sealed;
 }

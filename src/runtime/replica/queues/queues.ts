@@ -264,7 +264,7 @@ export class Queues implements QueuesApi {
       isOverBudget: () => jobs.size < settings.window && jobs.size >= budgets.jobs.limitOf(queue),
       stateOf,
       isDelayed: (job) => isDelayed(job, nowMs),
-      errorOf: ({ error = "" }) => texts.open(error) ?? "",
+      errorOf: ({ error = "" }) => texts.show(error),
       keyOf: (job) => dealer?.keyOf(job),
       waitsFor: (job) => dealer?.waitsFor(job),
     };

@@ -158,7 +158,7 @@ export class WorkerPool {
       const id = idOf(job);
       delivered.set(job.offset, { id, sinceMs: nowMs });
       this.#reach("job.dealt", id);
-      stream.send({ id, record, lastError: this.#texts.open(job.error ?? "") ?? "" });
+      stream.send({ id, record, lastError: this.#texts.show(job.error ?? "") });
     }
     records.read(unread, schedule);
     const obstacle = this.#obstacle(records.logStartOffset, schedule);

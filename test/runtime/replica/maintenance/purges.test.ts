@@ -259,6 +259,39 @@ describe("a log with max.compaction.lag.ms", () => {
   });
 });
 
+describe.each<[Partial<LogSettings>, Partial<LogSettings>]>([
+  [{ minCompactionLagMs: 3_600_000 }, { minCompactionLagMs: 0 }],
+  [{ deleteRetentionMs: 3_600_000 }, { deleteRetentionMs: 0 }],
+  [{ compactionKeepLastRecord: true }, { compactionKeepLastRecord: false }],
+])("a deleted key that a purge has kept for %j", (before, after) => {
+  it.each(["the deadline", "a trigger", "a trigger after a restart"])(
+    "goes with %s once that is lowered",
+    async (cause) => {
+      const settings = { cleanupPolicy: "compact", deleteRetentionMs: 0, ...before } as const;
+      const cluster = new SecretCluster(1, settings, { nodes: 1 });
+      const host = cluster.host("n1");
+      const trigger = async () => cluster.result((await cluster.maintenance()).triggerSnapshot());
+      cluster.simulation.start(host);
+      await cluster.append("user-7", SECRET);
+      await cluster.append("user-7", undefined);
+      await trigger();
+      await cluster.simulation.runFor(LAG_MS);
+      expect(cluster.filesWith("user-7")).not.toEqual([]);
+      const replica = (await cluster.leadingLog()).replica();
+      const maxCompactionLagMs = cause === "the deadline" ? LAG_MS : undefined;
+      await cluster.result(replica.settings.change({ ...after, maxCompactionLagMs }));
+      if (cause === "a trigger after a restart") {
+        await cluster.result(replica.maintenance.roll(true));
+        await cluster.simulation.runFor(1000);
+        cluster.simulation.kill(host);
+        await cluster.restarted(host);
+      }
+      if (cause !== "the deadline") await trigger();
+      await cluster.expectGoneAfter(LAG_MS, "user-7");
+    },
+  );
+});
+
 describe("a triggered snapshot", () => {
   it.each(COMPACTION_STRATEGIES)(
     "removes a deleted value with the strategy %s",

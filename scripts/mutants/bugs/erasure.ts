@@ -1,0 +1,119 @@
+import type { Mutant } from "../mutant.ts";
+
+const SOURCE = "Balsa 0.4.0";
+
+/** Bugs in retiring keys and erasing values, and others that take the unknown for the absent. */
+export const ERASURE_BUGS: readonly Mutant[] = [
+  {
+    name: "key-of-texts-unlisted",
+    title: "the list of needed keys leaves out names, metadata and errors",
+    source: SOURCE,
+    breaks: "An operator removes a key that is still needed.",
+    edits: [
+      {
+        file: "runtime/replica/stored-texts.ts",
+        find: "  for (const { text } of ciphertextsOf(state)) needed.add(keyIdOf(text));\n",
+        replace: "",
+      },
+    ],
+    test: "test/runtime/replica/key-retirement.test.ts",
+  },
+  {
+    name: "queue-keeps-old-key",
+    title: "the texts of queues are not encrypted again",
+    source: SOURCE,
+    breaks: "An old key can never be removed.",
+    edits: [
+      {
+        file: "statemachine/log-state.ts",
+        find: "      this.#queues.reencrypt(control);\n",
+        replace: "",
+      },
+    ],
+    test: "test/runtime/replica/key-retirement.test.ts",
+  },
+  {
+    name: "unreadable-metadata-is-empty",
+    title: "metadata whose key is missing counts as empty",
+    source: SOURCE,
+    breaks: "A Kafka consumer silently continues without its metadata.",
+    edits: [
+      {
+        file: "kafka/groups/offsets.ts",
+        find: "if (position.lacksKey) return",
+        replace: "if (position.lacksKey && position.stopped) return",
+      },
+    ],
+    test: "test/runtime/replica/key-retirement.test.ts",
+  },
+  {
+    name: "purge-judged-by-new-settings",
+    title: "a purge is judged by settings that were lowered after it",
+    source: SOURCE,
+    breaks: "A deleted value outlives its deadline in a quiet log.",
+    edits: [
+      {
+        file: "statemachine/log-state.ts",
+        find: "this.#isPurgeOutdated ||= keepsLess",
+        replace: "this.#isPurgeOutdated &&= keepsLess",
+      },
+    ],
+    test: "test/runtime/replica/maintenance/purges.test.ts",
+  },
+  {
+    name: "checkpoint-hides-outdated-purge",
+    title: "a purge that is known only from a checkpoint counts as up to date",
+    source: SOURCE,
+    breaks: "After a restart, a triggered snapshot leaves a deleted value.",
+    edits: [
+      {
+        file: "statemachine/log-state.ts",
+        find: "image.purge;\n    this.#isPurgeOutdated = true;",
+        replace: "image.purge;",
+      },
+    ],
+    test: "test/runtime/replica/maintenance/purges.test.ts",
+  },
+  {
+    name: "partitions-by-one-node",
+    title: "a client asks a single node for the partitions of a topic",
+    source: SOURCE,
+    breaks: "A deleted value lives on in a partition that the node did not know.",
+    edits: [
+      {
+        file: "client/further-partitions.ts",
+        find: '"CONSISTENCY_LINEARIZABLE"',
+        replace: '"CONSISTENCY_LOCAL"',
+      },
+    ],
+    test: "test/client/topics.test.ts",
+  },
+  {
+    name: "producer-age-wraps",
+    title: "a leader judges the age of a producer by a catalogue that lags",
+    source: SOURCE,
+    breaks: "The batches of a new Kafka producer change places.",
+    edits: [
+      {
+        file: "kafka/producer-ids.ts",
+        find: '  await node.catalogue.list("linearizable");\n',
+        replace: "",
+      },
+    ],
+    test: "test/kafka/going-on.test.ts",
+  },
+  {
+    name: "unseen-voter-is-ready",
+    title: "a voter whose metrics cannot be read counts as healthy",
+    source: SOURCE,
+    breaks: "An operator is told to stop a node that the majority needs.",
+    edits: [
+      {
+        file: "cli/health/may-stop.ts",
+        find: "ready.length - unseen.length < needed",
+        replace: "ready.length < needed",
+      },
+    ],
+    test: "test/cli/check.test.ts",
+  },
+];

@@ -142,6 +142,7 @@ describe("a producer that a log does not know", () => {
       cluster.simulation.kill(host);
       await cluster.restarted(host);
     }
+    await cluster.agreed();
     expect([await send(old, 50), await send(old, 50), await send(old, 51)]).toEqual([0, 0, 1]);
     expect(await send(old, 53)).toBe("OUT_OF_ORDER_SEQUENCE_NUMBER");
     expect(await send(ofEarlierRelease, 9)).toBe(2);

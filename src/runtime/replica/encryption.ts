@@ -106,8 +106,9 @@ export function needKeys(
   const { baseOffset = log.start.nextOffset } = remote.segments()[0] ?? {};
   const first = Math.max(trimmedTo, Math.min(baseOffset, log.start.nextOffset));
   const held = encryption?.keyIds ?? [];
+  const kept = compacted.segments().filter(({ nextOffset }) => nextOffset > trimmedTo);
   const needed = [
-    ...compacted.segments().map(({ baseOffset: from, keyId }) => ({ from, keyId })),
+    ...kept.map(({ baseOffset: from, keyId }) => ({ from, keyId })),
     ...keysBetween(keys, first, next),
   ];
   const missing = needed.find(({ keyId }) => keyId !== undefined && !held.includes(keyId));

@@ -205,7 +205,8 @@ export class Replica implements ReplicaApi {
     const { keys, state, trimmedTo } = restored;
     const remote = remoteLogOf(node, directory, state);
     // The last key of this log may be retired by now, so only the stored records need theirs.
-    needKeys({ ...node, compacted, log, remote }, keys, trimmedTo, log.tail.nextOffset);
+    const first = Math.max(trimmedTo, state.logStartOffset);
+    needKeys({ ...node, compacted, log, remote }, keys, first, log.tail.nextOffset);
     const configuration = restored.configurations.at(-1);
     if (configuration !== undefined) members.changed(configuration);
     const ignored = members.ignoredVoters;

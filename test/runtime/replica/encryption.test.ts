@@ -174,6 +174,13 @@ describe("the keys that a node needs at its start", () => {
     expect(() => start()).toThrow(old);
   });
 
+  it("exclude the key of a compacted file that is trimmed but not deleted yet", () => {
+    const segments = () => [{ baseOffset: 0, nextOffset: 10, keyId: old }];
+    const withFile = { ...context, compacted: { segments } } as unknown as ReplicaContext;
+    expect(() => needKeys(withFile, [], 9, Infinity)).toThrow(old);
+    expect(() => needKeys(withFile, [], 10, Infinity)).not.toThrow();
+  });
+
   // The log may delete records after its last checkpoint. Then `segments list` shows their key no
   // more, and the operator may have destroyed it.
   it("exclude the keys of records that were deleted since the checkpoint", () => {

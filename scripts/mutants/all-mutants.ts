@@ -14,6 +14,7 @@ import { NAME_BUGS } from "./bugs/names.ts";
 import { PAST_BUGS } from "./bugs/past.ts";
 import { QUEUE_BUGS } from "./bugs/queues.ts";
 import { REPLAY_BUGS } from "./bugs/replay.ts";
+import { RESCUE_BUGS } from "./bugs/rescue.ts";
 import { STORAGE_BUGS } from "./bugs/storage.ts";
 import type { Mutant } from "./mutant.ts";
 
@@ -28,6 +29,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...PAST_BUGS,
   ...ERASURE_BUGS,
   ...REPLAY_BUGS,
+  ...RESCUE_BUGS,
   ...NAME_BUGS,
   ...CLIENT_BUGS,
   ...KEY_INDEX_BUGS,

@@ -194,12 +194,14 @@ function namedLines(one: NamedLogPlan, directory: string): readonly string[] {
   return [facts.join(" "), ...corruptionLines(one, `the log ${name}`).map((line) => `  ${line}`)];
 }
 
-function keptText({ best, firstOffset, log, missing }: LogChoice): string {
+function keptText({ best, firstOffset, log, missing, remote }: LogChoice): string {
   const from = firstOffset === 0 ? "" : `from offset ${grouped(firstOffset)} and `;
   const hasHoles =
     missing.length + best.log.corruptFiles.length > 0 ||
     log.unreadable.some(({ index }) => index < (log.cutAt?.index ?? Infinity));
-  return `${hasHoles ? "only some of the" : "all"} records ${from}before offset ${grouped(log.nextOffset)}`;
+  const which = hasHoles ? "only some of the" : "all";
+  const proviso = remote === undefined ? "" : ", if the remote storage still has its part";
+  return `${which} records ${from}before offset ${grouped(log.nextOffset)}${proviso}`;
 }
 
 function corruptionLines({ best, cutRecords, log }: LogChoice, logText: string): readonly string[] {

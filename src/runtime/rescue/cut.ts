@@ -72,15 +72,19 @@ function outlivesCut(one: Control, at: EntryId, followsUnknown: boolean): boolea
 
 /** Returns the controls to append to a log that the cut has left with this state and end. */
 export function carriedControls({ controls }: Cut, state: LogState, end: Offset): Control[] {
-  return controls.flatMap((one): Control[] => {
-    if (one.control === "trim")
-      return [{ ...one, logStartOffset: Offset(Math.min(one.logStartOffset, end)) }];
-    if (one.control !== "uploaded") return [one];
-    // The announcement is built anew, because it may be the corrupt entry.
-    const { firstIndex, object } = one.segment;
-    const isAnnounced = state.remote?.upload?.object === object;
-    return isAnnounced ? [one] : [{ control: "upload", object, firstIndex }, one];
-  });
+  // Trims come first. They may cover a segment whose upload is corrupt, which blocks later ones.
+  const rank = ({ control }: Control) => (control === "trim" ? 0 : 1);
+  return controls
+    .toSorted((one, other) => rank(one) - rank(other))
+    .flatMap((one): Control[] => {
+      if (one.control === "trim")
+        return [{ ...one, logStartOffset: Offset(Math.min(one.logStartOffset, end)) }];
+      if (one.control !== "uploaded") return [one];
+      // The announcement is built anew, because it may be the corrupt entry.
+      const { firstIndex, object } = one.segment;
+      const isAnnounced = state.remote?.upload?.object === object;
+      return isAnnounced ? [one] : [{ control: "upload", object, firstIndex }, one];
+    });
 }
 
 export async function saveCut({ place, ports }: OpenedLog, cut: Cut): Promise<void> {

@@ -3,7 +3,7 @@ import { isBehind } from "../../common/disk-mark.ts";
 import type { Membership } from "../../common/membership.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { termAt } from "../replica/checkpoints/checkpoints.ts";
-import type { LogPlace } from "./opened-log.ts";
+import { chainOf, type LogPlace } from "./opened-log.ts";
 import { ranked, type Trial } from "./survivors.ts";
 
 /** Adds a note to each copy that the others show to be on a former disk, or to be an old copy. */
@@ -47,11 +47,16 @@ function whyOldCopy({ disk, disks, survivor }: Trial, all: readonly Trial[]): st
 }
 
 /** Whether the copy has an entry that `best` would have too if both had the same history. */
-export function hasOtherHistory({ history }: Trial, best: WriteAheadLog): boolean {
+export async function hasOtherHistory({ history }: Trial, best: WriteAheadLog): Promise<boolean> {
   if (history === undefined) return false;
-  const { chain, committed, last } = history;
+  const { committed, last } = history;
   const terms = best.terms();
   if (committed.index < terms.prev.index) return committed.term > terms.prev.term;
   if (termAt(terms, committed.index) !== committed.term) return true;
-  return termAt(terms, last.index) === last.term && (best.chainAt(last.index) ?? chain) !== chain;
+  // An old copy may have voted twice, so that both histories have a leader of the same term.
+  for (const { chain, index, term } of [committed, last]) {
+    if (chain === undefined || termAt(terms, index) !== term) continue;
+    if (((await chainOf(best, index)) ?? chain) !== chain) return true;
+  }
+  return false;
 }

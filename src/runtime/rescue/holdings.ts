@@ -35,7 +35,9 @@ export function holdingsOf(
   // The log still lists an erased object if the entry that trimmed it is the corrupt one.
   const erased = cut?.controls.flatMap((one) => (one.control === "erased" ? one.objects : []));
   const gone = remote?.segments.findLast(({ object }) => erased?.includes(object));
-  const storedFrom = gone?.nextOffset ?? firstOffset;
+  const storedFrom = Offset(
+    Math.max(firstOffset, gone?.nextOffset ?? remote?.segments[0]?.baseOffset ?? 0),
+  );
   const storedTo = unlocatedFrom(state);
   return {
     firstOffset,

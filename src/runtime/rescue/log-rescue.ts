@@ -76,9 +76,10 @@ export class LogRescue {
       // Require intact compacted files only for the default log. A node cannot run without that
       // log, but it can run without any of the others.
       if (place.identity.log === undefined) await requireCompactedLog(opened);
-      const forks = trials.filter(
-        (one) => one.history?.hasConflict === true || hasOtherHistory(one, opened.log),
-      );
+      const forks: Trial[] = [];
+      for (const one of trials)
+        if (one.history?.hasConflict === true || (await hasOtherHistory(one, opened.log)))
+          forks.push(one);
       const repaired = await repairFromCopies(ports, others, opened, best);
       const survivors = trials.map(({ survivor }) => survivor);
       const why = whyBetter(best, rest[0]?.survivor);

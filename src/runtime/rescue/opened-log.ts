@@ -1,4 +1,5 @@
-import type { FatalError } from "../../common/errors.ts";
+import { LogIndex } from "../../common/brand.ts";
+import { type FatalError, LogError } from "../../common/errors.ts";
 import type { Random } from "../../common/ports.ts";
 import { openDataDirectory } from "../../storage/data-directory.ts";
 import type { FileSystem } from "../../storage/disk/file-system.ts";
@@ -91,4 +92,17 @@ export async function stateAtEnd({ data, log }: Pick<OpenedLog, "data" | "log">)
   const { committed, state } = await restoreState(log, data.checkpoints, origin);
   await applyRest(log, state);
   return { state, committed: committed?.index ?? 0 };
+}
+
+/** Returns the chain of an entry of the log, or undefined if corruption hides it. */
+export async function chainOf(log: WriteAheadLog, index: LogIndex): Promise<number | undefined> {
+  if (index >= log.tail.last.index) return log.tail.chain;
+  const next = LogIndex(index + 1);
+  const read = async () => (await log.read(next, 1, next)).prevChain;
+  return log.chainAt(index) ?? read().catch(unlessCorrupt);
+}
+
+export function unlessCorrupt(thrown: unknown): undefined {
+  if (!(thrown instanceof LogError)) throw thrown;
+  return undefined;
 }

@@ -1,6 +1,6 @@
 import { LogIndex, type NodeId, type Offset, type Term } from "../../common/brand.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
-import { FatalError, LogError } from "../../common/errors.ts";
+import { FatalError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { versionForLogs } from "../../common/topics.ts";
 import type { Control } from "../../statemachine/control.ts";
@@ -18,7 +18,7 @@ import type { FaultyEntry, StampInput } from "../../storage/types.ts";
 import { controlEntry, membersEntry } from "../offline-entries.ts";
 import { checkpointBefore } from "../replica/checkpoints/checkpoints.ts";
 import { carriedControls, type Cut, planCut, saveCut, unfinishedCut } from "./cut.ts";
-import { type LogPlace, type OpenedLog, openLog, stateAtEnd } from "./opened-log.ts";
+import { type LogPlace, type OpenedLog, openLog, stateAtEnd, unlessCorrupt } from "./opened-log.ts";
 
 /** The result of repairing the copy from which the new cluster continues. */
 export interface RescuedLog {
@@ -208,11 +208,6 @@ async function repairFrom(
     return true;
   }
   return false;
-}
-
-function unlessCorrupt(thrown: unknown): undefined {
-  if (!(thrown instanceof LogError)) throw thrown;
-  return undefined;
 }
 
 /**

@@ -293,7 +293,8 @@ function remoteWarnings({ name, remote }: LogChoice & { readonly name: string })
   if (remote === undefined) return [];
   return [
     `${rangeText(remote)} of the log ${name} are only in the remote storage, which the rescue ` +
-      "does not read; keep all its folders, and give the node the same remote.storage.location",
+      "does not read, and from which a newer trim may have deleted them; keep all its folders, " +
+      "and give the node the same remote.storage.location",
   ];
 }
 

@@ -13,6 +13,7 @@ import { termAt } from "../replica/checkpoints/checkpoints.ts";
 import { conflictOf } from "../replica/conflict.ts";
 import { factOf } from "./identities.ts";
 import {
+  chainOf,
   type LogPlace,
   type OpenedLog,
   openOnOverlay,
@@ -68,9 +69,8 @@ interface SurvivingDisk extends Pick<DiskIdentity, "diskId" | "forgot" | "retire
 /** What shows whether two copies have the same history. */
 interface History {
   readonly firstIndex: number;
-  readonly committed: EntryId;
-  readonly last: EntryId;
-  readonly chain: number;
+  readonly committed: EntryId & { readonly chain: number | undefined };
+  readonly last: EntryId & { readonly chain: number };
   /** Whether the node has met a leader that lacked one of its committed entries. */
   readonly hasConflict: boolean;
 }
@@ -90,7 +90,7 @@ export async function tryStart(ports: RescuePorts, place: LogPlace, root?: Trial
     const unsure = identity.log !== undefined && !opened.data.hardState.trusted;
     const gap = place.journal.gapOf(path);
     const disks = opened.data.disks.current;
-    const history = historyOf(opened, log.committed);
+    const history = await historyOf(opened, log.committed);
     const note =
       (gap && "its newest entries may be missing") ??
       noteOn(disk) ??
@@ -114,13 +114,16 @@ function noteOn(disk: Trial["disk"]): string | undefined {
   return disk.retired && factOf(disk.retired);
 }
 
-function historyOf({ data, log }: OpenedLog, index: LogIndex): History {
+async function historyOf({ data, log }: OpenedLog, index: LogIndex): Promise<History> {
   const { chain, last } = log.tail;
   return {
     firstIndex: log.start.last.index + 1,
-    committed: { index, term: termAt(log.terms(), index) ?? last.term },
-    last,
-    chain,
+    committed: {
+      index,
+      term: termAt(log.terms(), index) ?? last.term,
+      chain: await chainOf(log, index),
+    },
+    last: { ...last, chain },
     hasConflict: conflictOf({ directory: data, log }) !== undefined,
   };
 }

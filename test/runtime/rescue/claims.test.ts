@@ -111,6 +111,24 @@ describe("the directories of a rescue", () => {
     }
   });
 
+  it("show two histories that have the same terms", async () => {
+    const cluster = await SmallCluster.started(7, {}, { nodes: 1 });
+    const old = await lastDisk(cluster);
+    const disk = old.fork();
+    for (const [side, more] of [
+      ["short", 0],
+      ["long", 30],
+    ] as const) {
+      await startFrom(cluster, old);
+      await cluster.append("k", side);
+      await cluster.fill(more);
+      const copy = gathered([cluster.host("n1")]);
+      for (const path of copy.files()) disk.put(`${side}/${path}`, copy.readFile(path));
+    }
+    const { gaps } = await planOf(disk, ["short/n1", "long/n1"]);
+    expect(gaps).toEqual([expect.stringContaining("short/n1 shows that there are two histories")]);
+  });
+
   it("may be that of a node which has removed itself", async () => {
     const cluster = await SmallCluster.started(4, {});
     await cluster.fill(3);
@@ -171,25 +189,29 @@ describe("a rescue that cuts a log", () => {
       void (await (await Rescue.open({ fileSystem, random: seededRandom(1) }, ["n1"])).run());
     for await (const { disk: crashed, label, side } of everyBoundary(() => undefined, run, disk)) {
       if (side === "before") continue;
-      const killed = crashed.fork();
-      killed.kill();
-      crashed.crash(ALL_LOST);
-      for (const left of [killed, crashed]) {
-        expect(await rescued(left, ["n1"]), label).toMatchObject(KEPT);
-        const log = { nextOffset: 30, cutAt: undefined };
-        expect(await planOf(left), label).toMatchObject({ ...KEPT, log });
-      }
+      // A crash differs from the one before it only after a sync.
+      if (label.includes("sync")) crashed.crash(ALL_LOST);
+      else crashed.kill();
+      expect(await rescued(crashed, ["n1"]), label).toMatchObject(KEPT);
+      const log = { nextOffset: 30, cutAt: undefined };
+      expect(await planOf(crashed), label).toMatchObject({ ...KEPT, log });
     }
   });
 
-  it("names the records whose upload is the corrupt entry, and so does the node", async () => {
-    const { cluster, disk } = await uploadedLate();
-    corrupt(disk, "n1", '"baseOffset":20');
-    const { missing } = await rescued(disk, ["n1"]);
-    expect(missing).toEqual([{ baseOffset: 20, nextOffset: 30 }]);
-    await startFrom(cluster, disk);
-    expect(await lostIn(cluster)).toContain("offsets 20 to 29 cannot be read");
-  });
+  it.each([
+    [0, 5, 10],
+    [20, 20, 30],
+  ])(
+    "names the gap if the upload from %i is corrupt, and so does the node",
+    async (base, from, to) => {
+      const { cluster, disk } = await uploadedLate();
+      corrupt(disk, "n1", `"baseOffset":${base}`);
+      const { missing } = await rescued(disk, ["n1"]);
+      expect(missing).toEqual([{ baseOffset: from, nextOffset: to }]);
+      await startFrom(cluster, disk);
+      expect(await lostIn(cluster)).toContain(`offsets ${from} to ${to - 1} cannot be read`);
+    },
+  );
 
   it("leaves a node that notices when the old objects or its store are gone", async () => {
     const { cluster, disk } = await uploadedLate();

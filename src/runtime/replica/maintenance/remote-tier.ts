@@ -181,11 +181,13 @@ export class RemoteTier {
   #unlocatedRecords(): string | undefined {
     const { compacted, log, state } = this.#context;
     if (state.remote === undefined || !this.#leads) return undefined;
-    const from = unlocatedFrom(state);
-    if (from >= log.logStartOffset || compacted.upTo.index >= log.start.last.index)
-      return undefined;
+    const { baseOffset = 0 } = state.remote.segments[0] ?? {};
+    const lacksFirst = baseOffset > state.logStartOffset;
+    const from = lacksFirst ? state.logStartOffset : unlocatedFrom(state);
+    const end = Math.min(lacksFirst ? baseOffset : Infinity, log.logStartOffset);
+    if (from >= end || compacted.upTo.index >= log.start.last.index) return undefined;
     return (
-      `offsets ${from} to ${log.logStartOffset - 1} cannot be read: the log has lost the entries ` +
+      `offsets ${from} to ${end - 1} cannot be read: the log has lost the entries ` +
       "that name their objects, so delete nothing from the remote storage"
     );
   }
@@ -196,7 +198,8 @@ export class RemoteTier {
     if (remote.store !== undefined || !replay.isOver) return undefined;
     const end = Math.min(unlocatedFrom(state), log.logStartOffset);
     if (end <= state.logStartOffset) return undefined;
-    return `offsets ${state.logStartOffset} to ${end - 1} cannot be read: this node has no remote storage`;
+    const part = `offsets ${state.logStartOffset} to ${end - 1}`;
+    return `${part} cannot be read: this node has no remote storage`;
   }
 
   async #retryLost(): Promise<boolean> {

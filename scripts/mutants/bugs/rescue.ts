@@ -1,0 +1,137 @@
+import type { Mutant } from "../mutant.ts";
+
+const COMMON = {
+  source: "the rescue of Balsa 0.4.0, and its relatives",
+  test: "test/runtime/rescue/claims.test.ts",
+};
+
+/** Bugs in which a rescue, or the node after it, claims more than was kept. */
+export const RESCUE_BUGS: readonly Mutant[] = [
+  {
+    ...COMMON,
+    name: "rescue-counts-names",
+    title: "a rescue counts a replaced disk for its node",
+    breaks: "It says that nothing is lost, and lacks acknowledged records.",
+    edits: [
+      {
+        file: "runtime/rescue/evidence.ts",
+        find: "known.diskId === disk?.diskId;",
+        replace: "disk !== undefined;",
+      },
+    ],
+  },
+  {
+    ...COMMON,
+    name: "rescue-ignores-marks",
+    title: "a rescue counts an old copy that another directory exposes",
+    breaks: "It says that nothing is lost without a majority.",
+    edits: [
+      { file: "runtime/rescue/evidence.ts", find: "stranger ?? oldCopy;", replace: "stranger;" },
+    ],
+  },
+  {
+    ...COMMON,
+    name: "rescue-ignores-histories",
+    title: "a rescue does not compare the committed entries of the copies",
+    breaks: "The records of one history are dropped without a word.",
+    edits: [
+      {
+        file: "runtime/rescue/evidence.ts",
+        find: "!== committed.term) return true;",
+        replace: "!== committed.term) return false;",
+      },
+    ],
+  },
+  {
+    ...COMMON,
+    name: "rescue-ignores-conflict",
+    title: "a rescue ignores a recorded conflict",
+    breaks: "The operator does not learn of the other history.",
+    edits: [
+      {
+        file: "runtime/rescue/log-rescue.ts",
+        find: "one.history?.hasConflict === true || ",
+        replace: "",
+      },
+    ],
+  },
+  {
+    ...COMMON,
+    name: "cut-drops-uploads",
+    title: "the cut of a rescue drops later uploads",
+    breaks: "Records in the remote storage cannot be read.",
+    edits: [
+      {
+        file: "runtime/rescue/cut.ts",
+        find: "return one.segment.lastIndex < at.index;",
+        replace: "return false;",
+      },
+    ],
+  },
+  {
+    ...COMMON,
+    name: "cut-drops-trims",
+    title: "the cut of a rescue drops later trims",
+    breaks: "Deleted records come back.",
+    edits: [{ file: "runtime/rescue/cut.ts", find: '  "trim",\n', replace: "" }],
+  },
+  {
+    ...COMMON,
+    name: "cut-is-not-saved",
+    title: "a repeated rescue forgets what the interrupted one has cut",
+    breaks: "Records in the remote storage cannot be read.",
+    edits: [
+      {
+        file: "runtime/rescue/cut.ts",
+        find: "cut.last.index) === cut.last.term)",
+        replace: "cut.last.index) !== 0)",
+      },
+    ],
+  },
+  {
+    ...COMMON,
+    name: "cut-skips-corrupt-creation",
+    title: "a rescue lists the logs that follow a corrupt creation",
+    breaks: "A log that nobody has deleted counts as deleted.",
+    edits: [{ file: "runtime/rescue/cut.ts", find: "at, unknown > 0)", replace: "at, false)" }],
+  },
+  {
+    ...COMMON,
+    name: "remote-gap-is-silent",
+    title: "a leader does not report records whose objects it does not know",
+    breaks: "The check passes although records cannot be read.",
+    edits: [
+      {
+        file: "runtime/replica/maintenance/remote-tier.ts",
+        find: "if (from >= end ||",
+        replace: "if (from >= 0 ||",
+      },
+    ],
+  },
+  {
+    ...COMMON,
+    name: "inherited-objects-not-listed",
+    title: "a leader does not look for the objects of an earlier cluster",
+    breaks: "The check passes although the old folder is gone.",
+    edits: [
+      {
+        file: "runtime/replica/maintenance/remote-tier.ts",
+        find: "this.#findInherited(store, segments);",
+        replace: "this.#findInherited(store, []);",
+      },
+    ],
+  },
+  {
+    ...COMMON,
+    name: "absent-store-is-silent",
+    title: "a node without a store does not report its remote records",
+    breaks: "The check passes although records cannot be read.",
+    edits: [
+      {
+        file: "runtime/replica/maintenance/remote-tier.ts",
+        find: "if (end <= state.logStartOffset)",
+        replace: "if (end >= 0)",
+      },
+    ],
+  },
+];

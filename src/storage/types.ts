@@ -83,7 +83,7 @@ export interface KnownDisks {
    * compared with such a node since it held this, unless it is an older copy that has forgotten so.
    */
   readonly beforeUnknown?: DiskProgress | undefined;
-  /** The nodes that this disk has been compared with since the last start. */
+  /** The nodes, other than founders, that this disk has been compared with since its start. */
   readonly compared?: readonly NodeId[] | undefined;
   readonly conflict?: Conflict | undefined;
 }

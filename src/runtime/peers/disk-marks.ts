@@ -93,9 +93,7 @@ export class DiskMarks {
    */
   get isAlone(): boolean {
     if (this.#context.members.peers.length > 0 || !this.ownDiskIsVoter) return false;
-    const founders = this.#identity.current.cluster?.voters ?? [];
-    const marked = [...this.#disks.current.marks.keys()];
-    return marked.every((nodeId) => founders.some((founder) => founder.nodeId === nodeId));
+    return [...this.#disks.current.marks.keys()].every((nodeId) => this.#isFounder(nodeId));
   }
 
   /**
@@ -151,7 +149,11 @@ export class DiskMarks {
     const isKnown = this.#isVotersDisk(peer);
     if (!isKnown && theirs.isMember !== true) return;
     const wasSettled = this.isSettled(peer.nodeId);
-    await this.#disks.update((known) => afterComparison(known, theirs, isKnown));
+    await this.#disks.update((known) => {
+      const after = afterComparison(known, theirs, isKnown);
+      // Each start knows the founders anyway.
+      return this.#isFounder(peer.nodeId) ? after : withCompared(after, peer.nodeId);
+    });
     this.#comparedWith.add(peer.nodeId);
     if (!isKnown) return;
     if (theirs.compared === true) this.#compared.set(peer.nodeId, peer.bootId);
@@ -264,6 +266,10 @@ export class DiskMarks {
     return before.get(nodeId) ?? beforeUnknown ?? this.#held;
   }
 
+  #isFounder(nodeId: NodeId): boolean {
+    return this.#identity.current.cluster?.voters.some((one) => one.nodeId === nodeId) === true;
+  }
+
   get #enforced(): boolean {
     return this.#disks.current.clusterVersion >= SINCE_VERSION.forgetfulDisks;
   }
@@ -315,11 +321,15 @@ export class DiskMarks {
 function afterComparison(disks: KnownDisks, theirs: Handshake, isKnown: boolean): KnownDisks {
   const { nodeId } = theirs.identity;
   const marked = isKnown && theirs.compared === true ? withProgressOf(theirs, disks) : disks;
-  const { compared = [] } = disks;
-  if (compared.includes(nodeId)) return marked;
+  if (!disks.before.has(nodeId)) return marked;
   const before = new Map(disks.before);
   before.delete(nodeId);
-  return { ...marked, before, compared: [...compared, nodeId] };
+  return { ...marked, before };
+}
+
+function withCompared(disks: KnownDisks, nodeId: NodeId): KnownDisks {
+  const { compared = [] } = disks;
+  return compared.includes(nodeId) ? disks : { ...disks, compared: [...compared, nodeId] };
 }
 
 function withProgressOf({ identity, term }: Handshake, disks: KnownDisks): KnownDisks {

@@ -9,6 +9,19 @@ const COMMON = {
 export const RESCUE_BUGS: readonly Mutant[] = [
   {
     ...COMMON,
+    name: "rescue-keeps-corrupt-checkpoint",
+    title: "a rescue does not repair the checkpoint at the start of the log",
+    breaks: "No node can join the rescued one.",
+    edits: [
+      {
+        file: "runtime/rescue/log-rescue.ts",
+        find: "repairCheckpoint(opened, beside)",
+        replace: "repairCheckpoint(opened, [])",
+      },
+    ],
+  },
+  {
+    ...COMMON,
     name: "rescue-counts-names",
     title: "a rescue counts a replaced disk for its node",
     breaks: "It says that nothing is lost, and lacks acknowledged records.",

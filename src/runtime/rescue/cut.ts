@@ -52,6 +52,7 @@ const ALWAYS_KEPT: ReadonlySet<Control["control"]> = new Set([
   "version",
   "settings",
   "key",
+  "reencrypt",
   "trim",
   "erased",
   "deleteLog",

@@ -1,6 +1,9 @@
 // Works out which records a rescued log really has, and words the warnings about the others.
 import { Offset } from "../../common/brand.ts";
 import { unlocatedFrom } from "../../statemachine/remote-segments.ts";
+import { findCompactedLog } from "../../storage/compaction/open-compacted-log.ts";
+import { join, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
+import { missingCheckpoint } from "../replica/repair/file-repair.ts";
 import type { OpenedLog } from "./opened-log.ts";
 import type { RepairedLog } from "./renew-log.ts";
 import type { Trial } from "./survivors.ts";
@@ -19,16 +22,27 @@ export interface Holdings {
   readonly remote: OffsetRange | undefined;
   /** The number of records that a cut removes. */
   readonly cutRecords: number;
+  /** Whether no copy has the checkpoint at the start of the log, which new nodes need. */
+  readonly lacksCheckpoint: boolean;
 }
 
-export function holdingsOf(
-  { data, log }: OpenedLog,
+export async function holdingsOf(
+  { data, log, place, ports }: OpenedLog,
   { cut, result, state }: RepairedLog,
-): Holdings {
+): Promise<Holdings> {
   const { logStartOffset: firstOffset, remote } = state;
-  const isCompacted = data.hardState.current.compactedTo >= log.start.last.index;
-  const local = isCompacted ? firstOffset : log.logStartOffset;
-  const notLocal = (baseOffset: Offset, end: Offset): OffsetRange[] => {
+  const directory = join(place.path, SNAPSHOT_DIRECTORY);
+  const { corruption, manifest } = await findCompactedLog(
+    ports.fileSystem,
+    directory,
+    data.hardState,
+    [],
+    true,
+  );
+  const isCompacted =
+    manifest !== undefined && corruption.length === 0 && manifest.index >= log.start.last.index;
+  const local = Math.min(isCompacted ? manifest.logStartOffset : Infinity, log.logStartOffset);
+  const notLocal = (baseOffset: Offset, end: number): OffsetRange[] => {
     const nextOffset = Offset(Math.min(end, local));
     return baseOffset < nextOffset ? [{ baseOffset, nextOffset }] : [];
   };
@@ -43,6 +57,7 @@ export function holdingsOf(
     firstOffset,
     missing: [...notLocal(firstOffset, storedFrom), ...notLocal(storedTo, local)],
     remote: notLocal(storedFrom, storedTo)[0],
+    lacksCheckpoint: missingCheckpoint(log, data.checkpoints) !== undefined,
     cutRecords: cut === undefined ? 0 : cut.nextOffset - result.nextOffset,
   };
 }

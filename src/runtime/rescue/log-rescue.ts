@@ -16,6 +16,7 @@ import {
   type RescuePorts,
 } from "./opened-log.ts";
 import {
+  repairCheckpoint,
   repairEntries,
   type RepairedLog,
   requireCompactedLog,
@@ -36,6 +37,10 @@ export interface LogChoice extends Holdings {
   /** What the rescued log lacks or may lack, apart from the corrupt entries that `log` lists. */
   readonly losses: readonly string[];
 }
+
+const NO_CHECKPOINT =
+  "the checkpoint at its start is corrupt or absent, so no node can be added until you copy that " +
+  "file from a backup, or a trim has deleted the oldest segments";
 
 /** Rescues one log from its surviving copies. */
 export class LogRescue {
@@ -83,7 +88,7 @@ export class LogRescue {
       const repaired = await repairFromCopies(ports, others, opened, best);
       const survivors = trials.map(({ survivor }) => survivor);
       const why = whyBetter(best, rest[0]?.survivor);
-      const holdings = holdingsOf(opened, repaired);
+      const holdings = await holdingsOf(opened, repaired);
       // A repair may have uncovered a newer configuration.
       const newest = repaired.cut ? undefined : repaired.state.configuration?.membership;
       const majority =
@@ -94,9 +99,10 @@ export class LogRescue {
         ...unusable.map(({ path }) => `${path} cannot be used, and may have newer records`),
         ...holdings.missing.map(
           (range) =>
-            `${rangeText(range)} cannot be read, because the entry that trimmed them or moved ` +
-            "them to the remote storage is lost; delete nothing from that storage",
+            `${rangeText(range)} cannot be read, because a compacted file or the entry of their ` +
+            "trim or upload is lost; delete no backup, and nothing from the remote storage",
         ),
+        ...(holdings.lacksCheckpoint ? [NO_CHECKPOINT] : []),
         ...cutWarnings(repaired, trials),
       ];
       const choice = { survivors, best, why, log: repaired.result, majority, losses, ...holdings };
@@ -181,12 +187,13 @@ async function repairFromCopies(
   ports: RescuePorts,
   others: readonly LogPlace[],
   opened: OpenedLog,
-  { log: { corrupt } }: UsableSurvivor,
+  { log: { corrupt, lacksCheckpoint } }: UsableSurvivor,
 ): Promise<RepairedLog> {
   const beside: OpenedLog[] = [];
   try {
-    if (corrupt.length > 0)
+    if (corrupt.length > 0 || lacksCheckpoint)
       for (const place of others) beside.push(await openOnOverlay(ports, place));
+    if (lacksCheckpoint) await repairCheckpoint(opened, beside);
     return await repairEntries(
       opened,
       corrupt,

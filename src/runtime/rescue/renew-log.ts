@@ -14,7 +14,7 @@ import { SegmentFiles } from "../../storage/log/segment-files.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { decodeCheckpoint } from "../../storage/snapshots/checkpoint-file.ts";
 import { isIntact } from "../../storage/snapshots/checkpoints.ts";
-import type { FaultyEntry, StampInput } from "../../storage/types.ts";
+import type { Checkpoint, FaultyEntry, SegmentStatus, StampInput } from "../../storage/types.ts";
 import { controlEntry, membersEntry } from "../offline-entries.ts";
 import { checkpointBefore } from "../replica/checkpoints/checkpoints.ts";
 import { carriedControls, type Cut, planCut, saveCut, unfinishedCut } from "./cut.ts";
@@ -97,9 +97,30 @@ export async function repairEntries(
 async function checkpointSealed({ data, log }: OpenedLog): Promise<void> {
   const next = log.segments().find(({ state }) => state !== "sealed");
   if (next === undefined || isIntact(data.checkpoints, LogIndex(next.firstIndex - 1))) return;
+  const checkpoint = await computeCheckpoint({ data, log }, next);
+  if (checkpoint !== undefined) await data.checkpoints.save(checkpoint);
+}
+
+/** Computes the checkpoint at the start of the log from another copy that reaches back to it. */
+export async function repairCheckpoint(
+  { data, log }: OpenedLog,
+  others: readonly OpenedLog[],
+): Promise<void> {
+  const { chain, last } = log.start;
+  for (const other of others) {
+    const next = other.log.segments().find(({ firstIndex }) => firstIndex === last.index + 1);
+    const checkpoint = next && (await computeCheckpoint(other, next));
+    if (checkpoint?.start.chain === chain) return data.checkpoints.save(checkpoint);
+  }
+}
+
+async function computeCheckpoint(
+  { data, log }: Pick<OpenedLog, "data" | "log">,
+  next: SegmentStatus,
+): Promise<Checkpoint | undefined> {
   const bytes = await checkpointBefore({ directory: data, log }, next).catch(unlessCorrupt);
   const decoded = bytes && decodeCheckpoint(bytes);
-  if (decoded?.kind === "valid") await data.checkpoints.save(decoded.checkpoint);
+  return decoded?.kind === "valid" ? decoded.checkpoint : undefined;
 }
 
 /**

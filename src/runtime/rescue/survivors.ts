@@ -11,6 +11,7 @@ import { type SnapshotFile, snapshotFiles } from "../../storage/recovery/list.ts
 import type { DiskIdentity, FaultyEntry, KnownDisks } from "../../storage/types.ts";
 import { termAt } from "../replica/checkpoints/checkpoints.ts";
 import { conflictOf } from "../replica/conflict.ts";
+import { missingCheckpoint } from "../replica/repair/file-repair.ts";
 import { factOf } from "./identities.ts";
 import {
   chainOf,
@@ -33,6 +34,8 @@ export interface SurvivingLog {
   readonly corrupt: readonly FaultyEntry[];
   /** The corrupt files of the compacted log. */
   readonly corruptFiles: readonly string[];
+  /** Whether the checkpoint at the start of the log is corrupt or absent. New nodes need it. */
+  readonly lacksCheckpoint: boolean;
   readonly currentTerm: Term;
   readonly members: Membership;
 }
@@ -150,6 +153,7 @@ async function describe(
     newestRecordMs: await newestRecordMs(log),
     corrupt: log.faulty,
     corruptFiles: compacted.filter(isCorrupt).map((file) => file.path),
+    lacksCheckpoint: missingCheckpoint(log, data.checkpoints) !== undefined,
     currentTerm: Term(Math.max(data.hardState.current.currentTerm, last.term)),
     members: state.configuration?.membership ?? { voters: voters.map(({ nodeId }) => nodeId) },
   };
@@ -170,8 +174,8 @@ function compare(one: SurvivingLog, other: SurvivingLog): number {
   return byEnd || countCorrupt(other) - countCorrupt(one);
 }
 
-function countCorrupt({ corrupt, corruptFiles }: SurvivingLog): number {
-  return corrupt.length + corruptFiles.length;
+function countCorrupt({ corrupt, corruptFiles, lacksCheckpoint }: SurvivingLog): number {
+  return corrupt.length + corruptFiles.length + Number(lacksCheckpoint);
 }
 
 /** Returns the usable copies, the best one first. */

@@ -129,6 +129,26 @@ describe("the directories of a rescue", () => {
     expect(gaps).toEqual([expect.stringContaining("short/n1 shows that there are two histories")]);
   });
 
+  it("repair the checkpoint at the start of the log, or the plan names it", async () => {
+    const cluster = await SmallCluster.started(8, {});
+    await cluster.fill(40);
+    await cluster.agreed();
+    const earlier = gathered([cluster.host("n2")]);
+    await cluster.result((await replicaOf(cluster)).maintenance.trim(Offset(20)));
+    await cluster.fill(30);
+    await cluster.simulation.runFor(5000);
+    const disk = together(earlier, cluster.host("n1"));
+    const [first = ""] = disk
+      .files()
+      .filter((path) => /^n1.*checkpoint$/.test(path))
+      .toSorted();
+    disk.flip(first, 100);
+    expect((await planOf(disk)).gaps).toEqual([expect.stringContaining("no node can be added")]);
+    expect((await rescued(disk, ["n1", "n2"])).gaps).toEqual([]);
+    await startFrom(cluster, disk);
+    await join(cluster, cluster.host("n3"));
+  });
+
   it("may be that of a node which has removed itself", async () => {
     const cluster = await SmallCluster.started(4, {});
     await cluster.fill(3);

@@ -176,7 +176,7 @@ export async function fetchStartCheckpoint(
  * node cannot compute it again, because the entries before it are deleted, and cannot send a
  * snapshot without it.
  */
-function missingCheckpoint(
+export function missingCheckpoint(
   log: Pick<WriteAheadLog, "start">,
   checkpoints: Pick<CheckpointStore, "list">,
 ): LogIndex | undefined {

@@ -13,6 +13,7 @@ import { MEMBER_BUGS } from "./bugs/members.ts";
 import { NAME_BUGS } from "./bugs/names.ts";
 import { PAST_BUGS } from "./bugs/past.ts";
 import { QUEUE_BUGS } from "./bugs/queues.ts";
+import { BACKUP_BUGS } from "./bugs/backups.ts";
 import { REPLAY_BUGS } from "./bugs/replay.ts";
 import { RESCUE_BUGS } from "./bugs/rescue.ts";
 import { STORAGE_BUGS } from "./bugs/storage.ts";
@@ -28,6 +29,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...MEMBER_BUGS,
   ...PAST_BUGS,
   ...ERASURE_BUGS,
+  ...BACKUP_BUGS,
   ...REPLAY_BUGS,
   ...RESCUE_BUGS,
   ...NAME_BUGS,

@@ -1,4 +1,12 @@
-import { appendFileSync, existsSync, renameSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { TemporaryCluster } from "./temporary-cluster.ts";
 
@@ -59,6 +67,22 @@ describe("the commands for the files of a cluster with many logs", () => {
       3,
       expect.stringContaining("default, orders, bills"),
     ]);
+  });
+
+  it("do not pass over what they cannot read", async () => {
+    const [lost = ""] = readdirSync(cluster.path("old", "n3", "logs"));
+    for (const folder of [`logs/${lost}`, "snapshots"])
+      rmSync(cluster.path("old", "n3", folder), { recursive: true });
+    const segment = cluster.path("old", "n3", "log", `${"0".repeat(20)}.log`);
+    const bytes = readFileSync(segment);
+    bytes[bytes.indexOf("createLog")] = 0;
+    writeFileSync(segment, bytes);
+    expect(await succeed("segments list old/n3")).toMatch(
+      /is left out.*entry \d+ .* is unreadable/s,
+    );
+    for (const name of readdirSync(cluster.path("store")))
+      if (name.endsWith(".backup")) writeFileSync(cluster.path("store", name), "");
+    expect(await run("restore store --data-dir other")).toMatchObject({ code: 8 });
   });
 
   it("show the choice for each log before a rescue, and wipe all logs", async () => {

@@ -30,6 +30,7 @@ import { isOnlyMember, stateIn } from "../directories/directory-state.ts";
 import { corruptionFound } from "../failure.ts";
 import { counted } from "../output/numbers.ts";
 import { printVerdicts } from "../output/output.ts";
+import { say } from "../output/terminal.ts";
 
 export const verify = defineCommand({
   details:
@@ -166,8 +167,10 @@ async function remoteReferences(
   // knows that the segment is in remote storage.
   const [first] = await summarizeSegments(nodeFileSystem, path);
   const state = await stateIn(path, journals).catch((thrown: unknown) => {
-    if (thrown instanceof LogError) return undefined; // A newer program has written it.
-    throw thrown;
+    if (!(thrown instanceof LogError)) throw thrown;
+    // A newer program has written the state.
+    say(`warning: ${path}: any segments in remote storage are not checked: ${thrown.message}`);
+    return undefined;
   });
   if (state?.remote === undefined) return undefined;
   const { logStartOffset, remote, snapshot } = state;

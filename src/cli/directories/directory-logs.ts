@@ -4,7 +4,7 @@ import { partitionsOf, storedName } from "../../common/partition-name.ts";
 import { namesText } from "../../common/topics.ts";
 import { nameOf } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
-import { losesEntries } from "../../storage/recovery/finding.ts";
+import { isCorruption, losesEntries } from "../../storage/recovery/finding.ts";
 import type { Journals } from "../../storage/recovery/journal-scan.ts";
 import { storedIdentity, storedLogs } from "../../storage/recovery/stored-logs.ts";
 import { invalidValue } from "../failure.ts";
@@ -31,7 +31,9 @@ export const onlyLogFlag = {
  * @throws Failure if there is no log of that name
  */
 export async function logsIn(path: string, only?: string): Promise<readonly LogPlace[]> {
-  const { ready } = await storedLogs(nodeFileSystem, path);
+  const { findings, ready } = await storedLogs(nodeFileSystem, path);
+  for (const { file, what } of findings.filter(isCorruption))
+    say(`warning: the log in ${file} is left out: ${what}`);
   const own = (await storedIdentity(nodeFileSystem, path))?.log?.name ?? DEFAULT_LOG_NAME;
   const all = [{ name: own, path }];
   for (const log of ready)

@@ -14,14 +14,19 @@ import { storedIdentity } from "../../storage/recovery/stored-logs.ts";
 /**
  * Returns the state of the log in a directory, from the newest checkpoint and the entries after it.
  * Returns undefined if there is no checkpoint and the log does not begin with entry 1.
+ * @param leftOut receives the index at which unreadable entries are skipped
  */
-export async function stateIn(path: string, journals: Journals): Promise<LogState | undefined> {
+export async function stateIn(
+  path: string,
+  journals: Journals,
+  leftOut?: (index: number) => void,
+): Promise<LogState | undefined> {
   try {
-    return await readState(path, journals);
+    return await readState(path, journals, leftOut);
   } catch (thrown) {
     if (!isAbsent(thrown)) throw thrown;
     // A running node has deleted a file meanwhile.
-    return readState(path, journals);
+    return readState(path, journals, leftOut);
   }
 }
 
@@ -43,7 +48,11 @@ export async function isOnlyMember(path: string, journals: Journals): Promise<bo
   return cluster.voters.length === 1 && (disks?.value.marks.size ?? 0) === 0;
 }
 
-async function readState(path: string, journals: Journals): Promise<LogState | undefined> {
+async function readState(
+  path: string,
+  journals: Journals,
+  leftOut?: (index: number) => void,
+): Promise<LogState | undefined> {
   const hasCheckpoints = await holdsSnapshots(nodeFileSystem, path);
   const files = hasCheckpoints ? await describedFiles(nodeFileSystem, path) : [];
   const checkpoint = files.findLast((file) => file.checkpoint !== undefined)?.checkpoint;
@@ -53,7 +62,7 @@ async function readState(path: string, journals: Journals): Promise<LogState | u
     state = LogState.restore(decodeStateImage(checkpoint.state), { index: last.index, nextOffset });
   }
   const after = state?.appliedIndex ?? LogIndex(0);
-  for await (const frame of nonDataFrames(nodeFileSystem, path, after, journals)) {
+  for await (const frame of nonDataFrames(nodeFileSystem, path, after, journals, leftOut)) {
     // A leader's first entry is never a data entry, so this loop sees entry 1 if the log has it.
     if (frame.header.index === 1) state ??= new LogState();
     state?.apply(frame);

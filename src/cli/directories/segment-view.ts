@@ -10,6 +10,8 @@ import { type LogCommandArguments, withLog } from "../connection/cluster-logs.ts
 import { pathOfLog, warnIfIncomplete } from "./directory-logs.ts";
 import { stateIn } from "./directory-state.ts";
 import { untilText } from "../output/numbers.ts";
+import { shellWord } from "../output/shell-path.ts";
+import { say } from "../output/terminal.ts";
 
 /** The positional of commands that read a node or a data directory. */
 export const whereFlag = {
@@ -62,7 +64,13 @@ export async function segmentsIn(
   const compacted = await listCompacted(nodeFileSystem, path);
   const segments = await listSegments(nodeFileSystem, path, journals);
   const views = compacted.map((segment) => ({ ...segment, state: "compacted" }));
-  return withKeys(await stateIn(path, journals), [...views, ...segments.map(withRecords)]);
+  const unread: number[] = [];
+  const state = await stateIn(path, journals, (index) => unread.push(index));
+  if (state !== undefined && unread.length > 0) {
+    say(`warning: entry ${unread[0]} in ${path} is unreadable, so records and keys may be missing`);
+    say(`next: balsa verify ${shellWord(path)}`);
+  }
+  return withKeys(state, [...views, ...segments.map(withRecords)]);
 }
 
 /** Adds the ids of the encryption keys that each segment needs. */

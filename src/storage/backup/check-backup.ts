@@ -148,7 +148,7 @@ export function corruptionOf(thrown: unknown): FatalError {
 function corrupt(path: string, what: string): FatalError {
   return new FatalError(
     "corruption",
-    `${path}: ${what}; next: delete this file, and \`balsa backup create FOLDER\` ` +
+    `${path}: ${what}; next: \`balsa backup create FOLDER\` ` +
       "copies it again if the cluster still has it",
   );
 }

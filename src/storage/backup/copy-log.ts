@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import { assert } from "../../common/assert.ts";
 import type { LogIndex } from "../../common/brand.ts";
 import { type ErrorCode, FatalError, LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
@@ -91,6 +92,7 @@ export async function copyLog(options: CopyOptions): Promise<BackupLog | undefin
       if (isFaultOfLog(thrown)) failure ??= thrown;
       else unlessUnavailable(thrown);
     }
+  assert(failure !== undefined, "the first node was either copied or has failed");
   throw failure;
 }
 

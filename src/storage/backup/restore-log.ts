@@ -24,7 +24,7 @@ import {
   LOG_BEGIN,
   storedPath,
 } from "./backup-folder.ts";
-import { readStoredLog, type StoredSegment, verifyFiles } from "./check-backup.ts";
+import { faultInFile, readStoredLog, type StoredSegment, verifyFiles } from "./check-backup.ts";
 import type { Beginning } from "./coverage.ts";
 
 /** Where a restored log ends: before this offset, or after the last entry of this time. */
@@ -220,23 +220,24 @@ export interface RestoredPlace {
  * check the log.
  */
 export async function restoreLog(
-  { fileSystem, folder }: BackupPlace,
+  place: BackupPlace,
   contents: LogContents,
   { path, cluster, clusterVersion, entries }: RestoredPlace,
 ): Promise<void> {
+  const { fileSystem } = place;
   const { checkpoint, segments, snapshot, activeBytes, end } = contents;
   const [log, snapshots] = [join(path, LOG_DIRECTORY), join(path, SNAPSHOT_DIRECTORY)];
   await fileSystem.makeDirectory(log);
   for (const [at, { file, footer }] of segments.entries()) {
     const bytes = at === segments.length - 1 ? activeBytes : file.bytes;
     const stem = segmentStem(footer, segments[at - 1]?.footer);
-    await copy(fileSystem, storedPath(folder, file), join(log, `${stem}.log`), bytes);
+    await copy(place, file, join(log, `${stem}.log`), bytes);
   }
   const checkpoints = await CheckpointStore.open(fileSystem, snapshots, []);
   if (checkpoint !== undefined) await checkpoints.save(checkpoint);
   for (const file of snapshot)
     if (file.kind === "compacted" || file.kind === "manifest")
-      await copy(fileSystem, storedPath(folder, file), join(snapshots, file.name), file.bytes);
+      await copy(place, file, join(snapshots, file.name), file.bytes);
   if (checkpoint !== undefined) await fileSystem.syncDirectory(snapshots);
   const hardState = await writeHardState(fileSystem, path, contents);
   let failure: FatalError | undefined;
@@ -266,16 +267,23 @@ export async function restoreLog(
   await writeRecord(fileSystem, path, KNOWN_DISKS_FORMAT, disks);
 }
 
+/** Copies the first `bytes` of a file. A whole file is verified, as the recovery does not read it. */
 async function copy(
-  fileSystem: FileSystem,
-  from: string,
+  { fileSystem, folder }: BackupPlace,
+  file: BackupFile,
   to: string,
   bytes: number,
 ): Promise<void> {
-  await withFile(fileSystem, from, "read", (source) =>
+  await withFile(fileSystem, storedPath(folder, file), "read", (source) =>
     withFile(fileSystem, to, "create", async (target) => {
       await copyBytes(source, target, 0, bytes);
       await target.sync();
+      const fault = bytes === file.bytes ? await faultInFile(target, file) : undefined;
+      if (fault !== undefined)
+        throw new FatalError(
+          "corruption",
+          `${to}: ${fault.what}; check the disks, and restore again`,
+        );
     }),
   );
 }

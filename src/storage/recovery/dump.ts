@@ -69,34 +69,40 @@ export async function* dumpFrames(
 /**
  * Yields the intact entries after entry `after` that are not data entries. The footers of sealed
  * segments list them, so little else is read. `path` is the same as for {@link dumpFrames}.
+ * @param leftOut receives the index at which unreadable entries are skipped
  */
 export async function* nonDataFrames(
   fileSystem: FileSystem,
   path: string,
   after: LogIndex,
   journals: Journals,
+  leftOut?: (index: number) => void,
 ): AsyncIterable<Frame> {
   let sealedTo = after;
   for (const { footer, logPath } of await summarizeSegments(fileSystem, path)) {
     if (typeof footer !== "object" || footer.lastIndex <= after) continue;
+    if (footer.firstIndex > sealedTo + 1) leftOut?.(sealedTo + 1);
     sealedTo = footer.lastIndex;
     yield* await withFile(fileSystem, logPath, "read", async (file) => {
       const { nonData } = await readFooterAgain(file, footer);
       const later = nonData.filter(({ index }) => index > after);
       const frames: Frame[] = [];
-      for (const { position } of later) {
+      for (const { index, position } of later) {
         const header = decodeHeader(await readAt(file, position, FRAME_HEADER_BYTES), 0);
-        if (typeof header === "string") continue;
-        const bytes = await readAt(file, position, frameLength(header));
-        const frame = decodeFrame(bytes, 0, undefined);
+        const length = typeof header === "string" ? FRAME_HEADER_BYTES : frameLength(header);
+        const frame = decodeFrame(await readAt(file, position, length), 0, undefined);
         if (typeof frame === "object") frames.push(frame);
+        else leftOut?.(index);
       }
       return frames;
     });
   }
+  let next = sealedTo + 1;
   for await (const { bytes, header } of dumpFrames(fileSystem, path, sealedTo, journals)) {
-    if (header === undefined || bytes === undefined || header.type === "data") continue;
-    if (header.index > sealedTo) yield { header, bytes };
+    if (header === undefined || bytes === undefined || header.index <= sealedTo) continue;
+    if (header.index > next) leftOut?.(next);
+    next = header.index + 1;
+    if (header.type !== "data") yield { header, bytes };
   }
 }
 

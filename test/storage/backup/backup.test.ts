@@ -1,11 +1,13 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../src/common/brand.ts";
 import { planPruning, pruneBackups } from "../../../src/runtime/restore/prune-backups.ts";
+import { readCopy } from "../../../src/runtime/restore/read-copy.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
-import { type Backup, listBackups } from "../../../src/storage/backup/backup-folder.ts";
+import { type Backup, listBackups, storedPath } from "../../../src/storage/backup/backup-folder.ts";
 import { verifyFiles } from "../../../src/storage/backup/check-backup.ts";
 import type { BackupSource } from "../../../src/storage/backup/copy-log.ts";
 import { createBackup } from "../../../src/storage/backup/create-backup.ts";
+import { readContents, restoreLog } from "../../../src/storage/backup/restore-log.ts";
 import { withFile } from "../../../src/storage/disk/file-system.ts";
 import { listSegments } from "../../../src/storage/recovery/list.ts";
 import { openLog } from "../log/support/log-bench.ts";
@@ -180,6 +182,17 @@ describe("a restore", () => {
     await restore(disk.mount(), backup);
     const { tail, currentTerm } = await openRestored(disk.mount());
     expect(currentTerm).toBeGreaterThanOrEqual((tail?.last.term ?? 0) + 1000);
+  });
+
+  it("fails if a file becomes corrupt after it was verified", async () => {
+    const { disk, backup } = await backedUp();
+    const place = { fileSystem: disk.mount(), folder: FOLDER, verified: new Map() };
+    const contents = await readContents(place, backup, undefined);
+    disk.flip(storedPath(FOLDER, backup.files[0]!), 200);
+    await expect(readCopy(place, backup, undefined)).rejects.toThrow(/^backup.files.* byte \d+/);
+    const cluster = { clusterId: "c2", voters: [], formed: true };
+    const target = { path: "new", cluster, clusterVersion: 2, entries: [] };
+    await expect(restoreLog(place, contents, target)).rejects.toThrow("restore again");
   });
 
   it("changes nothing when a directory is not empty", async () => {

@@ -1,0 +1,120 @@
+import type { Mutant } from "../mutant.ts";
+
+const SOURCE = "Balsa 0.4.0";
+const COVERAGE_TEST = "test/runtime/restore/coverage.test.ts";
+
+/** Bugs in which a backup or a restore claims more than it has. */
+export const BACKUP_BUGS: readonly Mutant[] = [
+  {
+    name: "unread-manifest-is-absent",
+    title: "a backup takes an unreadable manifest for a log without compaction",
+    source: SOURCE,
+    breaks: "The backup lacks all compacted records.",
+    edits: [
+      {
+        file: "storage/backup/copy-log.ts",
+        find: "if (gap !== undefined) throw",
+        replace: 'if (gap === "") throw',
+      },
+    ],
+    test: COVERAGE_TEST,
+  },
+  {
+    name: "backup-ends-before-roll",
+    title: "a backup ends wherever the sealed segments of its node end",
+    source: SOURCE,
+    breaks: "The backup lacks the newest records.",
+    edits: [
+      {
+        file: "storage/backup/copy-log.ts",
+        find: "if (next < rolledAt)",
+        replace: "if (next < 0)",
+      },
+    ],
+    test: COVERAGE_TEST,
+  },
+  {
+    name: "stored-file-is-trusted",
+    title: "a backup reuses a stored file whose contents are corrupt",
+    source: SOURCE,
+    breaks: "No new backup can be restored.",
+    edits: [
+      {
+        file: "storage/backup/copy-log.ts",
+        find: "(await whyUnusable(fileSystem, path, file)) === undefined",
+        replace: '(await whyUnusable(fileSystem, path, file)) !== "the file is absent"',
+      },
+    ],
+    test: COVERAGE_TEST,
+  },
+  {
+    name: "default-log-seems-empty",
+    title: "a default log without a sealed segment counts as copied",
+    source: SOURCE,
+    breaks: "The backup does not name the log that it lacks.",
+    edits: [
+      {
+        file: "storage/backup/create-backup.ts",
+        find: "undefined && options.logs.length > 1",
+        replace: "undefined && options.logs.length < 1",
+      },
+    ],
+    test: COVERAGE_TEST,
+  },
+  {
+    name: "compacted-copy-begins-at-zero",
+    title: "a restore ignores a trim of the compacted files",
+    source: SOURCE,
+    breaks: "Keys are missing, and the plan does not say so.",
+    edits: [
+      {
+        file: "storage/backup/coverage.ts",
+        find: "manifest?.logStartOffset ?? start.offset",
+        replace: "manifest === undefined ? start.offset : 0",
+      },
+    ],
+    test: COVERAGE_TEST,
+  },
+  {
+    name: "old-backup-is-complete",
+    title: "a backup counts as complete wherever it begins",
+    source: SOURCE,
+    breaks: "An incomplete backup passes the verification.",
+    edits: [
+      {
+        file: "runtime/restore/verify-backup.ts",
+        find: "movesRecords ? state.logStartOffset : first",
+        replace: "movesRecords ? Math.max(state.logStartOffset, first) : first",
+      },
+    ],
+    test: COVERAGE_TEST,
+  },
+  {
+    name: "corrupt-beginning-is-trimmed",
+    title: "a restore takes a corrupt older backup for one without the records",
+    source: SOURCE,
+    breaks: "The restore succeeds, and blames retention.",
+    edits: [
+      {
+        file: "runtime/restore/best-copy.ts",
+        find: "fault ??= message;",
+        replace: "void message;",
+      },
+    ],
+    test: COVERAGE_TEST,
+  },
+  {
+    name: "prune-trusts-newest",
+    title: "pruning does not verify the backups that it keeps",
+    source: SOURCE,
+    breaks: "The last complete backup is deleted.",
+    edits: [
+      {
+        file: "runtime/restore/prune-backups.ts",
+        find: "(await faultOfCopy(this.#place, { backup, log }))",
+        replace: '(await faultOfCopy(this.#place, { backup, log })) === ""',
+      },
+    ],
+    test: COVERAGE_TEST,
+  },
+];

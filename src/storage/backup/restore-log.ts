@@ -267,7 +267,7 @@ export async function restoreLog(
   await writeRecord(fileSystem, path, KNOWN_DISKS_FORMAT, disks);
 }
 
-/** Copies the first `bytes` of a file. A whole file is verified, as the recovery does not read it. */
+/** Copies the first `bytes` of a file. A whole file is verified, which recovery does not do. */
 async function copy(
   { fileSystem, folder }: BackupPlace,
   file: BackupFile,

@@ -23,7 +23,7 @@ async function filled(seed: number, count: number): Promise<RemoteCluster> {
   return cluster;
 }
 
-async function backedUp(cluster: RemoteCluster, disk: SimDisk) {
+async function backedUp(cluster: RemoteCluster, disk: SimDisk, listsRemote = true) {
   const leader = await cluster.leader();
   await cluster.result(leader.defaultLog.replica().maintenance.roll());
   const closed = () =>
@@ -46,7 +46,8 @@ async function backedUp(cluster: RemoteCluster, disk: SimDisk) {
                 leader.defaultLog
                   .replica()
                   .maintenance.retentionStatus()
-                  .map(({ segment }) => segment),
+                  .map(({ segment }) => segment)
+                  .filter(({ state }) => listsRemote || state !== "remote"),
               read: (file, position) => leader.defaultLog.replica().fileServer.read(file, position),
             },
           ],
@@ -61,6 +62,11 @@ async function backedUp(cluster: RemoteCluster, disk: SimDisk) {
 }
 
 describe("a log whose old part is in the remote storage", () => {
+  it("is not backed up from a node that lists only its local segments", async () => {
+    const made = backedUp(await filled(1, 100), new SimDisk(), false);
+    await expect(made).rejects.toThrow("does not provide the records from offset 0 to");
+  });
+
   it("is complete in a backup, and a restored cluster makes its own copies", async () => {
     const old = await filled(1, 100);
     const { clusterId } = (await old.leader()).defaultLog.status();

@@ -51,7 +51,9 @@ describe("the commands for the files of a cluster with many logs", () => {
     await whileUp(async () => {
       await succeed("append --log orders plum");
       expect(await succeed("tail --log orders -o start -e")).toMatch(/apple.*pear.*plum/s);
-      expect(await succeed("segments list --keys")).toMatch(/^[0-9a-f]{16} +default,orders,bills$/m);
+      expect(await succeed("segments list --keys")).toMatch(
+        /^[0-9a-f]{16} +default,orders,bills$/m,
+      );
     });
   });
 

@@ -117,4 +117,18 @@ export const BACKUP_BUGS: readonly Mutant[] = [
     ],
     test: COVERAGE_TEST,
   },
+  {
+    name: "backup-begins-before-gap",
+    title: "a backup begins with a remote segment whose successors are deleted",
+    source: SOURCE,
+    breaks: "A healthy log cannot be backed up.",
+    edits: [
+      {
+        file: "storage/backup/copy-log.ts",
+        find: "slice(beforeGap + 1)",
+        replace: "slice(Math.min(0, beforeGap + 1))",
+      },
+    ],
+    test: COVERAGE_TEST,
+  },
 ];

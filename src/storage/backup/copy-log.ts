@@ -34,6 +34,8 @@ export type SourceFile =
   | { readonly kind: "manifest" }
   | { readonly kind: "compacted"; readonly sha256: string };
 
+type ListedSegment = Pick<SegmentStatus, "state" | "firstIndex" | "lastIndex" | "bytes">;
+
 /** A running node, as a backup reads it. */
 export interface BackupSource {
   readonly nodeId: string;
@@ -42,7 +44,7 @@ export interface BackupSource {
   /** Returns the oldest offset that the node offers to readers now. */
   logStartOffset(): Promise<number>;
   /** Lists the segments of the node's log, oldest first, including those in remote storage. */
-  segments(): Promise<readonly Pick<SegmentStatus, "state" | "firstIndex" | "bytes">[]>;
+  segments(): Promise<readonly ListedSegment[]>;
   /** Reads a piece of a file from `position`. Returns undefined if the node has no intact copy. */
   read(
     file: SourceFile,
@@ -167,7 +169,7 @@ class Copy {
     const [{ nodeId, rolledAt = 1 }] = sources;
     const lacking = (what: string): LogError =>
       new LogError("UNAVAILABLE", `${nodeId} does not provide ${what} of the log ${name}`);
-    const segments = await sources[0].segments();
+    const segments = afterLastGap(await sources[0].segments());
     // An open log has at least its active segment.
     if (segments.length === 0) throw lacking("the segments");
     const base = await this.#copySnapshot(((segments[0]?.firstIndex ?? 1) - 1) as LogIndex);
@@ -311,6 +313,17 @@ class Copy {
     this.#files.push(file);
     return undefined;
   }
+}
+
+/**
+ * Returns the newest segments that follow each other without a gap. Remote storage may still have
+ * a segment without records while the nodes have deleted the next ones.
+ */
+function afterLastGap(segments: readonly ListedSegment[]): readonly ListedSegment[] {
+  const beforeGap = segments.findLastIndex(
+    ({ lastIndex }, at) => (segments[at + 1]?.firstIndex ?? 0) > lastIndex + 1,
+  );
+  return segments.slice(beforeGap + 1);
 }
 
 /** Reads a small file. Returns undefined if the node does not provide it. */

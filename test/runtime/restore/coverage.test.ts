@@ -178,6 +178,20 @@ describe("a trim", () => {
     expect(await folder.prune()).toEqual([]);
   });
 
+  it("may leave a remote segment before a gap, which a backup does not need", async () => {
+    const [log, folder] = [await logWith("delete"), new Folder()];
+    await log.trim(20);
+    const source = await log.roll();
+    const left = {
+      state: "remote",
+      firstIndex: LogIndex(1),
+      lastIndex: LogIndex(2),
+      bytes: 1,
+    } as const;
+    await folder.create({ ...source, segments: async () => [left, ...(await source.segments())] });
+    expect(await folder.plan()).toEqual({ ...WHOLE, first: 20 });
+  });
+
   it("during a backup does not make that backup incomplete", async () => {
     const [log, folder] = [await logWith("delete"), new Folder()];
     const source = await log.roll();

@@ -6,7 +6,6 @@ import { settingText } from "../runtime/config/quantity.ts";
 import { ALL_RIGHTS, grants } from "../runtime/config/rights.ts";
 import type { ImmutableFile } from "../runtime/replica/replica-api.ts";
 import type { LogApi } from "../runtime/node-api.ts";
-import { NO_SNAPSHOTS } from "../runtime/replica/maintenance/maintenance-api.ts";
 import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import type { ServerCall } from "../wire/call-network.ts";
 import type { SegmentsRequest } from "../wire/messages/admin-messages.ts";
@@ -90,8 +89,7 @@ export async function segments(
   if (page.keys === true) await log.replica().reader.offsets("linearizable");
   const { logStartOffset, highWatermark } = log.status();
   const maySee = (name: string): boolean => grants(rights, "inspect", name);
-  const statuses =
-    replicaOf(log)?.maintenance.retentionStatus((all) => pageOf(all, page), maySee) ?? [];
+  const statuses = log.replica().maintenance.retentionStatus((all) => pageOf(all, page), maySee);
   return {
     nodeId: log.nodeId,
     ...(page.keys === true && { stateKeys: { keyIds: log.replica().maintenance.stateKeys() } }),
@@ -110,7 +108,7 @@ export async function segments(
 }
 
 export function snapshots({ log }: ServiceContext): Promise<admin.SnapshotsResponse> {
-  const status = replicaOf(log)?.maintenance.snapshots() ?? NO_SNAPSHOTS;
+  const status = log.replica().maintenance.snapshots();
   const { index, checkpoints, corrupt, transfers } = status;
   return Promise.resolve({
     nodeId: log.nodeId,

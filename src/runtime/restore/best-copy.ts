@@ -138,6 +138,7 @@ async function closestCopy(
       ended && `any records from offset ${contents.end.offset} on: ${ended.why}`,
       isQuiet && groupsOf(part).length > 0 ? EARLIER_GROUPS : undefined,
       isQuiet && hasQueues(part) ? EARLIER_JOBS : undefined,
+      isQuiet ? `${OTHER_CHANGES} between the backup ${copy.backup.id} and that point` : undefined,
     ].filter((text) => text !== undefined);
     const cause = fault ?? (isLater ? corruption?.message : ended?.corruption);
     return { ...part, backups: used, endsAtPoint, isLater, missing, corruption: cause };
@@ -308,6 +309,7 @@ const EARLIER_GROUPS = `${GROUPS}: earlier ones are restored, so groups may read
 const JOBS = "the open jobs of its queues at that time";
 const LATER_JOBS = `${JOBS}: LATER ones are restored, so jobs that were closed since do not run`;
 const EARLIER_JOBS = `${JOBS}: earlier ones are restored, so jobs may run again`;
+const OTHER_CHANGES = "any trims, changes of settings, and new groups or queues";
 
 const REMOVED = "retention, compaction or a trim removed";
 

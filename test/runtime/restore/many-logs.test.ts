@@ -488,6 +488,7 @@ describe("a restore from several backups", () => {
     expect(missing["bills"]).toEqual([
       expect.stringContaining("may read records again"),
       expect.stringContaining("jobs may run again"),
+      expect.stringContaining("any trims, changes of settings"),
     ]);
   });
 

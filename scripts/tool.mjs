@@ -64,6 +64,10 @@ const TOOLS = {
     summary: "searches all states of small clusters of Raft cores, within bounds",
     run: ["--max-old-space-size=6144", "scripts/search.mjs"],
   },
+  year: {
+    summary: "plays years of an operator, with backups, restores and rescues",
+    run: ["scripts/year.mjs"],
+  },
   python: { summary: "tests the examples that need python3", run: [...VITEST, "python"] },
   go: { summary: "tests the example that needs go and protoc", run: [...VITEST, "go"] },
   macos: {

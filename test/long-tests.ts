@@ -189,6 +189,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/sim/queues.test.ts",
   "test/sim/refusals.test.ts",
   "test/sim/sandbox/scene-observer.test.ts",
+  "test/sim/year/year.test.ts",
   "test/storage/backup/crash-table.test.ts",
   "test/storage/compaction/crash-table.test.ts",
   "test/storage/compaction/random-logs.test.ts",

@@ -1,0 +1,29 @@
+// Plays an operator's year. It is test code, which the build does not compile.
+import { resolve } from "node:path";
+import { build } from "esbuild";
+
+const outfile = resolve(import.meta.dirname, "../dist/scripts/year.js");
+
+/**
+ * Takes the product from the build, because esbuild translates `using` in a loop wrongly.
+ * @type {import("esbuild").Plugin}
+ */
+const builtSource = {
+  name: "built-source",
+  setup: (plugin) =>
+    plugin.onResolve({ filter: /^[./]+\.\.\/src\// }, ({ path }) => ({
+      path: path.replace(/^[./]+src\/(.*)\.ts$/, "../$1.js"),
+      external: true,
+    })),
+};
+
+await build({
+  entryPoints: [resolve(import.meta.dirname, "../test/sim/year/main.ts")],
+  outfile,
+  bundle: true,
+  platform: "node",
+  target: "node20",
+  format: "esm",
+  plugins: [builtSource],
+});
+await import(outfile);

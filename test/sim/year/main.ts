@@ -1,0 +1,32 @@
+// `npm run tool -- year --seeds N --first-seed K` plays many years, and counts what has happened.
+import { parseArgs } from "node:util";
+import { letMachineTurn } from "../../../src/sim/virtual-time.ts";
+import { HAPPENINGS } from "./happenings.ts";
+import { playYear } from "./play.ts";
+
+const { values } = parseArgs({
+  options: {
+    seeds: { type: "string", default: "100" },
+    "first-seed": { type: "string", default: "1" },
+  },
+});
+const [seeds, first] = [Number(values.seeds), Number(values["first-seed"])];
+if (!Number.isInteger(first) || !Number.isInteger(seeds) || seeds < 1) {
+  console.error("usage: npm run tool -- year [--seeds N] [--first-seed K]");
+  process.exit(1);
+}
+
+const counts = new Map(HAPPENINGS.map((what) => [what, 0]));
+let failed = 0;
+for (let seed = first; seed < first + seeds; seed++) {
+  const { failure, happened } = await playYear(seed);
+  for (const what of happened) counts.set(what, (counts.get(what) ?? 0) + 1);
+  if (failure !== undefined) {
+    failed++;
+    console.log(failure);
+  }
+  await letMachineTurn();
+}
+for (const [what, count] of counts) console.log(`${String(count).padStart(7)}  ${what}`);
+console.log(`${failed} of ${seeds} seeds failed`);
+process.exitCode = failed > 0 ? 1 : 0;

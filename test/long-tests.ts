@@ -163,7 +163,7 @@ export const LONG_TESTS: readonly string[] = [
   "test/runtime/replica/repair/unrepaired.test.ts",
   "test/runtime/replica/slow-followers.test.ts",
   "test/runtime/replica/snapshots/corrupt-beginning.test.ts",
-  "test/runtime/rescue/claims.test.ts",
+  "test/runtime/rescue/interrupted-cut.test.ts",
   "test/runtime/rescue/many-logs.test.ts",
   "test/runtime/rescue/rescue.test.ts",
   "test/runtime/restore/many-logs.test.ts",

@@ -1,39 +1,26 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../src/common/brand.ts";
-import { seededRandom } from "../../../src/common/ports.ts";
-import { Rescue } from "../../../src/runtime/rescue/rescue.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
-import { ALL_LOST, everyBoundary, type SimDisk } from "../../../src/sim/disk/index.ts";
-import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
+import type { SimDisk } from "../../../src/sim/disk/index.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
 import { LogsCluster } from "../logs/logs-cluster.ts";
-import { RemoteCluster } from "../replica/maintenance/remote-cluster.ts";
 import { gathered, putBack } from "./many-logs-cluster.ts";
-import { change, corrupt, join, rescued, rescueOf } from "./rescue-steps.ts";
+import {
+  change,
+  corrupt,
+  join,
+  KEPT,
+  killAll,
+  LARGE,
+  lastDisk,
+  planOf,
+  replicaOf,
+  rescued,
+  stopped,
+  uploadedLate,
+} from "./rescue-steps.ts";
 
-const LARGE = { segmentBytes: 1 << 20 };
 const range = (from: number, to: number) => Array.from({ length: to - from }, (_, at) => from + at);
-const planOf = async (disk: SimDisk, paths = ["n1"]) =>
-  (await rescueOf(disk.fork(), paths)).preview();
-const replicaOf = async (cluster: SmallCluster) => (await cluster.leadingLog()).replica();
-
-function killAll({ simulation }: SmallCluster): void {
-  for (const host of simulation.hosts) if (host.node !== undefined) simulation.kill(host);
-}
-
-/** Stops the cluster, and returns the directory of n1 with all entries in its segments. */
-async function lastDisk(cluster: SmallCluster): Promise<SimDisk> {
-  await cluster.agreed();
-  await cluster.result((await cluster.restarted(stopped(cluster, "n1"))).close());
-  killAll(cluster);
-  return gathered([cluster.host("n1")]);
-}
-
-function stopped(cluster: SmallCluster, nodeId: string): SimHost {
-  killAll(cluster);
-  return cluster.host(nodeId);
-}
-
 async function startFrom(cluster: SmallCluster, disk: SimDisk, nodeId = "n1") {
   putBack(disk, stopped(cluster, nodeId));
   await cluster.restarted(cluster.host(nodeId));
@@ -162,32 +149,12 @@ describe("the directories of a rescue", () => {
   });
 });
 
-/** Returns a log of 30 records that were uploaded and trimmed to 5 after one more record. */
-async function uploadedLate() {
-  const cluster = await RemoteCluster.with(5, { remoteStorageEnable: true, ...LARGE });
-  const { maintenance, settings } = await replicaOf(cluster);
-  await cluster.result(settings.change({ remoteStorageEnable: false, ...LARGE }));
-  for (let segment = 0; segment < 3; segment++) {
-    await cluster.fill(10);
-    await cluster.result(maintenance.roll());
-  }
-  await cluster.append("k", "the corrupt one");
-  await cluster.result(settings.change({ remoteStorageEnable: true, localRetentionBytes: 1 }));
-  await cluster.until("all have moved", () =>
-    cluster.openLogs.every((log) => log.status().segments.length === 1),
-  );
-  await cluster.result(maintenance.trim(Offset(5)));
-  return { cluster, disk: await lastDisk(cluster) };
-}
-
 const lostIn = async (cluster: SmallCluster) => {
   await cluster.simulation.runFor(3000);
   return (await cluster.leadingLog()).problems().find(({ kind }) => kind === "remoteLost")?.what;
 };
 
 describe("a rescue that cuts a log", () => {
-  const KEPT = { firstOffset: 5, missing: [], remote: { baseOffset: 5, nextOffset: 30 } };
-
   it("keeps the later uploads, trims and settings", async () => {
     const { cluster, disk } = await uploadedLate();
     corrupt(disk, "n1", "the corrupt one");
@@ -199,22 +166,6 @@ describe("a rescue that cuts a log", () => {
     for (let start = 0; start < 2; start++) {
       await cluster.restarted(stopped(cluster, "n1"));
       expect(await cluster.offsetsOf(await cluster.leader())).toEqual(range(5, 30));
-    }
-  });
-
-  it("keeps them wherever it is interrupted, and in a second rescue", async () => {
-    const { disk } = await uploadedLate();
-    corrupt(disk, "n1", "the corrupt one");
-    const run = async (fileSystem: FileSystem) =>
-      void (await (await Rescue.open({ fileSystem, random: seededRandom(1) }, ["n1"])).run());
-    for await (const { disk: crashed, label, side } of everyBoundary(() => undefined, run, disk)) {
-      if (side === "before") continue;
-      // A crash differs from the one before it only after a sync.
-      if (label.includes("sync")) crashed.crash(ALL_LOST);
-      else crashed.kill();
-      expect(await rescued(crashed, ["n1"]), label).toMatchObject(KEPT);
-      const log = { nextOffset: 30, cutAt: undefined };
-      expect(await planOf(crashed), label).toMatchObject({ ...KEPT, log });
     }
   });
 

@@ -1,4 +1,5 @@
 import { expect } from "vitest";
+import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import type { Membership } from "../../../src/common/membership.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
@@ -7,6 +8,8 @@ import { Rescue } from "../../../src/runtime/rescue/rescue.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import type { SimDisk } from "../../../src/sim/disk/index.ts";
 import type { SmallCluster } from "../../support/small-cluster.ts";
+import { RemoteCluster } from "../replica/maintenance/remote-cluster.ts";
+import { gathered } from "./many-logs-cluster.ts";
 
 export const rescueOf = (disk: SimDisk, paths: readonly string[], seed = 1) =>
   Rescue.open({ fileSystem: disk.mount(), random: seededRandom(seed) }, paths);
@@ -62,3 +65,46 @@ export function corrupt(disk: SimDisk, directory: string, text: string): void {
   for (const { path, at } of found) disk.flip(path, at);
   expect(found).toHaveLength(1);
 }
+
+export const LARGE = { segmentBytes: 1 << 20 };
+export const planOf = async (disk: SimDisk, paths = ["n1"]) =>
+  (await rescueOf(disk.fork(), paths)).preview();
+export const replicaOf = async (cluster: SmallCluster) => (await cluster.leadingLog()).replica();
+
+export function killAll({ simulation }: SmallCluster): void {
+  for (const host of simulation.hosts) if (host.node !== undefined) simulation.kill(host);
+}
+
+/** Stops the cluster, and returns the directory of n1 with all entries in its segments. */
+export async function lastDisk(cluster: SmallCluster): Promise<SimDisk> {
+  await cluster.agreed();
+  await cluster.result((await cluster.restarted(stopped(cluster, "n1"))).close());
+  killAll(cluster);
+  return gathered([cluster.host("n1")]);
+}
+
+export function stopped(cluster: SmallCluster, nodeId: string): SimHost {
+  killAll(cluster);
+  return cluster.host(nodeId);
+}
+
+/** Returns a log of 30 records that were uploaded and trimmed to 5 after one more record. */
+export async function uploadedLate() {
+  const cluster = await RemoteCluster.with(5, { remoteStorageEnable: true, ...LARGE });
+  const { maintenance, settings } = await replicaOf(cluster);
+  await cluster.result(settings.change({ remoteStorageEnable: false, ...LARGE }));
+  for (let segment = 0; segment < 3; segment++) {
+    await cluster.fill(10);
+    await cluster.result(maintenance.roll());
+  }
+  await cluster.append("k", "the corrupt one");
+  await cluster.result(settings.change({ remoteStorageEnable: true, localRetentionBytes: 1 }));
+  await cluster.until("all have moved", () =>
+    cluster.openLogs.every((log) => log.status().segments.length === 1),
+  );
+  await cluster.result(maintenance.trim(Offset(5)));
+  return { cluster, disk: await lastDisk(cluster) };
+}
+
+/** What a cut before the last record of that log keeps. */
+export const KEPT = { firstOffset: 5, missing: [], remote: { baseOffset: 5, nextOffset: 30 } };

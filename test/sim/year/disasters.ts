@@ -125,8 +125,6 @@ function promisedByRestore(
   now: Moment,
   mustBeWhole: boolean,
 ): ToldLog[] {
-  const isOlder = ({ backups }: Restored["logs"][0]) =>
-    !mustBeWhole && backups.every(({ madeAt }) => madeAt < wanted.wallMs);
   // No backup knows of a log that was created after the end of the restored default log.
   for (const { name } of logs[0].endsAtPoint ? wanted.logs : [])
     demand(
@@ -142,10 +140,6 @@ function promisedByRestore(
       isLater && missing.length > 0
         ? today
         : (then ?? { name, settings: today.settings, records: [], trimmedTo: 0 });
-    // A restore to a time takes an older backup if no record came between, and does not say that
-    // the trims and first commits of that period are undone.
-    if (isOlder(planned)) Object.assign(log, { trimmedTo: 0, groupOffset: undefined });
-    if (isOlder(logs[0])) log.kafkaCommit = undefined;
     // The default log stores the Kafka commits of all logs.
     if (!mustBeWhole && logs[0].missing.length > 0) log.kafkaCommit = undefined;
     if (!mustBeWhole && missing.length > 0)

@@ -68,6 +68,8 @@ const STEPS: readonly Step[] = [
 
 /** Each half of the year has this many steps, and ends with a restore or a rescue. */
 const STEPS_PER_HALF = 14;
+const FAULTY_NODE_SHARE = 0.15;
+const ABSENT_NODE_SHARE = 0.15;
 const LIMIT_MS = 900_000;
 
 export interface Year {
@@ -132,8 +134,8 @@ async function playSteps(site: Site): Promise<void> {
     const log = anyLog(site);
     const step = () => run(site, log);
     const mayLoseNode = !stopsNodes && site.cluster.stopped === undefined;
-    if (mayLoseNode && site.chance(0.15)) await withFaultyNode(site, step);
-    else if (mayLoseNode && site.chance(0.15)) await withoutNode(site, step);
+    if (mayLoseNode && site.chance(FAULTY_NODE_SHARE)) await withFaultyNode(site, step);
+    else if (mayLoseNode && site.chance(ABSENT_NODE_SHARE)) await withoutNode(site, step);
     else if (site.chance(0.1)) await withFaultyStore(site, step);
     else await step();
     // No entry of a step has the timestamp of a restore point.

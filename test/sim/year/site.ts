@@ -159,7 +159,7 @@ export class Site {
   }
 
   sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.time.plan(ms, resolve));
+    return new Promise((resolve) => this.time.plan(ms, resolve));
   }
 
   /** Returns whether the condition is met in time. */

@@ -98,7 +98,11 @@ export async function deleteKey(site: Site, log: ToldLog): Promise<void> {
   const sentMs = site.wallMs;
   await site.insist("delete a key", async () => {
     const view = topicHandle(site, log).view();
-    await view.del(key).finally(() => view.close());
+    try {
+      await view.del(key);
+    } finally {
+      await view.close();
+    }
   });
   site.note("key deleted", `${key} in ${topicOf(log)}`);
   for (const one of partitionsOf(site, log)) {

@@ -20,14 +20,14 @@ export const ERASURE_BUGS: readonly Mutant[] = [
   },
   {
     name: "queue-keeps-old-key",
-    title: "the texts of queues are not encrypted again",
+    title: "the names of queues are not encrypted again",
     source: SOURCE,
-    breaks: "An old key can never be removed.",
+    breaks: "A queue loses its name when the old key is removed.",
     edits: [
       {
-        file: "statemachine/log-state.ts",
-        find: "      this.#queues.reencrypt(control);\n",
-        replace: "",
+        file: "statemachine/queues.ts",
+        find: "[definition.name, secret,",
+        replace: "[secret,",
       },
     ],
     test: "test/runtime/replica/key-retirement.test.ts",
@@ -64,7 +64,7 @@ export const ERASURE_BUGS: readonly Mutant[] = [
     name: "checkpoint-hides-outdated-purge",
     title: "a purge that is known only from a checkpoint counts as up to date",
     source: SOURCE,
-    breaks: "After a restart, a triggered snapshot leaves a deleted value.",
+    breaks: "After a restart, a deleted value outlives its deadline.",
     edits: [
       {
         file: "statemachine/log-state.ts",

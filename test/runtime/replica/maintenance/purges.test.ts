@@ -264,7 +264,7 @@ describe.each<[Partial<LogSettings>, Partial<LogSettings>]>([
   [{ deleteRetentionMs: 3_600_000 }, { deleteRetentionMs: 0 }],
   [{ compactionKeepLastRecord: true }, { compactionKeepLastRecord: false }],
 ])("a deleted key that a purge has kept for %j", (before, after) => {
-  it.each(["the deadline", "a trigger", "a trigger after a restart"])(
+  it.each(["the deadline", "a trigger", "the deadline after a restart"])(
     "goes with %s once that is lowered",
     async (cause) => {
       const settings = { cleanupPolicy: "compact", deleteRetentionMs: 0, ...before } as const;
@@ -280,13 +280,15 @@ describe.each<[Partial<LogSettings>, Partial<LogSettings>]>([
       const replica = (await cluster.leadingLog()).replica();
       const maxCompactionLagMs = cause === "the deadline" ? LAG_MS : undefined;
       await cluster.result(replica.settings.change({ ...after, maxCompactionLagMs }));
-      if (cause === "a trigger after a restart") {
+      if (cause === "the deadline after a restart") {
         await cluster.result(replica.maintenance.roll(true));
         await cluster.simulation.runFor(1000);
         cluster.simulation.kill(host);
         await cluster.restarted(host);
+        const restarted = (await cluster.leadingLog()).replica();
+        await cluster.result(restarted.settings.change({ maxCompactionLagMs: LAG_MS }));
       }
-      if (cause !== "the deadline") await trigger();
+      if (cause === "a trigger") await trigger();
       await cluster.expectGoneAfter(LAG_MS, "user-7");
     },
   );

@@ -10,6 +10,7 @@ import { listBackups } from "../../../src/storage/backup/backup-folder.ts";
 import { directoryOf } from "../../../src/storage/disk/layout.ts";
 import { FOLDER, refusal, verifiedBackups } from "./backups.ts";
 import { anyFile, corruptByte, mountForCommand } from "./faults.ts";
+import { seekStoppedGroup } from "./kafka.ts";
 import { addMachine, restartAll, stopAll } from "./machines.ts";
 import { demand, endOf, keepOnly, type Moment, type ToldLog } from "./model.ts";
 import { readAll } from "./reading.ts";
@@ -116,6 +117,7 @@ export async function restore(site: Site): Promise<void> {
   );
   bringOldKeys(site);
   await moveTo(site, disk, nodes);
+  if (plan.notes.length > 0) await seekStoppedGroup(site);
 }
 
 /** @param mustBeWhole if true, no loss is excused because the plan names it */
@@ -219,6 +221,7 @@ export async function rescue(site: Site): Promise<void> {
   if (hasOldDisk || disk.corrupt) bringOldKeys(site);
   await moveTo(site, disk, [plan.best], () => trimAgain(site, plan));
   if (site.isOver || site.isDrill) return;
+  if (plan.stopped.length > 0) await seekStoppedGroup(site);
   while (site.simulation.hosts.length < NODES.length) await addMachine(site);
 }
 

@@ -1,4 +1,4 @@
-import { partitionOf as splitLogName } from "../../../src/common/partition-name.ts";
+import { exactName, partitionOf as splitLogName } from "../../../src/common/partition-name.ts";
 import { MessageSplitter } from "../../../src/kafka/message-splitter.ts";
 import { type Api, decodeResponse, encodeRequest } from "../../../src/kafka/protocol/api.ts";
 import { OFFSET_COMMIT, OFFSET_FETCH } from "../../../src/kafka/protocol/groups.ts";
@@ -23,6 +23,16 @@ export async function commitWithKafka(site: Site, log: ToldLog): Promise<void> {
   );
   log.kafkaCommit = commit;
   site.note("Kafka commit", log.name);
+}
+
+/** Follows the advice for a group that had read records which the new cluster lacks. */
+export async function seekStoppedGroup(site: Site): Promise<void> {
+  const { admin } = site.client;
+  await site.insist("move a stopped group", async () => {
+    for (const { source, stopped } of (await admin.names()).kafkaGroups)
+      if (stopped && source)
+        await admin.seekGroup(KAFKA_GROUP, "end", { kafka: true, source: exactName(source) });
+  });
 }
 
 export async function judgeKafkaCommit(site: Site, log: ToldLog): Promise<void> {

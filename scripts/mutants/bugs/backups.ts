@@ -2,6 +2,7 @@ import type { Mutant } from "../mutant.ts";
 
 const SOURCE = "Balsa 0.4.0";
 const COVERAGE_TEST = "test/runtime/restore/coverage.test.ts";
+const MANY_LOGS_TEST = "test/runtime/restore/many-logs.test.ts";
 
 /** Bugs in which a backup or a restore claims more than it has. */
 export const BACKUP_BUGS: readonly Mutant[] = [
@@ -130,5 +131,61 @@ export const BACKUP_BUGS: readonly Mutant[] = [
       },
     ],
     test: COVERAGE_TEST,
+  },
+  {
+    name: "quiet-catalogue-is-current",
+    title: "a restore trusts the catalogue of an older backup of a quiet default log",
+    breaks: "A log that had records is restored empty, as if it were younger.",
+    edits: [
+      {
+        file: "runtime/restore/restore-plan.ts",
+        find: " && main.isQuiet !== true;",
+        replace: ";",
+      },
+    ],
+    source: SOURCE,
+    test: MANY_LOGS_TEST,
+  },
+  {
+    name: "topic-takes-later-settings",
+    title: "a restore gives a topic the settings from after the restore time",
+    breaks: "Retention deletes the restored records.",
+    edits: [
+      {
+        file: "runtime/restore/restore-plan.ts",
+        find: "timely.length > 0",
+        replace: "timely.length < 0",
+      },
+    ],
+    source: SOURCE,
+    test: MANY_LOGS_TEST,
+  },
+  {
+    name: "offset-keeps-later-trim",
+    title: "a restore to an offset prefers a backup that begins there",
+    breaks: "Trimmed keys are missing, although an older backup has them.",
+    edits: [
+      {
+        file: "runtime/restore/best-copy.ts",
+        find: "start.offset < to.offset &&",
+        replace: "start.offset <= to.offset &&",
+      },
+    ],
+    source: SOURCE,
+    test: MANY_LOGS_TEST,
+  },
+  {
+    name: "compacted-records-expire-unannounced",
+    title: "a restore's warning about retention ignores the compacted files",
+    source: SOURCE,
+    breaks: "The nodes delete the restored records without a warning.",
+    edits: [
+      {
+        file: "runtime/restore/added-entries.ts",
+        find: "bytes += file.bytes;",
+        replace: "bytes += 0;",
+      },
+    ],
+    test: MANY_LOGS_TEST,
   },
 ];

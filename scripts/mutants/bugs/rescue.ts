@@ -148,4 +148,17 @@ export const RESCUE_BUGS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    ...COMMON,
+    name: "rescue-hides-outdated-settings",
+    title: "a rescue does not say that a topic may get outdated settings",
+    breaks: "Retention deletes records that the plan has promised.",
+    edits: [
+      {
+        file: "runtime/rescue/rescue.ts",
+        find: "settingsWarnings(kept)",
+        replace: "settingsWarnings([])",
+      },
+    ],
+  },
 ];

@@ -38,7 +38,7 @@ import type { RescuePorts } from "./opened-log.ts";
 import { placeCopy, placeEmptyLog } from "./place-copy.ts";
 import { SalvagedJournal } from "./salvaged-journal.ts";
 import { type Survivor, type Trial, tryStart } from "./survivors.ts";
-import { wholeTopics } from "./whole-topics.ts";
+import { settingsWarnings, wholeTopics } from "./whole-topics.ts";
 
 /** The plan for a named log that the new cluster keeps. */
 export type NamedLogPlan = LogChoice & Pick<KeptLog, "formerName" | "id" | "isAdopted" | "name">;
@@ -65,7 +65,7 @@ export interface RescuePlan extends LogChoice {
   readonly stopped: readonly string[];
   /** Warnings about queues that cannot continue or that lose dead letters. */
   readonly queues: readonly string[];
-  /** One warning for each journal that is absent or corrupt, and the `losses` of all logs. */
+  /** Warnings about absent or corrupt journals and outdated settings, and all logs' `losses`. */
   readonly gaps: readonly string[];
   /** One warning for each log with records that only the remote store has. */
   readonly unchecked: readonly string[];
@@ -163,6 +163,7 @@ export class Rescue {
     const all = [{ ...DEFAULT_LOG, ...main.choice }, ...logs];
     const gaps = [
       ...gapWarnings(decided),
+      ...settingsWarnings(kept),
       ...all.flatMap(({ losses, name }) => losses.map((text) => `the log ${name}: ${text}`)),
     ];
     const isComplete = majority !== undefined && all.every(isWhole);

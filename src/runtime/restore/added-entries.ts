@@ -7,7 +7,7 @@ import { byCreation, logsOfTopic } from "../../common/topics.ts";
 import type { CatalogueControl, LogDescriptor } from "../../statemachine/catalogue.ts";
 import type { Control } from "../../statemachine/control.ts";
 import { isGroup } from "../../statemachine/cursors.ts";
-import type { LogSettings } from "../../statemachine/settings.ts";
+import { deletes, type LogSettings } from "../../statemachine/settings.ts";
 import type { StampInput, Voter } from "../../storage/types.ts";
 import { ageText } from "../config/quantity.ts";
 import { leaderInTurn } from "../logs/log-founding.ts";
@@ -152,9 +152,14 @@ export function readerWarnings(plan: RestorePlan): readonly string[] {
 
 /** Returns a warning for each log with records that retention will delete soon after the start. */
 export function retentionWarnings({ logs }: RestorePlan, wallMs: number): readonly string[] {
-  return logs.flatMap(({ contents: { segments, end, activeBytes }, name, state }) => {
-    const { retentionMs = Number.POSITIVE_INFINITY } = state.settings ?? {};
+  return logs.flatMap(({ contents, name, settings, state }) => {
+    const { activeBytes, end, manifest, segments } = contents;
+    const inForce = logsOfTopic(logs, name).length > 1 ? settings : state.settings;
+    const { retentionMs = Number.POSITIVE_INFINITY } = inForce ?? {};
     let bytes = 0;
+    if (inForce !== undefined && deletes(inForce))
+      for (const file of manifest?.files ?? [])
+        if (file.lastTimestamp + retentionMs < wallMs) bytes += file.bytes;
     for (const [at, { file, footer }] of segments.entries())
       if (Math.min(footer.lastTimestamp, end.timestamp) + retentionMs < wallMs)
         bytes += at === segments.length - 1 ? activeBytes : file.bytes;

@@ -24,6 +24,8 @@ export interface BestCopy extends RestoredPart {
   readonly backups: readonly Backup[];
   /** True if the copy ends exactly at the restore point. */
   readonly endsAtPoint: boolean;
+  /** True if the copy has all records up to the restore point, but may lack other entries. */
+  readonly isQuiet?: boolean;
   /**
    * True if no backup reaches back to the restore point, so the copy is the earliest one available.
    */
@@ -107,11 +109,10 @@ async function closestCopy(
   to: RestorePoint | undefined,
 ): Promise<BestCopy | FatalError | undefined> {
   const reaching = copies.filter(({ log }) => reaches(log, to));
+  // A copy that begins exactly at an offset may include a trim that followed the last record.
+  const spanning = reaching.filter(({ log }) => spansOffset(log, to));
   let corruption: FatalError | undefined;
-  for (const copy of [
-    ...reaching.toReversed(),
-    ...copies.filter((one) => !reaching.includes(one)),
-  ]) {
+  for (const copy of new Set([...spanning.toReversed(), ...reaching.toReversed(), ...copies])) {
     const read = await readCopy(place, copy.log, to).catch(corruptionOf);
     if (read instanceof FatalError) {
       corruption ??= read;
@@ -141,7 +142,7 @@ async function closestCopy(
       isQuiet ? `${OTHER_CHANGES} between the backup ${copy.backup.id} and that point` : undefined,
     ].filter((text) => text !== undefined);
     const cause = fault ?? (isLater ? corruption?.message : ended?.corruption);
-    return { ...part, backups: used, endsAtPoint, isLater, missing, corruption: cause };
+    return { ...part, backups: used, endsAtPoint, isLater, isQuiet, missing, corruption: cause };
   }
   return corruption;
 }
@@ -163,6 +164,11 @@ export function isCompacted({ snapshot }: LogContents): boolean {
 function reaches({ start }: BackupLog, to: RestorePoint | undefined): boolean {
   if (to === undefined) return true;
   return "offset" in to ? start.offset <= to.offset : start.timestamp <= to.timestamp;
+}
+
+/** Returns whether `to` is an offset, and the copy's segments have the record before it. */
+function spansOffset({ end, start }: BackupLog, to: RestorePoint | undefined): boolean {
+  return to !== undefined && "offset" in to && start.offset < to.offset && to.offset <= end.offset;
 }
 
 /** Returns whether the part lacks records that the log had at the restore point. */

@@ -111,7 +111,7 @@ class Planner {
     const planned = new Map<LogId, PlannedLog | undefined>();
     for (const log of inBackups) planned.set(log.id, await this.#planNamed(log, main, chosen));
     const all = [...inBackups, ...catalogue.logs.filter(({ id }) => !planned.has(id))];
-    const topics = topicsOverTime(all).map((topic) => this.#wholeTopic(topic, planned));
+    const topics = topicsOverTime(all).map((topic) => this.#wholeTopic(topic, planned, chosen));
     const kept = this.#withOwnNames(topics, chosen);
     for (const log of catalogue.logs)
       if (!kept.some(({ id }) => id === log.id)) this.#leaveOut(log, NOT_IN_BACKUP);
@@ -189,7 +189,8 @@ class Planner {
       this.#endsAtPoint(log.id, chosen) ? to : undefined,
     );
     const isListed = catalogue.logs.some(({ id }) => id === log.id);
-    const isUnborn = this.#time !== undefined && main.endsAtPoint && !isListed;
+    const listsAll = main.endsAtPoint && main.isQuiet !== true;
+    const isUnborn = this.#time !== undefined && listsAll && !isListed;
     if (typeof found === "string") {
       if (isCurrent || !isUnborn) this.#leaveOut(log, found, true);
       return undefined;
@@ -234,15 +235,27 @@ class Planner {
   #wholeTopic(
     topic: readonly NamedLog[],
     planned: ReadonlyMap<LogId, PlannedLog | undefined>,
+    chosen: Chosen | undefined,
   ): readonly PlannedLog[] {
     const found = topic.flatMap(({ id }) => planned.get(id) ?? []);
     if (found.every(({ id, isYounger }) => isYounger && !this.#current.has(id))) return [];
     // Give all partitions the newest settings. Otherwise they would take the settings of partition
     // 0, whose backup may be older, and an outdated retention setting could delete their records.
-    const { settings } = found.reduce((latest, one) =>
+    // Settings from after the restore time may be the very mistake that the restore is to undo.
+    const timely = found.filter(
+      (log) => log.contents.end.index > 0 && !this.#endsLate(log, chosen),
+    );
+    const { settings } = (timely.length > 0 ? timely : found).reduce((latest, one) =>
       one.contents.end.timestamp > latest.contents.end.timestamp ? one : latest,
     );
     return topic.map((log) => ({ ...(planned.get(log.id) ?? this.#withoutCopy(log)), settings }));
+  }
+
+  /** Whether the log should end at a time, but its copy has later entries. */
+  #endsLate({ contents, id }: PlannedLog, chosen: Chosen | undefined): boolean {
+    const { to } = this.#request;
+    if (to === undefined || "offset" in to) return false;
+    return this.#endsAtPoint(id, chosen) && contents.end.timestamp > to.timestamp;
   }
 
   #withoutCopy({ id, name }: NamedLog): Omit<PlannedLog, "settings"> {

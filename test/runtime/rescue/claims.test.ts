@@ -4,7 +4,7 @@ import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import type { SimDisk } from "../../../src/sim/disk/index.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
 import { LogsCluster } from "../logs/logs-cluster.ts";
-import { gathered, putBack } from "./many-logs-cluster.ts";
+import { gathered, ManyLogsCluster, putBack } from "./many-logs-cluster.ts";
 import {
   change,
   corrupt,
@@ -134,6 +134,21 @@ describe("the directories of a rescue", () => {
     expect((await rescued(disk, ["n1", "n2"])).gaps).toEqual([]);
     await startFrom(cluster, disk);
     await join(cluster, cluster.host("n3"));
+  });
+
+  it("may give a topic the outdated retention of partition 0, which the plan says", async () => {
+    const cluster = await new ManyLogsCluster(9, {}, {}).start();
+    const logs = await cluster.topic("t", [3, 3], { retentionMs: 60_000 });
+    await cluster.on(logs[0]).agreed();
+    cluster.simulation.kill(cluster.host("n1"));
+    await cluster.retain(logs, 3_600_000);
+    await cluster.simulation.runFor(1000);
+    const disk = gathered([cluster.host("n1")]);
+    const newer = gathered([cluster.host("n2")]);
+    for (const path of newer.files())
+      if (!path.includes(logs[0].id)) disk.put(path, newer.readFile(path));
+    const { gaps } = await planOf(disk, ["n1", "n2"]);
+    expect(gaps).toEqual([expect.stringContaining("t@1 will take the settings of t,")]);
   });
 
   it("may be that of a node which has removed itself", async () => {

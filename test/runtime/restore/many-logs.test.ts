@@ -558,6 +558,70 @@ describe("a restore from several backups", () => {
     expect(await named.cluster.counts(young)).toEqual([3, 3, 3]);
   });
 
+  it("does not take a log for younger because a quiet default log omits it", async () => {
+    const { cluster: old, disk } = await shop(41);
+    await old.result(
+      (await old.leaderOf(undefined)).replica().settings.change({ cleanupPolicy: "compact" }),
+    );
+    await backUpAll(old, disk);
+    const map = await old.create("map", { cleanupPolicy: "compact" });
+    await old.on(map).append("k", "before");
+    const to = await now(old);
+    await old.on(map).append("other", "after");
+    await backUpAll(old, new SimDisk());
+    for (const log of [undefined, map]) await clean(old, log);
+    await backUpAll(old, disk);
+    const { logs } = await restoredFromAll(disk, { to });
+    const missing = [expect.stringContaining("LATER state")];
+    expect(logs.at(-1)).toMatchObject({ isYounger: false, missing });
+  });
+
+  it("gives no partition a later retention without a warning", async () => {
+    const [old, disk] = [await newCluster(42).start(), new SimDisk()];
+    const logs = await old.topic("t", [3, 3]);
+    const to = await now(old);
+    await old.retain(logs, 60_000);
+    await old.on(logs[1]).fill(1);
+    await clean(old, logs[1], 4);
+    const backup = await backUpAll(old, disk);
+    const wallMs = to.timestamp + 100_000;
+    const { cluster } = await restoredFromAll(disk.fork(), { to });
+    await cluster.simulation.runFor(200_000);
+    expect(await cluster.contents()).toEqual({ t: 3, "t@1": 0 });
+    const { notes } = await restore(disk.mount(), backup, {
+      to: { offset: Offset(2) },
+      log: "t",
+      wallMs,
+    });
+    expect(notes).toEqual([expect.stringContaining("of the log t are older than retention.ms")]);
+  });
+
+  it("warns that retention will delete compacted records", async () => {
+    const [old, disk] = [await newCluster(44).start(), new SimDisk()];
+    const map = await old.create("map", { cleanupPolicy: "compact,delete", retentionMs: 60_000 });
+    await old.on(map).fill(3);
+    const wallMs = (await now(old)).timestamp + 61_000;
+    await clean(old, map);
+    const { notes } = await restore(disk.mount(), await backUpAll(old, disk), { wallMs });
+    expect(notes).toEqual([expect.stringContaining("of the log map are older than retention.ms")]);
+  });
+
+  it("undoes a trim after the last record before an offset, although it is compacted", async () => {
+    const { cluster: old, disk } = await shop(43);
+    const map = await old.create("map", { cleanupPolicy: "compact" });
+    for (const key of ["a", "b", "c"]) await old.on(map).append(key, "value");
+    await backUpAll(old, disk);
+    await old.result((await old.leaderOf(map)).replica().maintenance.trim(Offset(2)));
+    await backUpAll(old, new SimDisk());
+    await clean(old, map);
+    await backUpAll(old, disk);
+    const { cluster, missing } = await restoredFromAll(disk, {
+      to: { offset: Offset(3) },
+      log: "map",
+    });
+    expect([await cluster.counts(map), missing["map"]]).toEqual([[3, 3, 3], []]);
+  });
+
   it("restores the other logs when no backup reaches back far enough for one", async () => {
     const { cluster: old, orders, bills, disk } = await shop(15);
     const to = await now(old);

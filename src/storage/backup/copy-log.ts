@@ -34,7 +34,10 @@ export type SourceFile =
   | { readonly kind: "manifest" }
   | { readonly kind: "compacted"; readonly sha256: string };
 
-type ListedSegment = Pick<SegmentStatus, "state" | "firstIndex" | "lastIndex" | "bytes">;
+type ListedSegment = Pick<
+  SegmentStatus,
+  "state" | "firstIndex" | "lastIndex" | "baseOffset" | "nextOffset" | "bytes"
+>;
 
 /** A running node, as a backup reads it. */
 export interface BackupSource {
@@ -169,7 +172,7 @@ class Copy {
     const [{ nodeId, rolledAt = 1 }] = sources;
     const lacking = (what: string): LogError =>
       new LogError("UNAVAILABLE", `${nodeId} does not provide ${what} of the log ${name}`);
-    const segments = afterLastGap(await sources[0].segments());
+    const segments = neededOf(await sources[0].segments());
     // An open log has at least its active segment.
     if (segments.length === 0) throw lacking("the segments");
     const base = await this.#copySnapshot(((segments[0]?.firstIndex ?? 1) - 1) as LogIndex);
@@ -317,13 +320,16 @@ class Copy {
 
 /**
  * Returns the newest segments that follow each other without a gap. Remote storage may still have
- * a segment without records while the nodes have deleted the next ones.
+ * a segment without records while the nodes have deleted the next ones. After a restore, the object
+ * of such a first segment may be gone, too.
  */
-function afterLastGap(segments: readonly ListedSegment[]): readonly ListedSegment[] {
+function neededOf(segments: readonly ListedSegment[]): readonly ListedSegment[] {
   const beforeGap = segments.findLastIndex(
     ({ lastIndex }, at) => (segments[at + 1]?.firstIndex ?? 0) > lastIndex + 1,
   );
-  return segments.slice(beforeGap + 1);
+  const rest = segments.slice(beforeGap + 1);
+  const first = rest.findIndex((one) => one.state !== "remote" || one.nextOffset > one.baseOffset);
+  return rest.slice(Math.max(0, first));
 }
 
 /** Reads a small file. Returns undefined if the node does not provide it. */

@@ -19,6 +19,10 @@ describe("an operator's year", () => {
     expect([...missed]).toEqual([]);
   });
 
+  it("backs up a restored log whose first object has no records and is gone", async () => {
+    expect((await playYear(800135)).failure).toBeUndefined();
+  });
+
   it("is the same for the same seed", async () => {
     expect(await playYear(4)).toEqual(await playYear(4));
   });

@@ -160,9 +160,14 @@ export class RemoteTier {
     });
   }
 
+  /** A segment without records stays listed at the log start, but no reader needs its object. */
+  #isNeeded({ nextOffset }: Pick<RemoteSegment, "nextOffset">): boolean {
+    return nextOffset > this.#context.state.logStartOffset;
+  }
+
   /** Describes the segments that are lost in the remote store and that this node no longer has. */
   #lostRecords(): string | undefined {
-    const lost = this.#context.remote.lost.list();
+    const lost = this.#context.remote.lost.list().filter((one) => this.#isNeeded(one));
     const [first, ...more] = lost.filter((one) => this.#sealed(one.firstIndex) === undefined);
     if (first === undefined) return undefined;
     const { baseOffset, nextOffset, what } = first;
@@ -346,7 +351,8 @@ export class RemoteTier {
     if (!this.#copies) return false;
     const { segments = [] } = state.remote ?? {};
     const nowMs = clock.nowMs();
-    const at = segments.findIndex(({ object, firstIndex }) => {
+    const at = segments.findIndex(({ object, firstIndex, nextOffset }) => {
+      if (!this.#isNeeded({ nextOffset })) return false;
       const atMs = this.#replaceAtMs.get(object);
       const isLost = atMs !== undefined && this.#sealed(firstIndex) !== undefined;
       return (isLost || !this.#isOurs(object)) && nowMs >= (atMs ?? 0);
@@ -423,6 +429,8 @@ export class RemoteTier {
     if (named?.object !== object) return;
     const kept = this.#sealed(firstIndex);
     const before = segments.find((one) => one.firstIndex === firstIndex);
+    // The segment was deleted meanwhile, and so was the state before it.
+    if (kept === undefined && before === undefined) return;
     const fromStore = kept === undefined && before !== undefined;
     const checkpoint = fromStore
       ? ((await remote.checkpointBefore(firstIndex)) ?? new Uint8Array(0))

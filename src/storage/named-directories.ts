@@ -134,6 +134,11 @@ export class NamedDirectories {
     return this.#root.space.hasRoomFor(listBytes + count * NEW_LOG_BYTES, count * NEW_LOG_INODES);
   }
 
+  /** Records that the cluster has lost the creation of these logs. */
+  async markDisplaced(ids: readonly LogId[]): Promise<void> {
+    await this.#list?.update((list) => ({ ...list, displaced: ids }));
+  }
+
   /** Adds new logs to the list. {@link open} creates their directories. */
   async add(ids: readonly LogId[]): Promise<void> {
     if (ids.length === 0) return;

@@ -116,4 +116,32 @@ export const ERASURE_BUGS: readonly Mutant[] = [
     ],
     test: "test/cli/check.test.ts",
   },
+  {
+    source: SOURCE,
+    name: "remote-keys-are-unlisted",
+    title: "the keys of a directory omit those of its remote segments",
+    breaks: "An operator destroys a key that records need.",
+    edits: [
+      {
+        file: "cli/directories/needed-keys.ts",
+        find: "...remoteKeys(state)",
+        replace: "...remoteKeys(state).slice(0, 0)",
+      },
+    ],
+    test: "test/cli/needed-keys.test.ts",
+  },
+  {
+    source: SOURCE,
+    name: "displaced-log-is-forgotten",
+    title: "a node forgets that the cluster has lost one of its logs",
+    breaks: "Deleting another log deletes the last copy of this one.",
+    edits: [
+      {
+        file: "runtime/logs/named-logs.ts",
+        find: "markDisplaced(displaced)",
+        replace: "markDisplaced([])",
+      },
+    ],
+    test: "test/runtime/replica/conflict.test.ts",
+  },
 ];

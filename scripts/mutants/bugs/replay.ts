@@ -86,6 +86,11 @@ export const REPLAY_BUGS: readonly Mutant[] = [
         find: " && !isDisplaced(catalogue, id));",
         replace: ");",
       },
+      {
+        file: "runtime/logs/named-logs.ts",
+        find: "if (this.#isDisplaced(id)) return false;",
+        replace: "",
+      },
     ],
     test: "test/runtime/replica/conflict.test.ts",
   },

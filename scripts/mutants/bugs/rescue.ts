@@ -152,12 +152,25 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     ...COMMON,
     name: "rescue-hides-outdated-settings",
     title: "a rescue does not say that a topic may get outdated settings",
-    breaks: "Retention deletes records that the plan has promised.",
+    breaks: "A topic keeps records for longer than its operator believes.",
     edits: [
       {
         file: "runtime/rescue/rescue.ts",
         find: "settingsWarnings(kept)",
         replace: "settingsWarnings([])",
+      },
+    ],
+  },
+  {
+    ...COMMON,
+    name: "rescue-spreads-old-retention",
+    title: "a rescued topic takes the retention of an outdated partition",
+    breaks: "Retention deletes records that the plan has promised.",
+    edits: [
+      {
+        file: "runtime/rescue/topic-settings.ts",
+        find: "all.reduce(keepingBoth)",
+        replace: "all.slice(0, 1).reduce(keepingBoth)",
       },
     ],
   },

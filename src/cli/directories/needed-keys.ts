@@ -1,7 +1,9 @@
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { exactName } from "../../common/partition-name.ts";
+import { keysOf } from "../../runtime/replica/encryption.ts";
 import { stateKeys } from "../../runtime/replica/stored-texts.ts";
+import type { LogState } from "../../statemachine/log-state.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { Journals } from "../../storage/recovery/journal-scan.ts";
 import { type ClusterArguments, withClient } from "../connection/cluster-client.ts";
@@ -39,7 +41,8 @@ async function allIn(directory: string): Promise<KeysOfLogs> {
     await warnIfIncomplete(path, journals);
     const segments = await segmentsIn(path, journals);
     const state = await stateIn(path, journals);
-    if (state !== undefined) all.set(name, [...keysIn(segments), ...stateKeys(state)]);
+    if (state !== undefined)
+      all.set(name, [...remoteKeys(state), ...keysIn(segments), ...stateKeys(state)]);
     else if (segments.some(({ lastIndex }) => lastIndex > 0))
       throw new LogError("CORRUPT", `the state of the log ${name} in ${path} cannot be read`, {
         hint: "its keys are not known, so ask a running node",
@@ -62,6 +65,12 @@ function allOn(member: string | undefined, args: ClusterArguments): Promise<Keys
       say(`warning: ${nodeId} lists only the keys of records: upgrade it before you remove a key`);
     return all;
   });
+}
+
+/** Returns the keys of the uploaded segments, of which a directory may have no file. */
+function remoteKeys({ encryptionKeys, remote }: LogState): readonly string[] {
+  const { segments = [] } = remote ?? {};
+  return segments.flatMap((one) => keysOf(encryptionKeys, { ...one, file: one.object }));
 }
 
 function keysIn(segments: readonly Pick<SegmentView, "keyIds">[]): readonly string[] {

@@ -211,15 +211,22 @@ export class NamedLogs {
    * cannot open this log.
    */
   #isDeleted(id: LogId): boolean {
+    if (this.#isDisplaced(id)) return false;
     const cannotWait = this.#isDiskLow || this.#unopened.has(id);
     const mayTrust = cannotWait && this.#defaultLog.recoveredReplica?.conflict === undefined;
     const known = mayTrust ? [this.#catalogue, this.#heard] : [this.#catalogue];
     return known.some((catalogue) => hasDeleted(catalogue, id) && !isDisplaced(catalogue, id));
   }
 
+  /** The catalogue shows this only until the log with the same number is deleted. */
+  #isDisplaced(id: LogId): boolean {
+    const { displaced = [] } = this.#directories.list;
+    return displaced.includes(id) || isDisplaced(this.#catalogue, id);
+  }
+
   /** Names a log of this disk whose committed creation the cluster has lost, if there is one. */
   get conflict(): string | undefined {
-    const id = this.#listed().find((one) => isDisplaced(this.#catalogue, one));
+    const id = this.#listed().find((one) => this.#isDisplaced(one));
     return id && `the cluster has lost the log with the id ${id}: this node may have its last copy`;
   }
 
@@ -279,6 +286,9 @@ export class NamedLogs {
     const catalogue = this.#catalogue;
     const directories = this.#directories;
     this.#followed = catalogue;
+    const displaced = this.#listed().filter((id) => this.#isDisplaced(id));
+    if (displaced.length > (directories.list.displaced?.length ?? 0))
+      await directories.markDisplaced(displaced);
     await this.#delete(this.#listed().filter((id) => this.#isDeleted(id)));
     this.#avoidLeadingDefaultLog();
     await this.#detachJournal();

@@ -17,6 +17,7 @@ import { newCluster } from "./identities.ts";
 import { LogRescue } from "./log-rescue.ts";
 import type { RescuePorts } from "./opened-log.ts";
 import { type Trial, tryStart } from "./survivors.ts";
+import { safeState } from "./topic-settings.ts";
 
 /** The copies of each named log that any of the data directories contains or lists. */
 export type NamedCopies = ReadonlyMap<LogId, readonly Trial[]>;
@@ -156,10 +157,11 @@ export function descriptorOf({ id, name, rescue }: KeptLog, node: Voter): LogDes
  */
 export function emptiedDescriptor(
   { id, name, sibling }: EmptiedLog,
+  kept: readonly KeptLog[],
   node: Voter,
   { logs }: Catalogue,
 ): LogDescriptor {
-  const { state } = sibling.rescue;
+  const state = safeState({ ...sibling, name }, kept);
   const settings = state.settings ?? descriptorOf(sibling, node).settings;
   const clusterVersion = Math.max(state.clusterVersion, SINCE_VERSION.partitions);
   const firstChain = logs.find((log) => log.id === id)?.firstChain ?? crc32(id);

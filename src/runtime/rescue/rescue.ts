@@ -38,7 +38,8 @@ import type { RescuePorts } from "./opened-log.ts";
 import { placeCopy, placeEmptyLog } from "./place-copy.ts";
 import { SalvagedJournal } from "./salvaged-journal.ts";
 import { type Survivor, type Trial, tryStart } from "./survivors.ts";
-import { settingsWarnings, wholeTopics } from "./whole-topics.ts";
+import { settingsControls, settingsWarnings } from "./topic-settings.ts";
+import { wholeTopics } from "./whole-topics.ts";
 
 /** The plan for a named log that the new cluster keeps. */
 export type NamedLogPlan = LogChoice & Pick<KeptLog, "formerName" | "id" | "isAdopted" | "name">;
@@ -230,14 +231,17 @@ export class Rescue {
     for (const log of kept) {
       const { id, rescue } = log;
       const place = await placeCopy(this.#ports, rescue, namedLogPath(main.place.path, id), node);
-      await rescue.renew(place, async () => readerControls(rescue.state, newLogsOf(decided)));
+      await rescue.renew(place, async () => [
+        ...settingsControls(log, kept),
+        ...readerControls(rescue.state, newLogsOf(decided)),
+      ]);
       const descriptor = descriptorOf(log, node);
       const identity = { ...node, ...foundingOf(descriptor, clusterId) };
       await writeRecord(fileSystem, place.path, IDENTITY_FORMAT, identity);
       descriptors.push(descriptor);
     }
     for (const log of emptied) {
-      const descriptor = emptiedDescriptor(log, node, main.state.catalogue);
+      const descriptor = emptiedDescriptor(log, kept, node, main.state.catalogue);
       const identity = { ...node, ...foundingOf(descriptor, clusterId) };
       const path = namedLogPath(main.place.path, log.id);
       await placeEmptyLog(this.#ports, path, identity, descriptor.clusterVersion);
@@ -265,7 +269,10 @@ export class Rescue {
     const before = winnerOf(await readRecordPair(fileSystem, path, LOG_LIST_FORMAT))?.value;
     if (created === 0 && before === undefined) return undefined;
     const going = [...(before?.logs.keys() ?? [])].filter(
-      (id) => hasDeleted(catalogue, id) && !isDisplaced(catalogue, id),
+      (id) =>
+        hasDeleted(catalogue, id) &&
+        !isDisplaced(catalogue, id) &&
+        before?.displaced?.includes(id) !== true,
     );
     const listed = [
       ...going.map((id) => [id, "deleting"] as const),

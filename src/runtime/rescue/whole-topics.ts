@@ -4,7 +4,6 @@ import { MAX_EARLY_LOG_NAME_LENGTH } from "../../common/limits.ts";
 import { type LogId, type NamedLog, sequenceOf } from "../../common/log-id.ts";
 import { partitionName, partitionOf } from "../../common/partition-name.ts";
 import { byCreation, topicOf, topicsOverTime } from "../../common/topics.ts";
-import { areSameSettings } from "../../statemachine/settings.ts";
 import type { EmptiedLog, KeptLog, LeftOutLog, NamedPlan } from "./named-copies.ts";
 
 /**
@@ -46,26 +45,6 @@ export function wholeTopics(
     emptied: emptied.sort(byCreation),
     lost: found.filter(isLost),
   };
-}
-
-/** Warns of each topic whose partitions differ in their settings, so that some are outdated. */
-export function settingsWarnings(kept: readonly KeptLog[]): readonly string[] {
-  return topicsOverTime(kept).flatMap(([first, ...others]) => {
-    const {
-      choice,
-      state: { settings },
-    } = first.rescue;
-    const isCurrent = choice.majority !== undefined && choice.log.cutAt === undefined;
-    if (settings === undefined || isCurrent) return [];
-    const other = others.find(
-      ({ rescue }) => !areSameSettings(rescue.state.settings ?? settings, settings),
-    );
-    if (other === undefined) return [];
-    return (
-      `the log ${other.name} will take the settings of ${first.name}, which may be outdated, so ` +
-      "retention or compaction may delete records of this topic; copy the directories first"
-    );
-  });
 }
 
 function isKept(log: KeptLog | LeftOutLog): log is KeptLog {

@@ -30,6 +30,8 @@ export interface LogList {
    * log's own directory.
    */
   readonly savesGroups?: true;
+  /** The logs whose creation the cluster has lost. This disk may have their last copy. */
+  readonly displaced?: readonly LogId[];
 }
 
 export const EMPTY_LOG_LIST: LogList = { created: 0, logs: new Map() };
@@ -41,8 +43,8 @@ export const EMPTY_LOG_LIST: LogList = { created: 0, logs: new Map() };
 const MAX_SHORT_LIST = 2 * MAX_EARLY_LOGS;
 
 /**
- * The format of the list. The body is `{created, logs: [{id, state}], savesGroups?}`. In version 3,
- * `logs` is `{creating: [id], ready: [id], deleting: [id]}`.
+ * The format of the list. The body is `{created, logs: [{id, state}], savesGroups?, displaced?}`.
+ * In version 3, `logs` is `{creating: [id], ready: [id], deleting: [id]}`.
  */
 export const LOG_LIST_FORMAT: RecordFormat<LogList> = {
   name: LOG_LIST_FILE,
@@ -57,13 +59,14 @@ export const LOG_LIST_FORMAT: RecordFormat<LogList> = {
   },
   // This size leaves room for twice as many logs as a cluster may have.
   fileBytes: 16_384,
-  encode: ({ created, logs, savesGroups }) => ({
+  encode: ({ created, displaced, logs, savesGroups }) => ({
     created,
+    displaced,
     savesGroups,
     logs:
       logs.size > MAX_SHORT_LIST ? byState(logs) : [...logs].map(([id, state]) => ({ id, state })),
   }),
-  decode({ created, logs: stored, savesGroups }) {
+  decode({ created, displaced, logs: stored, savesGroups }) {
     const logs = isPlainObject(stored) ? expandStates(stored) : stored;
     if (!isCount(created) || !Array.isArray(logs)) return undefined;
     const listed = new Map<LogId, ListedState>();
@@ -73,7 +76,12 @@ export const LOG_LIST_FORMAT: RecordFormat<LogList> = {
       if (state === undefined || !isLogId(log["id"])) return undefined;
       listed.set(log["id"], state);
     }
-    return { created, logs: listed, ...(savesGroups === true && { savesGroups }) };
+    return {
+      created,
+      logs: listed,
+      ...(savesGroups === true && { savesGroups }),
+      ...(Array.isArray(displaced) && { displaced: displaced.filter(isLogId) }),
+    };
   },
 };
 

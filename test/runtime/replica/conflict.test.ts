@@ -80,19 +80,25 @@ describe("a node whose committed entries the cluster has lost", () => {
     expect([hasConflict(keeper), stores(keeper, "the last copy")]).toEqual([false, true]);
   });
 
-  it("does not take a log for deleted whose number another log has", async () => {
+  it("does not take a log for deleted whose number another log has or had", async () => {
     const cluster = await started();
     let id = "";
     const keeper = await forget(cluster, async () => {
       id = await cluster.create("orders");
       await cluster.appendTo(id, "the last copy");
     });
-    await cluster.create("bills");
+    const bills = await cluster.create("bills");
     await cluster.fill(80);
     await cluster.until("the others have trimmed", () => cluster.starts.every((at) => at > 10));
     await cluster.restarted(keeper);
     await cluster.agreed();
     await cluster.simulation.runFor(2000);
+    expect(hasConflict(keeper)).toBe(true);
+    await cluster.create("later");
+    await cluster.delete(bills);
+    cluster.simulation.kill(keeper);
+    await cluster.restarted(keeper);
+    await cluster.simulation.runFor(3000);
     expect(filesOf(keeper, id)).not.toEqual([]);
     expect([hasConflict(keeper), stores(keeper, "the last copy")]).toEqual([true, true]);
   });

@@ -136,19 +136,27 @@ describe("the directories of a rescue", () => {
     await join(cluster, cluster.host("n3"));
   });
 
-  it("may give a topic the outdated retention of partition 0, which the plan says", async () => {
+  it.each([
+    ["partition 0 is outdated", 0, false],
+    ["partition 1 is outdated and partition 0 is lost", 1, true],
+  ] as const)("keep the records of a topic if %s", async (_, outdated, losesFirst) => {
     const cluster = await new ManyLogsCluster(9, {}, {}).start();
-    const logs = await cluster.topic("t", [3, 3], { retentionMs: 60_000 });
-    await cluster.on(logs[0]).agreed();
+    const logs = await cluster.topic("t", [1, 1, 1], { retentionMs: 8000 });
+    for (const log of logs) await cluster.on(log).agreed();
     cluster.simulation.kill(cluster.host("n1"));
     await cluster.retain(logs, 3_600_000);
     await cluster.simulation.runFor(1000);
-    const disk = gathered([cluster.host("n1")]);
-    const newer = gathered([cluster.host("n2")]);
-    for (const path of newer.files())
-      if (!path.includes(logs[0].id)) disk.put(path, newer.readFile(path));
-    const { gaps } = await planOf(disk, ["n1", "n2"]);
-    expect(gaps).toEqual([expect.stringContaining("t@1 will take the settings of t,")]);
+    cluster.stop();
+    const both = gathered([cluster.host("n1"), cluster.host("n2")]);
+    const disk = gathered([]);
+    const isLost = (path: string) =>
+      path.startsWith(`n2/logs/${logs[outdated].id}`) || (losesFirst && path.includes(logs[0].id));
+    for (const path of both.files()) if (!isLost(path)) disk.put(path, both.readFile(path));
+    const { best, gaps } = await rescued(disk, ["n1", "n2"]);
+    await startFrom(cluster, disk, best.nodeId);
+    await cluster.simulation.runFor(30_000);
+    expect(await cluster.contents()).toEqual({ t: losesFirst ? 0 : 1, "t@1": 1, "t@2": 1 });
+    expect(gaps).toEqual([expect.stringContaining("the partitions of t differ")]);
   });
 
   it("may be that of a node which has removed itself", async () => {

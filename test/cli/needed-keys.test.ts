@@ -1,0 +1,51 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { describe, expect, it, onTestFinished } from "vitest";
+import type { ClusterArguments } from "../../src/cli/connection/cluster-client.ts";
+import { neededKeys } from "../../src/cli/directories/needed-keys.ts";
+import { SimRemoteStore } from "../../src/sim/cluster/remote-store.ts";
+import type { SimDisk } from "../../src/sim/disk/index.ts";
+import { aesCipher } from "../../src/storage/encryption/aes-gcm.ts";
+import { lastDisk, replicaOf, stopped } from "../runtime/rescue/rescue-steps.ts";
+import { testKey } from "../support/encryption.ts";
+import { SmallCluster } from "../support/small-cluster.ts";
+
+async function keysIn(disk: SimDisk): Promise<readonly string[]> {
+  const root = mkdtempSync(join(tmpdir(), "balsa-keys-"));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  for (const path of disk.files()) {
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    writeFileSync(join(root, path), disk.readFile(path));
+  }
+  const needed = await neededKeys({} as ClusterArguments, join(root, "n1"));
+  return needed.map(({ keyId }) => keyId);
+}
+
+describe("the keys that a data directory needs", () => {
+  it("include those of records that only the remote store has", async () => {
+    const keys: ReturnType<typeof testKey>[] = [];
+    const cluster: SmallCluster = new SmallCluster(
+      1,
+      { remoteStorageEnable: true, localRetentionBytes: 1 },
+      {
+        nodes: 1,
+        ports: (nodeId, ports) => ({
+          ...ports,
+          encryption: aesCipher(keys),
+          remoteStore: store.of(nodeId),
+        }),
+      },
+    );
+    const store = new SimRemoteStore(cluster.simulation.time, cluster.simulation.fork());
+    for (const key of [testKey(1), testKey(2)]) {
+      keys.push(key);
+      await cluster.restarted(stopped(cluster, "n1"));
+      await cluster.fill(3);
+      await cluster.result((await replicaOf(cluster)).maintenance.roll());
+    }
+    const log = await cluster.leadingLog();
+    await cluster.until("all have moved", () => log.status().segments.length === 1);
+    expect(await keysIn(await lastDisk(cluster))).toEqual(aesCipher(keys).keyIds);
+  });
+});

@@ -127,6 +127,7 @@ const OLD_REQUEST: Scenario = {
     await cluster.campaignUnheard("n3", 2);
     cluster.loses = () => false;
     await cluster.deliverVoteRequest("n3", "n2");
+    await cluster.deliverVoteRequest("n2", "n3");
     await cluster.campaignUnheard("n3", 3);
     // n3 refuses the pre-vote of n1. From that answer n1 learns of term 3 without voting in it.
     cluster.candidates = ["n1"];

@@ -133,6 +133,11 @@ export function deletes({ cleanupPolicy }: Pick<LogSettings, "cleanupPolicy">): 
   return cleanupPolicy !== "compact";
 }
 
+/** Whether the log deletes records because of their age or its size. */
+export function hasRetention({ retentionBytes, retentionMs }: LogSettings): boolean {
+  return (retentionBytes ?? retentionMs) !== undefined;
+}
+
 /**
  * If `retention.bytes` is below the segment size, the segment size is lowered to match, but not
  * below this minimum. Kafka allows no smaller segments either, and an even smaller

@@ -7,14 +7,15 @@ import { neededKeys } from "../../src/cli/directories/needed-keys.ts";
 import { SimRemoteStore } from "../../src/sim/cluster/remote-store.ts";
 import type { SimDisk } from "../../src/sim/disk/index.ts";
 import { aesCipher } from "../../src/storage/encryption/aes-gcm.ts";
-import { lastDisk, replicaOf, stopped } from "../runtime/rescue/rescue-steps.ts";
+import { ManyLogsCluster } from "../runtime/rescue/many-logs-cluster.ts";
+import { corrupt, lastDisk, replicaOf, stopped } from "../runtime/rescue/rescue-steps.ts";
 import { testKey } from "../support/encryption.ts";
 import { SmallCluster } from "../support/small-cluster.ts";
 
-async function keysIn(disk: SimDisk): Promise<readonly string[]> {
+async function keysIn(disk: SimDisk, files = disk.files()): Promise<readonly string[]> {
   const root = mkdtempSync(join(tmpdir(), "balsa-keys-"));
   onTestFinished(() => rmSync(root, { recursive: true }));
-  for (const path of disk.files()) {
+  for (const path of files) {
     mkdirSync(dirname(join(root, path)), { recursive: true });
     writeFileSync(join(root, path), disk.readFile(path));
   }
@@ -47,5 +48,18 @@ describe("the keys that a data directory needs", () => {
     const log = await cluster.leadingLog();
     await cluster.until("all have moved", () => log.status().segments.length === 1);
     expect(await keysIn(await lastDisk(cluster))).toEqual(aesCipher(keys).keyIds);
+  });
+
+  it("are not listed if a log or an entry cannot be read", async () => {
+    const cluster = await new ManyLogsCluster(2, {}, { nodes: 1, founders: 1 }).start();
+    const orders = await cluster.create("orders");
+    await cluster.on(orders).fill(1);
+    await cluster.fill(1);
+    const disk = await lastDisk(cluster);
+    expect(await keysIn(disk)).toEqual([]);
+    const others = disk.files().filter((path) => !path.includes(orders.id));
+    await expect.soft(keysIn(disk, others)).rejects.toMatchObject({ code: "CORRUPT" });
+    corrupt(disk, "n1", "createLog");
+    await expect(keysIn(disk)).rejects.toMatchObject({ code: "CORRUPT" });
   });
 });

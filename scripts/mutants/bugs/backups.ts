@@ -188,4 +188,46 @@ export const BACKUP_BUGS: readonly Mutant[] = [
     ],
     test: MANY_LOGS_TEST,
   },
+  {
+    source: SOURCE,
+    name: "clock-orders-backups",
+    title: "only their ids order the backups of a quiet default log",
+    breaks: "After a wrong clock, prune deletes the newest backup.",
+    edits: [
+      {
+        file: "storage/backup/backup-folder.ts",
+        find: "entriesAhead(a, b)",
+        replace: "entriesAhead(a, a)",
+      },
+    ],
+    test: MANY_LOGS_TEST,
+  },
+  {
+    source: SOURCE,
+    name: "prune-mixes-clusters",
+    title: "prune compares the backups of two clusters",
+    breaks: "The last backup of a cluster is deleted.",
+    edits: [
+      {
+        file: "runtime/restore/prune-backups.ts",
+        find: "clusters.size > 1",
+        replace: "clusters.size > 2",
+      },
+    ],
+    test: MANY_LOGS_TEST,
+  },
+  {
+    source: SOURCE,
+    name: "later-copy-vouches-for-itself",
+    title: "a restore compares a later copy with itself",
+    breaks: "Keys that were trimmed after the restore point are not named.",
+    edits: [
+      {
+        file: "runtime/restore/best-copy.ts",
+        find: "closest.isLater ? undefined : closest",
+        replace: "closest",
+      },
+    ],
+    test: MANY_LOGS_TEST,
+  },
 ];

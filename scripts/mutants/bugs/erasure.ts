@@ -144,4 +144,18 @@ export const ERASURE_BUGS: readonly Mutant[] = [
     ],
     test: "test/runtime/replica/conflict.test.ts",
   },
+  {
+    source: SOURCE,
+    name: "keys-skip-unreadable-entry",
+    title: "the keys of a directory are listed although an entry is unreadable",
+    breaks: "An operator destroys a key that records need.",
+    edits: [
+      {
+        file: "cli/directories/needed-keys.ts",
+        find: "unread.length > 0",
+        replace: "unread.length < 0",
+      },
+    ],
+    test: "test/cli/needed-keys.test.ts",
+  },
 ];

@@ -174,4 +174,18 @@ export const RESCUE_BUGS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    ...COMMON,
+    name: "rescue-calls-lost-log-deleted",
+    title: "a rescue takes a log that the cluster has lost for deleted",
+    breaks: "The plan says that no acknowledged record is lost.",
+    edits: [
+      {
+        file: "runtime/rescue/named-copies.ts",
+        find: "displaced.includes(id)",
+        replace: "displaced.includes(id, 1)",
+      },
+    ],
+    test: "test/runtime/replica/conflict.test.ts",
+  },
 ];

@@ -84,7 +84,13 @@ export const rescue = defineCommand({
           logs,
           lost,
           deleted,
-          warnings: [...plan.gaps, ...plan.unchecked, ...plan.stopped, ...plan.queues],
+          warnings: [
+            ...plan.gaps,
+            ...plan.unchecked,
+            ...plan.stopped,
+            ...plan.queues,
+            ...plan.retention,
+          ],
           newClusterId,
         },
         newClusterId === undefined
@@ -170,6 +176,7 @@ function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
     ...plan.unchecked.map((text) => `- REMOTE: ${text}.`),
     ...plan.stopped.map((text) => `- STOPPED: ${text}.`),
     ...plan.queues.map((text) => `- JOBS: ${text}.`),
+    ...plan.retention.map((text) => `- RETENTION: ${text}.`),
     ...(others.length === 0 ? [] : [`- No node starts in ${others.join(" or ")} any more.`]),
     !isCut
       ? "- Nothing is deleted."

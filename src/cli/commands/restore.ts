@@ -68,6 +68,12 @@ export const restore = defineCommand({
     if (wanted.length > 0) throw corruptionFound("the backup is corrupt", wanted);
     if (all.length === 0) throw noBackup(folder);
     const backups = usable(all, id);
+    const foreign = id === undefined ? all.findLast((one) => !backups.includes(one)) : undefined;
+    if (foreign !== undefined)
+      say(
+        `warning: ${folder} also has backups of the cluster ${foreign.clusterId}, which may be ` +
+          `newer and are not used; --backup ${foreign.id} restores the last one`,
+      );
     checkLog(backups, to, log);
     const directories = nodes.map((nodeId) => ({ nodeId, path: join(dataDir, nodeId) }));
     const restored = await restoreBackup({

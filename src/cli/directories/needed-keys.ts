@@ -5,11 +5,13 @@ import { keysOf } from "../../runtime/replica/encryption.ts";
 import { stateKeys } from "../../runtime/replica/stored-texts.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { isCorruption, losesEntries } from "../../storage/recovery/finding.ts";
 import { Journals } from "../../storage/recovery/journal-scan.ts";
+import { storedLogs } from "../../storage/recovery/stored-logs.ts";
 import { type ClusterArguments, withClient } from "../connection/cluster-client.ts";
 import { askEveryLog } from "../connection/cluster-logs.ts";
 import { say } from "../output/terminal.ts";
-import { logsIn, warnIfIncomplete } from "./directory-logs.ts";
+import { logsIn } from "./directory-logs.ts";
 import { stateIn } from "./directory-state.ts";
 import { isPath, segmentsIn, type SegmentView } from "./segment-view.ts";
 
@@ -37,18 +39,29 @@ export async function neededKeys(
 async function allIn(directory: string): Promise<KeysOfLogs> {
   const all: KeysOfLogs = new Map();
   const journals = new Journals(nodeFileSystem);
+  const lost = (await storedLogs(nodeFileSystem, directory)).findings.find(isCorruption);
+  if (lost !== undefined) throw unreadable(`the log in ${lost.file}`);
   for (const { name, path } of await logsIn(directory)) {
-    await warnIfIncomplete(path, journals);
+    const log = `the log ${name} in ${path}`;
+    if ((await journals.check(path))?.some(losesEntries)) throw unreadable(`the end of ${log}`);
+    const unread: number[] = [];
+    const state = await stateIn(path, journals, (index) => unread.push(index));
+    if (unread.length > 0) throw unreadable(`entry ${unread[0]} of ${log}`);
     const segments = await segmentsIn(path, journals);
-    const state = await stateIn(path, journals);
+    // A log that the cluster has lost may have the name of another one.
+    const known = all.get(name) ?? [];
     if (state !== undefined)
-      all.set(name, [...remoteKeys(state), ...keysIn(segments), ...stateKeys(state)]);
+      all.set(name, [...known, ...remoteKeys(state), ...keysIn(segments), ...stateKeys(state)]);
     else if (segments.some(({ lastIndex }) => lastIndex > 0))
-      throw new LogError("CORRUPT", `the state of the log ${name} in ${path} cannot be read`, {
-        hint: "its keys are not known, so ask a running node",
-      });
+      throw unreadable(`the state of ${log}`);
   }
   return all;
+}
+
+function unreadable(what: string): LogError {
+  return new LogError("CORRUPT", `${what} cannot be read`, {
+    hint: "its keys are not known, so ask a running node",
+  });
 }
 
 function allOn(member: string | undefined, args: ClusterArguments): Promise<KeysOfLogs> {

@@ -10,6 +10,7 @@ import {
 } from "../../statemachine/catalogue.ts";
 import { settingsOf } from "../../statemachine/settings.ts";
 import { LOG_DIRECTORY, join, namedLogPath, nameOf } from "../../storage/disk/layout.ts";
+import { winnerOf } from "../../storage/disk/paired-record.ts";
 import { type StoredLog, storedLogs } from "../../storage/recovery/stored-logs.ts";
 import type { Voter } from "../../storage/types.ts";
 import { compareDisks } from "./evidence.ts";
@@ -29,6 +30,9 @@ export interface KeptLog extends NamedLog {
   readonly isAdopted: boolean;
   readonly rescue: LogRescue;
 }
+
+/** The reason for leaving out a log that nobody has deleted. */
+export const OTHER_HISTORY = "it belongs to another history, so keep its directory";
 
 export interface LeftOutLog extends NamedLog {
   readonly why: string;
@@ -60,13 +64,18 @@ export async function findNamedCopies(
   directories: readonly Trial[],
 ): Promise<NamedCopies> {
   const copies = new Map<LogId, readonly Trial[]>();
-  for (const directory of directories)
-    for (const stored of (await storedLogs(ports.fileSystem, directory.place.path)).all) {
+  for (const directory of directories) {
+    const { all, list } = await storedLogs(ports.fileSystem, directory.place.path);
+    const { displaced = [] } = (list && winnerOf(list)?.value) ?? {};
+    for (const stored of all) {
       const trial = await tryCopy(ports, directory, stored);
       const listed = stored.state === "ready" ? nameOf(stored.path) : undefined;
       const id = trial?.place.identity.log?.id ?? listed;
-      if (id !== undefined) copies.set(id, [...(copies.get(id) ?? []), ...(trial ? [trial] : [])]);
+      if (id === undefined) continue;
+      const found = trial ? [{ ...trial, isDisplaced: displaced.includes(id) }] : [];
+      copies.set(id, [...(copies.get(id) ?? []), ...found]);
     }
+  }
   return copies;
 }
 
@@ -115,8 +124,8 @@ export async function planNamedLogs(
     const isTaken = last !== undefined && sequenceOf(last) === sequenceOf(id);
     if (isTaken || hasDeleted(catalogue, id)) {
       const why =
-        isTaken || isDisplaced(catalogue, id)
-          ? "it belongs to another history, so keep its directory"
+        isTaken || isDisplaced(catalogue, id) || trials.some((one) => one.isDisplaced)
+          ? OTHER_HISTORY
           : "the best default log has deleted it";
       deleted.push({ id, name, why });
       continue;

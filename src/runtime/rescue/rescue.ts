@@ -32,13 +32,14 @@ import {
   type LeftOutLog,
   type NamedCopies,
   type NamedPlan,
+  OTHER_HISTORY,
   planNamedLogs,
 } from "./named-copies.ts";
 import type { RescuePorts } from "./opened-log.ts";
 import { placeCopy, placeEmptyLog } from "./place-copy.ts";
 import { SalvagedJournal } from "./salvaged-journal.ts";
 import { type Survivor, type Trial, tryStart } from "./survivors.ts";
-import { settingsControls, settingsWarnings } from "./topic-settings.ts";
+import { retentionWarnings, settingsControls, settingsWarnings } from "./topic-settings.ts";
 import { wholeTopics } from "./whole-topics.ts";
 
 /** The plan for a named log that the new cluster keeps. */
@@ -68,6 +69,8 @@ export interface RescuePlan extends LogChoice {
   readonly queues: readonly string[];
   /** Warnings about absent or corrupt journals and outdated settings, and all logs' `losses`. */
   readonly gaps: readonly string[];
+  /** A warning that names the logs in which retention goes on. */
+  readonly retention: readonly string[];
   /** One warning for each log with records that only the remote store has. */
   readonly unchecked: readonly string[];
   /**
@@ -167,8 +170,10 @@ export class Rescue {
       ...settingsWarnings(kept),
       ...all.flatMap(({ losses, name }) => losses.map((text) => `the log ${name}: ${text}`)),
     ];
-    const isComplete = majority !== undefined && all.every(isWhole);
-    const warnings = { stopped, queues, gaps, unchecked: all.flatMap(remoteWarnings) };
+    const hasAllLogs = deleted.every(({ why }) => why !== OTHER_HISTORY);
+    const isComplete = majority !== undefined && hasAllLogs && all.every(isWhole);
+    const retention = retentionWarnings([{ ...DEFAULT_LOG, rescue: main }, ...kept]);
+    const warnings = { stopped, queues, gaps, retention, unchecked: all.flatMap(remoteWarnings) };
     return { ...main.choice, majority, isComplete, logs, lost, deleted, ...warnings };
   }
 

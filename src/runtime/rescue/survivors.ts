@@ -62,6 +62,8 @@ export interface Trial {
   /** What the copy knows about its own disk and those of the other voters. */
   readonly disks?: KnownDisks | undefined;
   readonly history?: History;
+  /** True if the node has noted that the cluster lost the creation of this log. */
+  readonly isDisplaced?: boolean;
 }
 
 interface SurvivingDisk extends Pick<DiskIdentity, "diskId" | "forgot" | "retired"> {

@@ -1,11 +1,12 @@
 // The copies of a topic's partitions may be from different times, and nothing shows whose settings
 // are the newest. An outdated limit would spread from partition 0, and delete rescued records.
-import { logsOfTopic, topicOf } from "../../common/topics.ts";
+import { logsOfTopic, namesText, topicOf } from "../../common/topics.ts";
 import type { Control } from "../../statemachine/control.ts";
 import {
   areSameSettings,
   compacts,
   deletes,
+  hasRetention,
   type LogSettings,
 } from "../../statemachine/settings.ts";
 import type { LogRescue } from "./log-rescue.ts";
@@ -47,6 +48,19 @@ export function settingsWarnings(kept: readonly Partition[]): readonly string[] 
       `one of them would keep; set them again with \`balsa config set --log ${topic}\``
     );
   });
+}
+
+/** Warns that retention may delete rescued records as soon as the node starts. */
+export function retentionWarnings(logs: readonly Partition[]): readonly string[] {
+  const limited = logs.filter(
+    ({ rescue: { state } }) => state.settings && hasRetention(state.settings),
+  );
+  if (limited.length === 0) return [];
+  const names = namesText(limited.map(({ name }) => name));
+  return [
+    `once the node starts, it deletes the old records of ${names} ` +
+      "by the rescued settings, which may be outdated; copy the directory first to keep them",
+  ];
 }
 
 /** Returns the partitions that may have the newest settings of this log's topic. */

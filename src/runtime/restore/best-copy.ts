@@ -2,7 +2,7 @@ import { FatalError } from "../../common/errors.ts";
 import { timeText } from "../../common/event-text.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { type Cursor, isGroup } from "../../statemachine/cursors.ts";
-import { compacts } from "../../statemachine/settings.ts";
+import { areSameSettings, compacts, hasRetention } from "../../statemachine/settings.ts";
 import { type Backup, type BackupLog, logOf } from "../../storage/backup/backup-folder.ts";
 import { corruptionOf } from "../../storage/backup/check-backup.ts";
 import { heldFrom, uncovered } from "../../storage/backup/coverage.ts";
@@ -78,7 +78,7 @@ export async function findBestCopy(
 async function compactedAfter(
   place: BackupPlace,
   { backup, log }: Copy,
-  closest: RestoredPart,
+  closest: BestCopy,
   timestamp: number,
 ): Promise<BestCopy | undefined> {
   const { settings, logStartOffset } = closest.state;
@@ -93,6 +93,7 @@ async function compactedAfter(
   const hasMoved = groupsOf(part).some(({ usedMs }) => usedMs > timestamp);
   const missing = [
     ...beginningTexts(part),
+    ...undatedTexts(part, closest.isLater ? undefined : closest),
     hasMoved ? LATER_GROUPS : undefined,
     hasQueues(part) ? LATER_JOBS : undefined,
   ].filter((text) => text !== undefined);
@@ -133,9 +134,11 @@ async function closestCopy(
     const isQuiet = !isLater && !isCovered && stayedQuiet(contents, newer, id, to);
     const endsAtPoint = isCovered || isQuiet;
     const ended = isLater || endsAtPoint ? undefined : endedEarly(copy, newer, id, corruption);
+    const beginsAtPoint = to !== undefined && "offset" in to && copy.log.start.offset === to.offset;
     const missing = [
       isLater ? laterText(copy, part) : undefined,
       ...(isLater && fault === undefined ? [] : beginningTexts(part, earlier, fault)),
+      ...(beginsAtPoint ? undatedTexts(part) : []),
       ended && `any records from offset ${contents.end.offset} on: ${ended.why}`,
       isQuiet && groupsOf(part).length > 0 ? EARLIER_GROUPS : undefined,
       isQuiet && hasQueues(part) ? EARLIER_JOBS : undefined,
@@ -328,6 +331,22 @@ function beginningTexts(part: RestoredPart, earlier?: Copy, fault?: string): rea
       ? ""
       : `; the backup ${earlier.backup.id} has some, but ends at offset ${earlier.log.end.offset}`;
   return [gapOf(part), overwritten].flatMap((what) => (what ? `${what}: ${why}${others}` : []));
+}
+
+/**
+ * Names the trim and the retention of a checkpoint that may be later than the restore point. A
+ * checkpoint does not say when they took effect.
+ * @param earlier the log at some time before the point, if a backup has it
+ */
+function undatedTexts({ state }: RestoredPart, earlier?: RestoredPart): readonly string[] {
+  const { logStartOffset: start, settings } = state;
+  const { logStartOffset: startBefore = 0, settings: before } = earlier?.state ?? {};
+  const texts: string[] = [];
+  if (start > startBefore)
+    texts.push(`any records before offset ${start} that were removed only after that point`);
+  if (settings && hasRetention(settings) && !(before && areSameSettings(before, settings)))
+    texts.push("its settings at that point: without --keep-all, a LATER retention may apply");
+  return texts;
 }
 
 function laterText({ backup, log }: Copy, { contents }: RestoredPart): string {

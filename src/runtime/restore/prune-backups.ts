@@ -24,6 +24,7 @@ interface Pruned {
  * backup needs. Backups that stand in for a corrupt or incomplete chosen one are also kept.
  * @param notes receives a sentence for each backup that is kept for this reason
  * @throws FatalError("corruption") if a `.backup` file cannot be read, because it may need any file
+ * @throws FatalError("config") if the backups are of several clusters, so that none is the newest
  */
 export async function pruneBackups(
   fileSystem: FileSystem,
@@ -57,6 +58,13 @@ export async function planPruning(
     throw new FatalError(
       "corruption",
       `${unread.path}: ${unread.what}; next: delete this file if its backup is not needed`,
+    );
+  const clusters = new Set(backups.map(({ clusterId }) => clusterId));
+  if (clusters.size > 1)
+    throw new FatalError(
+      "config",
+      `${folder} has backups of several clusters (${[...clusters].join(", ")}): nothing was ` +
+        "deleted; next: copy the folder, and keep the .backup files of one cluster in each",
     );
   const chosen = keptOf(backups);
   const kept = new Set(chosen);

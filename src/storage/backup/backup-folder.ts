@@ -261,8 +261,17 @@ export async function listBackups(fileSystem: FileSystem, folder: string): Promi
     else if (found.id !== id) corrupt.push({ path, what: `it is the backup ${found.id}` });
     else backups.push(found);
   }
-  backups.sort((a, b) => a.end.index - b.end.index || (a.id < b.id ? -1 : 1));
+  backups.sort((a, b) => a.end.index - b.end.index || entriesAhead(a, b) || (a.id < b.id ? -1 : 1));
   return { backups, corrupt };
+}
+
+/**
+ * Counts how far a backup is ahead in the named logs that both have. The default log is often
+ * quiet, and the ids come from a clock that may have been wrong.
+ */
+function entriesAhead({ logs = [] }: Backup, other: Backup): number {
+  const ends = new Map(other.logs?.map(({ id, end }) => [id, end.index]));
+  return logs.reduce((sum, { id, end }) => sum + end.index - (ends.get(id) ?? end.index), 0);
 }
 
 function shaOf(body: unknown): string {

@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import { filesOf, LogsCluster } from "../logs/logs-cluster.ts";
 import { gathered, putBack } from "../rescue/many-logs-cluster.ts";
+import { planOf } from "../rescue/rescue-steps.ts";
 
 const hasConflict = (host: SimHost, id?: string) => {
   const log = id === undefined ? host.node?.defaultLog : host.node?.find(id);
@@ -101,5 +102,8 @@ describe("a node whose committed entries the cluster has lost", () => {
     await cluster.simulation.runFor(3000);
     expect(filesOf(keeper, id)).not.toEqual([]);
     expect([hasConflict(keeper), stores(keeper, "the last copy")]).toEqual([true, true]);
+    const plan = await planOf(gathered(cluster.simulation.hosts), ["n1", "n2", "n3"]);
+    const deleted = [{ id, why: expect.stringContaining("another history") }];
+    expect(plan).toMatchObject({ isComplete: false, deleted });
   });
 });

@@ -152,11 +152,12 @@ describe("the directories of a rescue", () => {
     const isLost = (path: string) =>
       path.startsWith(`n2/logs/${logs[outdated].id}`) || (losesFirst && path.includes(logs[0].id));
     for (const path of both.files()) if (!isLost(path)) disk.put(path, both.readFile(path));
-    const { best, gaps } = await rescued(disk, ["n1", "n2"]);
+    const { best, gaps, retention } = await rescued(disk, ["n1", "n2"]);
     await startFrom(cluster, disk, best.nodeId);
     await cluster.simulation.runFor(30_000);
     expect(await cluster.contents()).toEqual({ t: losesFirst ? 0 : 1, "t@1": 1, "t@2": 1 });
     expect(gaps).toEqual([expect.stringContaining("the partitions of t differ")]);
+    expect(retention).toEqual([expect.stringContaining("deletes the old records of t")]);
   });
 
   it("may be that of a node which has removed itself", async () => {

@@ -12,6 +12,7 @@ import {
   filesOf,
   listBackups,
   storedPath,
+  writeBackup,
 } from "../../../src/storage/backup/backup-folder.ts";
 import type { BackupSources } from "../../../src/storage/backup/copy-log.ts";
 import { createBackup, type LogToCopy } from "../../../src/storage/backup/create-backup.ts";
@@ -620,6 +621,43 @@ describe("a restore from several backups", () => {
       log: "map",
     });
     expect([await cluster.counts(map), missing["map"]]).toEqual([[3, 3, 3], []]);
+  });
+
+  it("says that the only copy may include a later trim or retention", async () => {
+    const [old, disk] = [await newCluster(45).start(), new SimDisk()];
+    const map = await old.create("map", { cleanupPolicy: "compact" });
+    for (const key of ["a", "b", "c"]) await old.on(map).append(key, "value");
+    const time = await now(old);
+    const { maintenance, settings } = (await old.leaderOf(map)).replica();
+    await old.result(maintenance.trim(Offset(2)));
+    await old.result(settings.change({ cleanupPolicy: "compact,delete", retentionMs: 60_000 }));
+    await backUpAll(old, new SimDisk());
+    await clean(old, map);
+    const backup = await backUpAll(old, disk);
+    for (const to of [time, { offset: Offset(3) }]) {
+      const { logs } = await restore(disk.mount(), backup, { to, log: "map", dryRun: true });
+      expect.soft(logs[1]?.missing.join()).toMatch(/any records before offset 2.*LATER retention/);
+    }
+  });
+
+  it("knows the newest backup although the clock was set back", async () => {
+    const { cluster: old, orders, disk } = await shop(46);
+    const logs = [toCopy(old), toCopy(old, orders)];
+    await backUp(disk, logs, [], 9000);
+    await old.on(orders).fill(5);
+    await backUp(disk, logs, [], 1000);
+    await pruneBackups(disk.mount(), FOLDER, (backups) => backups.slice(-1));
+    const { backups } = await listBackups(disk.mount(), FOLDER);
+    expect(backups.map((backup) => backup.logs?.[0]?.end.offset)).toEqual([30]);
+  });
+
+  it("prunes no folder into which the backups of two clusters were copied", async () => {
+    const [old, disk] = [await newCluster(47).start(), new SimDisk()];
+    await old.fill(1);
+    const other = { ...(await backUpAll(old, disk)), id: "20260131T120000Z", clusterId: "c2" };
+    await writeBackup(disk.mount(), FOLDER, other);
+    const pruning = pruneBackups(disk.mount(), FOLDER, (backups) => backups.slice(-1));
+    await expect(pruning).rejects.toThrow("several clusters");
   });
 
   it("restores the other logs when no backup reaches back far enough for one", async () => {

@@ -3,6 +3,7 @@ import { freePorts } from "../../src/chaos/free-ports.ts";
 import { toWireHandshake } from "../../src/transport/call-codec.ts";
 import { callNode } from "../../src/wire/grpc/calls.ts";
 import { raftService } from "../../src/wire/protos.ts";
+import { balsa } from "../cli/run-balsa.ts";
 import { TestAuthority } from "../support/certificates.ts";
 import { OperatedCluster, valuesOf } from "../support/operated-cluster.ts";
 
@@ -30,6 +31,7 @@ describe("a founder that is restored from its time as a single node", () => {
     for (const nodeId of ["n2", "n3"]) await cluster.add(nodeId);
     await cluster.append(NEWER);
     await orders.producer().append({ value: "order" });
+    await (await first.logs.create("bills")).producer().append({ value: "bill" });
     await first.close();
     await cluster.kill("n1");
     cluster.restore("n1");
@@ -48,6 +50,12 @@ describe("a founder that is restored from its time as a single node", () => {
     expect(await cluster.check()).toEqual({
       code: 5,
       said: expect.stringMatching(/n1 leads beside the cluster.*balsa members replace n1/),
+    });
+    const folder = `${own.directory}/backups`;
+    const backup = await balsa(["backup", "create", folder, "--endpoints", own.endpoints.join()]);
+    expect({ ...backup, stdout: backup.stdout.toString() }).toMatchObject({
+      code: 0,
+      stdout: expect.stringMatching(/orders: up to offset 1,.*bills: up to offset 1,/s),
     });
 
     await own.stop(["n1"]);

@@ -1,7 +1,7 @@
 import type { Client, Log, LogInfo } from "../../client/index.ts";
 import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
-import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
+import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId, type LogRef } from "../../common/log-id.ts";
 import { namesOnePartition } from "../../common/partition-name.ts";
 import { logsOfTopic } from "../../common/topics.ts";
 import type { CatalogueConsistency } from "../../runtime/node-api.ts";
@@ -123,13 +123,22 @@ export async function askLogs(
  */
 export async function askEveryLog(
   args: ClusterArguments,
+  client: Client,
   consistency: CatalogueConsistency = "linearizable",
-): Promise<ListLogsResponse["logs"]> {
+): Promise<readonly LogRef[]> {
   const { hidden, logs } = await askLogs(args, consistency);
-  if (hidden === 0) return logs;
-  throw new LogError("PERMISSION_DENIED", `you have no right to ${hidden} of the logs`, {
-    hint: "this command concerns all of them: it needs the right `read:*`",
-  });
+  if (hidden > 0)
+    throw new LogError("PERMISSION_DENIED", `you have no right to ${hidden} of the logs`, {
+      hint: "this command concerns all of them: it needs the right `read:*`",
+    });
+  if (consistency === "local") return logs;
+  try {
+    // The first node to answer may lead on an old copy of its directory, which a client avoids.
+    return (await client.logs.list()).map(({ id, name }) => ({ id: id ?? DEFAULT_LOG.id, name }));
+  } catch (thrown) {
+    if (isOfOldNode(thrown)) return logs;
+    throw thrown;
+  }
 }
 
 /**

@@ -127,7 +127,9 @@ export async function findSources(
     }
     const leader = leaderOf(all);
     // A node of another cluster may run at the address of a member.
-    const members = all.filter(({ clusterId }) => clusterId === leader?.clusterId);
+    const ofCluster = all.filter(({ clusterId }) => clusterId === leader?.clusterId);
+    // A second leader may run on an old copy, and have other records.
+    const members = ofCluster.filter((node) => node === leader || node.role !== "leader");
     const chosen = candidatesOf(members, wanted).find(({ segments }) =>
       hasSealed(segments, firstIndex),
     );

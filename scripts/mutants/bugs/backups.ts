@@ -230,4 +230,18 @@ export const BACKUP_BUGS: readonly Mutant[] = [
     ],
     test: MANY_LOGS_TEST,
   },
+  {
+    source: SOURCE,
+    name: "backup-copies-old-leader",
+    title: "a backup falls back on a node that leads on an old copy",
+    breaks: "The backup has the records of another history.",
+    edits: [
+      {
+        file: "cli/backup-sources.ts",
+        find: 'node.role !== "leader"',
+        replace: "true",
+      },
+    ],
+    test: "test/cli/backup-sources.test.ts",
+  },
 ];

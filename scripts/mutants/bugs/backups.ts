@@ -244,4 +244,18 @@ export const BACKUP_BUGS: readonly Mutant[] = [
     ],
     test: "test/cli/backup-sources.test.ts",
   },
+  {
+    source: SOURCE,
+    name: "later-deletion-is-silent",
+    title: "a restore trusts the deletions of a later default log",
+    breaks: "A log of that time is neither restored nor named.",
+    edits: [
+      {
+        file: "runtime/restore/restore-plan.ts",
+        find: "else if (main.isLater)",
+        replace: "else if (main.isYounger)",
+      },
+    ],
+    test: MANY_LOGS_TEST,
+  },
 ];

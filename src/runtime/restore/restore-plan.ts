@@ -181,6 +181,7 @@ class Planner {
     if (!isCurrent && !isChosen && this.#time === undefined) return undefined;
     if (hasDeleted(catalogue, log.id)) {
       if (isCurrent || isChosen) this.#leaveOut(log, "it was deleted during the backup");
+      else if (main.isLater) this.#leaveOut(log, DELETED_LATER);
       return undefined;
     }
     const found = await this.#find(
@@ -319,6 +320,7 @@ class Planner {
   }
 }
 
+const DELETED_LATER = "it may have been deleted only after that time: name it with --log";
 const NOT_IN_BACKUP = "it was created after the backup began, or deleted before it";
 
 function reachesPoint({ contents, isLater }: BestCopy): boolean {

@@ -660,6 +660,26 @@ describe("a restore from several backups", () => {
     await expect(pruning).rejects.toThrow("several clusters");
   });
 
+  it("names a log that only a later copy of the default log has deleted", async () => {
+    const { cluster: old, orders, bills, disk } = await shop(51);
+    const to = await now(old);
+    await backUp(
+      disk,
+      [corruptLog(), toCopy(old, orders), toCopy(old, bills)],
+      [],
+      to.timestamp + 1,
+    );
+    await old.delete(orders);
+    await old.fill(1);
+    await backUpAll(old, new SimDisk());
+    await clean(old, undefined, 4);
+    await backUpAll(old, disk);
+    const { leftOut } = await restoredFromAll(disk.fork(), { to });
+    expect(leftOut).toMatchObject([{ ...orders, why: expect.stringContaining("--log") }]);
+    const { cluster } = await restoredFromAll(disk, { to, log: "orders" });
+    expect(await cluster.counts(orders)).toEqual([25, 25, 25]);
+  });
+
   it("restores the other logs when no backup reaches back far enough for one", async () => {
     const { cluster: old, orders, bills, disk } = await shop(15);
     const to = await now(old);

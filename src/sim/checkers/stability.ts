@@ -223,6 +223,15 @@ const LEADER_DUE_TIMEOUTS = 3;
 /** Without faults, a node resumes reading a paused stream within this time. */
 const LONGEST_PAUSE_MS = 10_000;
 
+/** Whether the first winner after `sinceMs` was unfit, and so waited for the others to campaign. */
+function hasHeldBack(trace: RunRecord["trace"], sinceMs: number): boolean {
+  const later = trace.filter(({ time }) => time >= sinceMs);
+  const won = later.find(({ event }) => event === "election.won");
+  return later.some(
+    ({ event, node, time }) => event === "replica.unfit" && node === won?.node && time < won.time,
+  );
+}
+
 export const liveness = defineCheck({
   name: "liveness",
   id: "K16 liveness",
@@ -231,20 +240,18 @@ export const liveness = defineCheck({
     "every read that reached a running node was answered, and no stream stays paused.",
   skips: ({ recovery }) =>
     recovery === undefined ? ["the run did not record how the cluster recovered"] : [],
-  check({ faults = [], recovery, timing }, found) {
+  check({ faults = [], recovery, timing, trace }, found) {
     if (recovery === undefined) return;
     const { healedMs, limitMs } = recovery;
     // Late heartbeats of the last leader keep its followers from voting.
     const lateMs = faults.map(({ untilMs = healedMs, lingersMs }) =>
       lingersMs === undefined ? 0 : untilMs + lingersMs - healedMs,
     );
+    const timeouts = LEADER_DUE_TIMEOUTS + (hasHeldBack(trace, healedMs) ? 1 : 0);
     const leaderDueMs =
       timing === undefined
         ? limitMs
-        : Math.min(
-            limitMs,
-            Math.max(0, ...lateMs) + LEADER_DUE_TIMEOUTS * timing.electionTimeoutMs,
-          );
+        : Math.min(limitMs, Math.max(0, ...lateMs) + timeouts * timing.electionTimeoutMs);
     for (const [what, cameMs, dueMs] of [
       ["node leads", recovery.leaderMs, leaderDueMs],
       ["append is acknowledged", recovery.acknowledgedMs, limitMs],

@@ -15,7 +15,7 @@ import { starve } from "./overload-faults.ts";
  * all replicas of the logs.
  */
 export const PERMANENT_FAULTS: readonly FaultKind[] = [
-  { name: "stays-dead", weight: 2, permanent: true, failsFast: true, inject: onNode(die) },
+  { name: "stays-dead", weight: 2, permanent: true, inject: onNode(die) },
   { name: "stays-paused", weight: 1, permanent: true, inject: onNode(pause) },
   { name: "stays-cut-off", weight: 3, permanent: true, inject: onNode(cutOff) },
   { name: "stays-slow", weight: 3, permanent: true, inject: onNode(slowDown) },

@@ -258,4 +258,60 @@ export const BACKUP_BUGS: readonly Mutant[] = [
     ],
     test: MANY_LOGS_TEST,
   },
+  {
+    source: SOURCE,
+    name: "restore-trusts-backup-clock",
+    title: "a restore believes the time of a backup",
+    breaks: "Records between the backup and the restore point are not named.",
+    edits: [
+      {
+        file: "runtime/restore/best-copy.ts",
+        find: "one.end.timestamp >= to.timestamp",
+        replace: "one.end.timestamp >= 0",
+      },
+    ],
+    test: MANY_LOGS_TEST,
+  },
+  {
+    source: SOURCE,
+    name: "omitted-log-passes",
+    title: "a backup is not compared with its catalogue",
+    breaks: "Prune deletes the last copy of a log.",
+    edits: [
+      {
+        file: "runtime/restore/omitted-logs.ts",
+        find: "last.logs.filter",
+        replace: "EMPTY_CATALOGUE.logs.filter",
+      },
+    ],
+    test: MANY_LOGS_TEST,
+  },
+  {
+    source: SOURCE,
+    name: "omitted-log-looks-deleted",
+    title: "a restore takes an omitted log for deleted",
+    breaks: "A log that an older backup has is not restored.",
+    edits: [
+      {
+        file: "runtime/restore/restore-plan.ts",
+        find: "omitted.length === 0",
+        replace: "omitted.length >= 0",
+      },
+    ],
+    test: MANY_LOGS_TEST,
+  },
+  {
+    source: SOURCE,
+    name: "backup-goes-back",
+    title: "a cluster that was set back is backed up into its old folder",
+    breaks: "Prune deletes the newest backup.",
+    edits: [
+      {
+        file: "storage/backup/create-backup.ts",
+        find: "end.index > (ends",
+        replace: "0 > (ends",
+      },
+    ],
+    test: MANY_LOGS_TEST,
+  },
 ];

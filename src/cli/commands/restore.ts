@@ -91,8 +91,9 @@ export const restore = defineCommand({
     const { clusterId, leftOut, logs, notes } = restored;
     const paths = directories.map(({ path }) => path);
     const [defaultLog, ...named] = logs.map(summaryOf);
+    const used = new Set(logs.flatMap((own) => own.backups.map((one) => one.id)));
     const made = {
-      backup: backups.findLast((one) => logs.some((own) => own.backups.includes(one)))?.id,
+      backup: backups.findLast((one) => used.has(one.id))?.id,
       clusterId,
       nextOffset: logs[0].contents.end.offset,
       directories: dryRun ? [] : paths,

@@ -3,7 +3,7 @@ import { timeText } from "../../common/event-text.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { type Cursor, isGroup } from "../../statemachine/cursors.ts";
 import { areSameSettings, compacts, hasRetention } from "../../statemachine/settings.ts";
-import { type Backup, type BackupLog, logOf } from "../../storage/backup/backup-folder.ts";
+import { type Backup, type BackupLog, logOf, logsOf } from "../../storage/backup/backup-folder.ts";
 import { corruptionOf } from "../../storage/backup/check-backup.ts";
 import { heldFrom, uncovered } from "../../storage/backup/coverage.ts";
 import {
@@ -266,7 +266,10 @@ function coversPoint(
 ): boolean {
   if (to === undefined) return newer.length === 0;
   if ("offset" in to) return log.end.offset >= to.offset;
-  return end.index < log.end.index || backup.madeAt > to.timestamp;
+  if (end.index < log.end.index) return true;
+  // The clock that dated the backup may have been ahead, so the cluster's clock must confirm it.
+  const isConfirmed = logsOf(backup).some((one) => one.end.timestamp >= to.timestamp);
+  return isConfirmed && backup.madeAt > to.timestamp;
 }
 
 /**

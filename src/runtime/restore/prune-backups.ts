@@ -9,6 +9,7 @@ import {
 } from "../../storage/backup/backup-folder.ts";
 import type { BackupPlace } from "../../storage/backup/restore-log.ts";
 import { type FileSystem, withFile } from "../../storage/disk/file-system.ts";
+import { omittedLogs } from "./omitted-logs.ts";
 import { namedLogsOf } from "./restore-plan.ts";
 import { faultOfCopy } from "./verify-backup.ts";
 
@@ -130,6 +131,9 @@ class Substitutes {
       const log = logOf(backup, id);
       if (log === undefined || (await faultOfCopy(this.#place, { backup, log }))) ids.push(id);
     }
+    // A log that seems younger than the backup counts too, so that no deletion relies on a clock.
+    if (!ids.includes(DEFAULT_LOG.id))
+      for (const { id } of await omittedLogs(this.#place, backup)) ids.push(id);
     this.#faultyLogs.set(backup, ids);
     return ids;
   }

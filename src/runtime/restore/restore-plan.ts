@@ -5,7 +5,7 @@ import { timeText } from "../../common/event-text.ts";
 import { MAX_EARLY_LOGS, MAX_LOGS } from "../../common/limits.ts";
 import { DEFAULT_LOG, type LogId, type NamedLog } from "../../common/log-id.ts";
 import { byCreation, topicsOverTime, versionForLogs } from "../../common/topics.ts";
-import { hasDeleted } from "../../statemachine/catalogue.ts";
+import { findLog, hasDeleted } from "../../statemachine/catalogue.ts";
 import { LogState } from "../../statemachine/log-state.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../../statemachine/settings.ts";
 import { type Backup, logOf } from "../../storage/backup/backup-folder.ts";
@@ -16,6 +16,7 @@ import {
   type RestorePoint,
 } from "../../storage/backup/restore-log.ts";
 import { type BestCopy, findBestCopy } from "./best-copy.ts";
+import { omittedLogs } from "./omitted-logs.ts";
 import { readCopy } from "./read-copy.ts";
 
 export interface RestoreRequest extends BackupPlace {
@@ -58,7 +59,23 @@ export interface RestorePlan {
  * @throws FatalError("config") if no backup reaches back to `to`
  */
 export async function planRestore(request: RestoreRequest): Promise<RestorePlan> {
-  return new Planner({ verified: new Map(), ...request }).run();
+  const backups = await withOmissions(request, request.backups);
+  return new Planner({ verified: new Map(), ...request, backups }).run();
+}
+
+/** Marks the logs of older backups that the newest has omitted, which would look deleted. */
+async function withOmissions(
+  place: BackupPlace,
+  backups: readonly Backup[],
+): Promise<readonly Backup[]> {
+  const newest = backups.at(-1) as Backup;
+  const known = namedLogsOf(backups);
+  if (known.length === namedLogsOf([newest]).length) return backups;
+  const found = await omittedLogs(place, newest).catch(corruptionOf);
+  // The plan reports a corrupt default log if it needs that copy.
+  const omitted = found instanceof FatalError ? [] : found.filter(({ id }) => findLog(known, id));
+  if (omitted.length === 0) return backups;
+  return backups.with(-1, { ...newest, missing: [...(newest.missing ?? []), ...omitted] });
 }
 
 /** Returns the named logs that the backups contain or list as missing, in order of creation. */

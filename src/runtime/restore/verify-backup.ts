@@ -9,6 +9,7 @@ import {
 import { corruptionOf, readStoredLog, verifyFiles } from "../../storage/backup/check-backup.ts";
 import { type Beginning, heldFrom, uncovered } from "../../storage/backup/coverage.ts";
 import { type BackupPlace, readManifest } from "../../storage/backup/restore-log.ts";
+import { omittedLogs } from "./omitted-logs.ts";
 import { type Copy, readCopy } from "./read-copy.ts";
 
 /** Reads a whole backup. Returns one sentence for each missing, incomplete or corrupt log. */
@@ -17,8 +18,18 @@ export async function faultsOf(place: BackupPlace, backup: Backup): Promise<read
   for (const log of logsOf(backup)) {
     const fault = await faultOfCopy(place, { backup, log });
     if (fault !== undefined) faults.push(`log ${log.name ?? DEFAULT_LOG_NAME}: ${fault}`);
+    else if (log.id === undefined) faults.push(...(await omissionsOf(place, backup)));
   }
   return faults;
+}
+
+async function omissionsOf(place: BackupPlace, backup: Backup): Promise<readonly string[]> {
+  try {
+    const missing = await omittedLogs(place, backup, backup.madeAt);
+    return missingTexts({ ...backup, missing });
+  } catch (thrown) {
+    return [`log ${DEFAULT_LOG_NAME}: ${corruptionOf(thrown).message}`];
+  }
 }
 
 /** Returns why a copy is corrupt or incomplete, or undefined if it is neither. */

@@ -114,6 +114,8 @@ export interface Backup extends BackupLog {
    * order.
    */
   readonly missing?: readonly MissingLog[];
+  /** The ids of the logs that were deleted during the backup. Releases up to 0.4.0 omit it. */
+  readonly deleted?: readonly string[];
 }
 
 /** A log that a backup lacks. The id of the default log is "". */
@@ -288,14 +290,15 @@ function decodeBackup(bytes: Uint8Array): Backup | string {
   }
   const { sha256, backup } = isPlainObject(content) ? content : {};
   if (!isPlainObject(backup) || sha256 !== shaOf(backup)) return "its SHA-256 does not match";
-  const { version, id, madeAt, clusterId, clusterVersion, logs, missing } = backup;
+  const { version, id, madeAt, clusterId, clusterVersion, logs, missing, deleted } = backup;
   if (!isCount(version) || version < FIRST_VERSION || version > VERSION_WITH_TOPICS)
     return "a version that is not known here";
   if (!isText(id) || !isText(clusterId)) return "a name is missing";
   if (!isCount(madeAt) || !isCount(clusterVersion)) return "a number is missing";
   const log = logIn(backup);
   if (typeof log === "string") return log;
-  const found = { id, madeAt, clusterId, clusterVersion, ...log };
+  const hasDeleted = Array.isArray(deleted) && deleted.every(isLogId);
+  const found = { id, madeAt, clusterId, clusterVersion, ...log, ...(hasDeleted && { deleted }) };
   if (version === FIRST_VERSION) return found;
   const named = namedLogsIn(logs);
   if (typeof named === "string") return named;

@@ -8,6 +8,7 @@ import {
   type BackupLog,
   listBackups,
   LOG_BEGIN,
+  logsOf,
   type MissingLog,
   prepareFolder,
   writeBackup,
@@ -43,7 +44,7 @@ interface CreateOptions {
  * Copies the logs into `folder`, one after the other. The backup exists once its list is written,
  * which happens after all its files are synced. A log that cannot be copied is named in `missing`.
  * @returns Undefined if the default log has no sealed segment and no snapshot yet.
- * @throws FatalError("config") if the folder belongs to another cluster
+ * @throws FatalError("config") if the folder belongs to another cluster, or is ahead of this one
  * @throws the error of the first log if no log can be copied
  */
 export async function createBackup(options: CreateOptions): Promise<Backup | undefined> {
@@ -66,6 +67,7 @@ export async function createBackup(options: CreateOptions): Promise<Backup | und
     let namedAt = wallMs;
     while (taken.has(backupId(namedAt))) namedAt += 1000;
     const backup = { id: backupId(namedAt), madeAt: wallMs, clusterId, clusterVersion, ...copied };
+    refuseIfBehind(folder, backup, backups);
     await writeBackup(fileSystem, folder, backup);
     return backup;
   } finally {
@@ -73,10 +75,28 @@ export async function createBackup(options: CreateOptions): Promise<Backup | und
   }
 }
 
+/**
+ * Backups are ordered by the ends of their logs. If a log has gone back, `prune` and `restore`
+ * would take the wrong backup for the newest.
+ */
+function refuseIfBehind(folder: string, backup: Backup, earlier: readonly Backup[]): void {
+  const ends = new Map(logsOf(backup).map(({ id, end }) => [id, end.index]));
+  for (const other of earlier) {
+    const ahead = logsOf(other).find(({ id, end }) => end.index > (ends.get(id) ?? end.index));
+    if (ahead === undefined) continue;
+    throw new FatalError(
+      "config",
+      `the backup ${other.id} in ${folder} has more entries of the log ` +
+        `${ahead.name ?? DEFAULT_LOG.name} than the cluster, which may run on old copies of its ` +
+        "disks: no backup was made; next: keep this folder, and use a new folder",
+    );
+  }
+}
+
 async function copyAll(
   options: CreateOptions,
   previous: Backup | undefined,
-): Promise<(BackupLog & Pick<Backup, "logs" | "missing">) | undefined> {
+): Promise<(BackupLog & Pick<Backup, "logs" | "missing" | "deleted">) | undefined> {
   let defaultLog: BackupLog | undefined;
   const copies: (BackupLog & NamedLog)[] = [];
   const failures: MissingLog[] = [];
@@ -105,15 +125,19 @@ async function copyAll(
   // were already copied would be restored as a smaller topic.
   const logs = copies.filter(exists).sort(byCreation);
   const missing = failures.filter(exists);
+  const deleted = options.logs.flatMap(({ logRef }) =>
+    logRef && !exists(logRef) ? logRef.id : [],
+  );
+  const deletions = deleted.length > 0 && { deleted };
   if (missing.length === 0)
-    return defaultLog && { ...defaultLog, ...(logs.length > 0 && { logs }) };
+    return defaultLog && { ...defaultLog, ...(logs.length > 0 && { logs }), ...deletions };
   if (defaultLog === undefined && logs.length === 0) {
     if (options.logs.length > 1)
       for (const { name, why } of missing)
         options.notes.push(`the log ${name} is not copied: ${why}`);
     throw firstError;
   }
-  return { ...(defaultLog ?? withoutFiles(previous)), logs, missing };
+  return { ...(defaultLog ?? withoutFiles(previous)), logs, missing, ...deletions };
 }
 
 function notSealed(name: string): LogError {

@@ -127,7 +127,7 @@ async function* framesIn(stored: File, footer: FooterSummary): AsyncIterable<Fou
 /** Yields the restored entries that change the state of the log, in order. */
 export async function* changesIn(
   { fileSystem, folder }: BackupPlace,
-  { segments, end }: LogContents,
+  { segments, end }: Pick<LogContents, "segments" | "end">,
 ): AsyncIterable<Frame> {
   for (const { file, footer } of segments) {
     const stored = await fileSystem.open(storedPath(folder, file), "read");

@@ -5,6 +5,7 @@ import type { NamedLog } from "../../../src/common/log-id.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
 import { pruneBackups } from "../../../src/runtime/restore/prune-backups.ts";
 import { restoreBackup } from "../../../src/runtime/restore/restore-backup.ts";
+import { faultsOf } from "../../../src/runtime/restore/verify-backup.ts";
 import { ALL_LOST, everyBoundary, SimDisk } from "../../../src/sim/disk/index.ts";
 import {
   type Backup,
@@ -649,6 +650,49 @@ describe("a restore from several backups", () => {
     await pruneBackups(disk.mount(), FOLDER, (backups) => backups.slice(-1));
     const { backups } = await listBackups(disk.mount(), FOLDER);
     expect(backups.map((backup) => backup.logs?.[0]?.end.offset)).toEqual([30]);
+  });
+
+  it("names the records after a backup whose clock was ahead", async () => {
+    const { cluster: old, orders, bills, disk } = await shop(52);
+    const logs = [undefined, orders, bills].map((log) => toCopy(old, log));
+    const backup = await backUp(disk, logs, [], lastTimestamp(old) + 3_600_000);
+    await old.on(orders).fill(5);
+    const plan = await restore(disk.mount(), backup, { to: await now(old), dryRun: true });
+    expect(plan.logs[1]?.missing).toEqual([expect.stringContaining("from offset 25 on")]);
+  });
+
+  it("does not take a backup for complete that omits a log of its catalogue", async () => {
+    const { cluster: old, orders, disk } = await shop(53);
+    await backUpAll(old, disk);
+    const { timestamp } = await now(old);
+    await old.create("younger");
+    const deleted = () => Promise.reject(new LogError("LOG_NOT_FOUND", "deleted"));
+    await backUp(disk, [toCopy(old), toCopy(old, orders, deleted)], [], timestamp);
+    const place = { fileSystem: disk.mount(), folder: FOLDER };
+    const { backups } = await listBackups(place.fileSystem, FOLDER);
+    const faults = await Promise.all(backups.map((backup) => faultsOf(place, backup)));
+    expect.soft(faults).toEqual([[], [expect.stringContaining("lacks the log bills")]]);
+    const pruned = await pruneBackups(place.fileSystem, FOLDER, (all) => all.slice(-1));
+    expect(pruned.backups).toHaveLength(0);
+    const { logs } = await restore(place.fileSystem, backups[0] as Backup, {
+      backups,
+      dryRun: true,
+    });
+    expect(logs.map(({ contents, name }) => `${name} ${contents.end.offset}`)).toEqual([
+      "default 3",
+      "bills 5",
+    ]);
+    expect(logs[1]?.corruption).toContain("not copied");
+  });
+
+  it("refuses a backup that would count as older than the last one", async () => {
+    const [old, disk] = [await newCluster(54).start(), new SimDisk()];
+    await old.fill(9);
+    await backUpAll(old, disk);
+    // The same seed gives the cluster as it is after all its disks were set back.
+    const setBack = await newCluster(54).start();
+    await setBack.fill(2);
+    await expect(backUpAll(setBack, disk)).rejects.toThrow("use a new folder");
   });
 
   it("prunes no folder into which the backups of two clusters were copied", async () => {

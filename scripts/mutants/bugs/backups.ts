@@ -314,4 +314,14 @@ export const BACKUP_BUGS: readonly Mutant[] = [
     ],
     test: MANY_LOGS_TEST,
   },
+  {
+    source: SOURCE,
+    name: "lagging-partition-sets-retention",
+    title: "a restore to a time takes the settings of a partition that lags behind",
+    breaks: "An outdated retention deletes restored records.",
+    edits: [
+      { file: "runtime/restore/restore-plan.ts", find: "first ?? last", replace: "last ?? first" },
+    ],
+    test: MANY_LOGS_TEST,
+  },
 ];

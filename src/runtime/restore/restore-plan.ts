@@ -263,10 +263,20 @@ class Planner {
     const timely = found.filter(
       (log) => log.contents.end.index > 0 && !this.#endsLate(log, chosen),
     );
-    const { settings } = (timely.length > 0 ? timely : found).reduce((latest, one) =>
+    const last = (timely.length > 0 ? timely : found).reduce((latest, one) =>
       one.contents.end.timestamp > latest.contents.end.timestamp ? one : latest,
     );
+    // The others follow partition 0 with a delay, so it decides if its copy reaches the time.
+    const first = timely.find((log) => log.id === topic[0]?.id && this.#endsOnTime(log, chosen));
+    const { settings } = first ?? last;
     return topic.map((log) => ({ ...(planned.get(log.id) ?? this.#withoutCopy(log)), settings }));
+  }
+
+  /** Whether the log should end at a time, and its copy has every entry up to then. */
+  #endsOnTime({ endsAtPoint, id, isQuiet }: PlannedLog, chosen: Chosen | undefined): boolean {
+    const { to } = this.#request;
+    if (to === undefined || "offset" in to) return false;
+    return this.#endsAtPoint(id, chosen) && endsAtPoint && isQuiet !== true;
   }
 
   /** Whether the log should end at a time, but its copy has later entries. */

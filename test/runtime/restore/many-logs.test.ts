@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import type { NamedLog } from "../../../src/common/log-id.ts";
@@ -830,6 +830,25 @@ describe("a backup of a topic with partitions", () => {
     await cluster.join("n4");
     expect(await cluster.contents()).toEqual({ t: 0, "t@1": 2, "t@2": 0 });
     expect((await cluster.settingsOf(first)).current()?.retentionMs).toBe(9 * HOUR);
+  });
+
+  it("takes the settings from partition 0, which the others follow later", async () => {
+    const { old, disk } = await start(41);
+    const [first, second] = await old.topic("t", [3, 3], { retentionMs: HOUR });
+    const { settings } = (await old.leaderOf(first)).replica();
+    const lagging = (await old.leaderOf(second)).replica().settings;
+    const delay = vi.spyOn(lagging, "followTopic").mockReturnValue();
+    await old.result(settings.change({ retentionMs: 9 * HOUR }));
+    await old.simulation.runFor(500);
+    await old.on(second).append("key", "value");
+    const to = { timestamp: lastTimestamp(old) };
+    await old.simulation.runFor(500);
+    delay.mockRestore();
+    await old.on(second).fill(1);
+    const backup = await backUpAll(old, disk);
+    const { logs } = await restore(disk.mount(), backup, { to, dryRun: true });
+    expect(logs[2]?.state.settings?.retentionMs).toBe(HOUR);
+    expect(logs.slice(1).map((log) => log.settings.retentionMs)).toEqual([9 * HOUR, 9 * HOUR]);
   });
 
   it("ends only one partition at an offset, without its old retention", async () => {

@@ -1,6 +1,6 @@
 // The copies of a topic's partitions may be from different times, and nothing shows whose settings
 // are the newest. An outdated limit would spread from partition 0, and delete rescued records.
-import { logSuffix } from "../../common/log-hints.ts";
+import { namingLog } from "../../common/log-hints.ts";
 import { logsOfTopic, namesText, topicOf } from "../../common/topics.ts";
 import type { Control } from "../../statemachine/control.ts";
 import {
@@ -46,7 +46,7 @@ export function settingsWarnings(kept: readonly Partition[]): readonly string[] 
     if (all.every((one) => areSameSettings(one, all[0] ?? one))) return [];
     return (
       `the partitions of ${topic} differ in their settings, so the topic keeps every record that ` +
-      `one of them would keep; check them with \`balsa config get${logSuffix(topic)}\``
+      namingLog("one of them would keep; check them with `balsa config get`", topic)
     );
   });
 }

@@ -6,7 +6,7 @@ import { runSimulation } from "../../../src/sim/run.ts";
 describe("a restored disk in a cluster with a past", () => {
   it.each([
     ["is noticed by a voter that has replayed its log", "founders-gone,long-replay", 6],
-    ["is noticed by a newer member after several starts", "grown", 5],
+    ["is noticed by a newer member after several starts", "grown", 30],
   ])("%s", async (_title, past, seed) => {
     const run = await runSimulation({
       ...DEFAULT_RUN,
@@ -28,7 +28,7 @@ describe("a restored disk in a cluster with a past", () => {
   });
 
   it("makes no node delete committed entries if nobody notices it", async () => {
-    const { record, violations } = await runSimulation({ ...FORKS, seed: 55 });
+    const { record, violations } = await runSimulation({ ...FORKS, seed: 117 });
     expect(violations).toEqual([]);
     expect(record.trace.map(({ event }) => event)).toContain("log.conflict");
   });

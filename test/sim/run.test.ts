@@ -388,6 +388,11 @@ describe("a simulation of three nodes", () => {
     expect(violationsOf(result)).toEqual([]);
   });
 
+  it("starts from a snapshot that lists trimmed records of a retired key", async () => {
+    const run = { ...DEFAULT_RUN, seed: 92_004_001, faults: "remote", past: "always" };
+    expect(violationsOf(await runSimulation(run))).toEqual([]);
+  });
+
   it.each([88_100_858, 89_100_243])(
     "counts a vote after a lost handshake (seed %i)",
     async (seed) => {

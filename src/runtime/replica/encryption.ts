@@ -98,12 +98,13 @@ export function needKeys(
     log,
     logRef,
     remote,
-  }: Pick<ReplicaContext, "compacted" | "encryption" | "log" | "logRef" | "remote">,
+  }: Pick<ReplicaContext, "compacted" | "encryption" | "log" | "logRef"> &
+    Partial<Pick<ReplicaContext, "remote">>,
   keys: readonly KeyInForce[],
   trimmedTo: number,
   next: number,
 ): void {
-  const { baseOffset = log.start.nextOffset } = remote.segments()[0] ?? {};
+  const { baseOffset = log.start.nextOffset } = remote?.segments()[0] ?? {};
   const first = Math.max(trimmedTo, Math.min(baseOffset, log.start.nextOffset));
   const held = encryption?.keyIds ?? [];
   const kept = compacted.segments().filter(({ nextOffset }) => nextOffset > trimmedTo);

@@ -204,9 +204,10 @@ export class Replica implements ReplicaApi {
     traceCorrupt(tracer, log.faulty);
     const { keys, state, trimmedTo } = restored;
     const remote = remoteLogOf(node, directory, state);
-    // The last key of this log may be retired by now, so only the stored records need theirs.
+    // Later entries may retire the last key or trim the remote records. So until the replay is
+    // over, only the records on this disk need their keys.
     const first = Math.max(trimmedTo, state.logStartOffset);
-    needKeys({ ...node, compacted, log, remote }, keys, first, log.tail.nextOffset);
+    needKeys({ ...node, compacted, log }, keys, first, log.tail.nextOffset);
     const configuration = restored.configurations.at(-1);
     if (configuration !== undefined) members.changed(configuration);
     const ignored = members.ignoredVoters;

@@ -151,7 +151,7 @@ describe("a log whose nodes have a key", () => {
   });
 });
 
-describe("the keys that a node needs at its start", () => {
+describe("the keys that a node needs", () => {
   const [old, present] = [idOf(OLD), idOf(NEW)];
   const keys = [
     { from: Offset(0), keyId: old },

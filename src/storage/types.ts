@@ -79,7 +79,7 @@ export interface KnownDisks {
    */
   readonly before: ReadonlyMap<NodeId, DiskProgress>;
   /**
-   * The same as `before`, for every node that this record does not name. This disk has not been
+   * This replaces `before` for each node that the record does not name. This disk has not been
    * compared with such a node since it held this, unless it is an older copy that has forgotten so.
    */
   readonly beforeUnknown?: DiskProgress | undefined;

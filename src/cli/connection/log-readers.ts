@@ -70,7 +70,7 @@ export async function mentionOtherLogs(
 /**
  * Returns the groups and queues of all logs, as far as one node knows them. The result is used only
  * for hints and warnings, so a log whose request fails is left out.
- * @param onGap is told if that has happened, unless the caller has no right to the log
+ * @param onGap is called if that has happened, unless the caller has no right to the log
  */
 export async function askAllReaders(
   { connection, endpoints, timeout }: ClusterArguments,

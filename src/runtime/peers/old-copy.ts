@@ -63,7 +63,7 @@ export class OldCopyWatch {
   }
 }
 
-/** The founders' disk ids are random, and only nodes that the cluster has added are told them. */
+/** The founders' disk ids are random, and only nodes that the cluster has added learn them. */
 function knowsDisks({ voters }: Handshake, founders: ClusterIdentity["voters"]): boolean {
   return founders.every(({ diskId }) => voters.some((voter) => voter.diskId === diskId));
 }

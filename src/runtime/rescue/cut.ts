@@ -81,7 +81,7 @@ export function carriedControls({ controls }: Cut, state: LogState, end: Offset)
       if (one.control === "trim")
         return [{ ...one, logStartOffset: Offset(Math.min(one.logStartOffset, end)) }];
       if (one.control !== "uploaded") return [one];
-      // The announcement is built anew, because it may be the corrupt entry.
+      // The announcement is built again, because it may be the corrupt entry.
       const { firstIndex, object } = one.segment;
       const isAnnounced = state.remote?.upload?.object === object;
       return isAnnounced ? [one] : [{ control: "upload", object, firstIndex }, one];

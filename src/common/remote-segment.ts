@@ -51,6 +51,11 @@ export function objectName(folder: string, firstIndex: LogIndex, random: string)
   return `${folder}/${String(firstIndex).padStart(20, "0")}-${random}`;
 }
 
+/** Returns the first index in the name of an object. */
+export function firstIndexOf(object: string): number {
+  return Number.parseInt(object.slice(object.lastIndexOf("/") + 1), 10);
+}
+
 const KEYS_SUFFIX = ".keys";
 
 /** Returns the name of the object with the key file of a segment, in a log with `key.index`. */

@@ -73,6 +73,12 @@ export const PROBLEM_KINDS = {
     severity: "warning",
     fix: "check the remote storage and its settings on this node: its disk fills meanwhile",
   },
+  remoteFenced: {
+    severity: "critical",
+    fix:
+      "two copies of this cluster have used one remote storage: stop the one that runs on copied " +
+      "disks; only if the other is gone for good, move that file away and restart this node",
+  },
   remoteLost: {
     severity: "critical",
     fix:

@@ -136,6 +136,48 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    source: "an old copy of a disk that shared the remote store with its cluster",
+    test: "test/runtime/replica/maintenance/remote-fence.test.ts",
+    name: "fence-not-raised",
+    title: "a leader writes no fencing token",
+    breaks: "An old copy deletes objects that the cluster needs.",
+    edits: [
+      {
+        file: "runtime/replica/maintenance/remote-tier.ts",
+        find: "await this.#fence(store).raise(index);",
+        replace: "this.#fence(store);",
+      },
+    ],
+  },
+  {
+    source: "an old copy of a disk that shared the remote store with its cluster",
+    test: "test/runtime/replica/maintenance/remote-fence.test.ts",
+    name: "later-object-ignored",
+    title: "a leader overlooks an object from after the end of its log",
+    breaks: "An old copy deletes objects that the cluster needs.",
+    edits: [
+      {
+        file: "runtime/replica/maintenance/remote-tier.ts",
+        find: "firstIndexOf(name) > state.appliedIndex",
+        replace: "firstIndexOf(name) < 0",
+      },
+    ],
+  },
+  {
+    source: "an old copy of a disk that shared the remote store with its cluster",
+    test: "test/runtime/replica/maintenance/remote-fence.test.ts",
+    name: "deleted-log-not-fenced",
+    title: "the objects of a deleted log are erased despite a newer token",
+    breaks: "An old copy deletes objects that the cluster needs.",
+    edits: [
+      {
+        file: "runtime/logs/remote-eraser.ts",
+        find: "if (token !== undefined)",
+        replace: "if (token === id)",
+      },
+    ],
+  },
+  {
     ...COMMON,
     name: "absent-store-is-silent",
     title: "a node without a store does not report its remote records",

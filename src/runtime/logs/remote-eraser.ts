@@ -1,7 +1,8 @@
 import { LogError } from "../../common/errors.ts";
 import { MAX_SEGMENT_BYTES } from "../../common/limits.ts";
-import type { LogId } from "../../common/log-id.ts";
+import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import { isObjectOf, objectFolder, segmentObjectOf } from "../../common/remote-segment.ts";
+import { Fence, fencedText } from "../../storage/remote/fence.ts";
 import { type RemoteStore, uploadMs, withDeadlines } from "../../storage/remote/remote-store.ts";
 import { BackgroundTask } from "../background-task.ts";
 import type { LocalLog } from "../local-log.ts";
@@ -75,12 +76,15 @@ export class RemoteEraser {
 
   async #erase(store: RemoteStore, id: LogId): Promise<void> {
     const { context, validation } = this.#defaultLog;
-    const { proposals } = this.#defaultLog.replica();
+    const { proposals, state } = this.#defaultLog.replica();
     const emptiedMs = this.#emptiedMs.get(id);
     const isTooEarly =
       emptiedMs !== undefined && context.clock.nowMs() < emptiedMs + LATE_UPLOAD_MS;
     if (this.#stopped || !proposals.open || isTooEarly) return;
-    const folder = objectFolder(validation.ours().clusterId ?? "", id);
+    const { clusterId = "" } = validation.ours();
+    const token = await new Fence(store, clusterId, DEFAULT_LOG.id).tokenAbove(state);
+    if (token !== undefined) throw new LogError("UNAVAILABLE", fencedText(store, token));
+    const folder = objectFolder(clusterId, id);
     for (const object of await store.list(folder))
       if (isObjectOf(folder, segmentObjectOf(object)) && !this.#stopped) await store.delete(object);
     if (this.#stopped) return;

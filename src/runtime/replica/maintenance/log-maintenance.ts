@@ -209,6 +209,7 @@ export class LogMaintenance implements MaintenanceApi {
   applied(): void {
     const { state, tracer } = this.#context;
     const { logStartOffset, snapshot, period } = state;
+    this.#tier.wakeFence();
     if (period !== undefined && period.index !== this.#periodIndex) {
       this.#periodIndex = period.index;
       tracer.trace("period.started", { ...period });

@@ -3,9 +3,11 @@ import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import { eventText } from "../../../common/event-text.ts";
 import { costToHistories, namingLog } from "../../../common/log-hints.ts";
+import { DEFAULT_LOG } from "../../../common/log-id.ts";
 import { randomHex } from "../../../common/ports.ts";
 import { Sequencer } from "../../../common/promises.ts";
 import {
+  firstIndexOf,
   isObjectOf,
   keysObjectOf,
   objectFolder,
@@ -20,6 +22,7 @@ import { type File, withFile } from "../../../storage/disk/file-system.ts";
 import { unlessDeleted } from "../../../storage/disk/files.ts";
 import { directoryOf, join, LOG_DIRECTORY } from "../../../storage/disk/layout.ts";
 import type { Footer } from "../../../storage/log/sealed-segment.ts";
+import { Fence, fencedText } from "../../../storage/remote/fence.ts";
 import { footerOf, upload } from "../../../storage/remote/remote-object.ts";
 import type { RemoteStore } from "../../../storage/remote/remote-store.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
@@ -69,7 +72,8 @@ type Job = (store: RemoteStore) => Promise<boolean>;
  * 3. `control: uploaded` confirms it. From then on nodes may delete their copy.
  *
  * If an attempt fails, the next attempt abandons its object and uses another name. The leader
- * deletes an object only if a committed entry has abandoned it and this cluster wrote it.
+ * deletes an object only if a committed entry has abandoned it, this cluster wrote it, and the
+ * store shows no later history of the log, which may still need it.
  */
 export class RemoteTier {
   readonly #context: ReplicaContext;
@@ -83,6 +87,7 @@ export class RemoteTier {
    * One background task for each kind of work, so that a failure in one does not delay the others.
    */
   readonly #tasks: readonly BackgroundTask[];
+  readonly #fencing: BackgroundTask;
   /** Lets only one background task use the remote store at a time. */
   readonly #turns = new Sequencer();
   /**
@@ -99,6 +104,13 @@ export class RemoteTier {
   #listedInTerm: number | undefined;
   /** A description of the unknown objects that this node found in that term. */
   #unknownObjects: string | undefined;
+  /**
+   * What has shown this node a later history. It holds for the whole term, because an old copy may
+   * reach the same indexes by itself. It ends there, because a deposed leader sees the same.
+   */
+  #fenced: { readonly term: number; readonly why: string } | undefined;
+  /** The newest configuration whose fencing token this node has put into the store. */
+  #raisedIndex = 0;
   #listAtMs = 0;
   #retryLostAtMs = 0;
   #lackReported = false;
@@ -121,6 +133,10 @@ export class RemoteTier {
       const step = () => this.#turns.run(() => this.#try(job));
       return new BackgroundTask(context, { step, retryMs: RETRY_MS });
     });
+    // A token must not wait for its turn behind a long upload.
+    const raise: Job = (store) => this.#raiseFence(store);
+    const step = () => this.#try(raise);
+    this.#fencing = new BackgroundTask(context, { step, retryMs: RETRY_MS });
   }
 
   /**
@@ -139,9 +155,32 @@ export class RemoteTier {
   /** Looks for work. It is called after changes and at regular intervals. */
   wake(): void {
     const { remote, state } = this.#context;
+    this.wakeFence();
     if (this.#stopped || state.remote === undefined) return;
     if (remote.store === undefined) return this.#reportLack();
     for (const task of this.#tasks) task.wake();
+  }
+
+  /** Writes a fencing token if the members have changed. */
+  wakeFence(): void {
+    const { logRef, remote, state } = this.#context;
+    if (remote.store === undefined || (state.configuration?.index ?? 0) <= this.#raisedIndex)
+      return;
+    // The tokens of the default log also guard against the deletion of whole logs.
+    const isNeeded = state.remote !== undefined || logRef.id === DEFAULT_LOG.id;
+    if (isNeeded && this.#leads) this.#fencing.wake();
+  }
+
+  async #raiseFence(store: RemoteStore): Promise<boolean> {
+    const index = this.#context.state.configuration?.index;
+    if (!this.#leads || index === undefined || index <= this.#raisedIndex) return false;
+    await this.#fence(store).raise(index);
+    this.#raisedIndex = index;
+    return false;
+  }
+
+  get #allTasks(): readonly BackgroundTask[] {
+    return [...this.#tasks, this.#fencing];
   }
 
   /** Traces once that this leader copies nothing because it has no store. */
@@ -152,11 +191,14 @@ export class RemoteTier {
   }
 
   get problems(): readonly Problem[] {
-    const [failed] = this.#tasks.flatMap(({ failure }) => failure?.error ?? []);
+    const [failed] = this.#allTasks.flatMap(({ failure }) => failure?.error ?? []);
+    const isFenced = this.#leads && this.#fenced?.term === this.#context.leader.term;
     return problemsOf({
       remoteDelayed: failed ? `cannot move old segments: ${failed.message}` : this.#whyUnusable(),
+      remoteFenced: isFenced ? this.#fenced?.why : undefined,
       remoteLost: this.#lostRecords() ?? this.#unlocatedRecords() ?? this.#unreachableRecords(),
-      unknownObjects: this.#leads ? this.#unknownObjects : undefined,
+      // An old copy must not advise deleting the objects of the real cluster.
+      unknownObjects: this.#leads && !isFenced ? this.#unknownObjects : undefined,
     });
   }
 
@@ -241,7 +283,7 @@ export class RemoteTier {
   /** Starts no further tasks. It does not wait for a running task, because the store may hang. */
   stop(): void {
     this.#stopped = true;
-    for (const task of this.#tasks) void task.stop();
+    for (const task of this.#allTasks) void task.stop();
   }
 
   async #try(job: Job): Promise<void> {
@@ -256,7 +298,7 @@ export class RemoteTier {
       const count = (this.#failures.get(job)?.count ?? 0) + 1;
       if (this.#leads) this.#failures.set(job, { count, lastMs: clock.nowMs() });
       const { message: reason } = thrown;
-      const isKnown = this.#tasks.some(({ failure }) => failure?.error.message === reason);
+      const isKnown = this.#allTasks.some(({ failure }) => failure?.error.message === reason);
       if (!isKnown && !this.#stopped) tracer.trace("remote.delayed", { reason });
       throw thrown instanceof LogError ? thrown : new LogError("CORRUPT", reason);
     }
@@ -369,6 +411,11 @@ export class RemoteTier {
   async #eraseNext(store: RemoteStore): Promise<boolean> {
     const objects = this.#context.state.remote?.leaving.slice(0, MAX_ERASED) ?? [];
     if (!this.#leads || objects.length === 0) return false;
+    const { term } = this.#context.leader;
+    await this.#compareList(store);
+    await this.#checkFence(store, term);
+    // This is not thrown as a failure, because another leader could do no better.
+    if (this.#fenced?.term === term || this.#listedInTerm !== term) return false;
     for (const object of objects.filter((one) => this.#isOurs(one))) {
       await store.delete(object);
       // The log may have had `key.index` at any time.
@@ -385,7 +432,8 @@ export class RemoteTier {
    */
   async #compareList(store: RemoteStore): Promise<boolean> {
     const { clock, leader, remote, state, tracer } = this.#context;
-    const isDue = this.#listedInTerm !== leader.term || clock.nowMs() >= this.#listAtMs;
+    const { term } = leader;
+    const isDue = this.#listedInTerm !== term || clock.nowMs() >= this.#listAtMs;
     if (!this.#leads || !isDue) return false;
     const { segments = [], leaving = [], upload: running } = state.remote ?? {};
     const named = new Set([...segments.map(({ object }) => object), ...leaving, running?.object]);
@@ -396,13 +444,28 @@ export class RemoteTier {
     await this.#findInherited(store, segments);
     const isUnknown = (object: string) => this.#isOurs(object) && !named.has(object);
     const unknown = listed.filter((name) => isUnknown(segmentObjectOf(name)));
+    await this.#checkFence(store, term, unknown);
     const [first] = unknown;
     const facts = { place: store.place, objects: unknown.length, first };
     if (first !== undefined) tracer.trace("remote.unknown", { ...facts, first });
     this.#unknownObjects = eventText("remote.unknown", facts);
-    this.#listedInTerm = leader.term;
+    this.#listedInTerm = term;
     this.#listAtMs = clock.nowMs() + LIST_EVERY_MS;
     return false;
+  }
+
+  /** Looks for a later history among the fencing tokens and the given objects. */
+  async #checkFence(
+    store: RemoteStore,
+    term: number,
+    unknown: readonly string[] = [],
+  ): Promise<void> {
+    const { state } = this.#context;
+    if (this.#fenced?.term === term) return;
+    // An upload of this history, however late it ends, has only entries that are applied here.
+    const object = unknown.find((name) => firstIndexOf(name) > state.appliedIndex);
+    const later = (await this.#fence(store).tokenAbove(state)) ?? object;
+    if (later !== undefined) this.#fenced = { term, why: fencedText(store, later) };
   }
 
   /** Reports the missing objects that a rescued log still needs from an earlier cluster. */
@@ -492,8 +555,15 @@ export class RemoteTier {
   }
 
   get #folder(): string {
-    const { directory, logRef } = this.#context;
-    return objectFolder(directory.identity.current.cluster?.clusterId ?? "", logRef.id);
+    return objectFolder(this.#clusterId, this.#context.logRef.id);
+  }
+
+  #fence(store: RemoteStore): Fence {
+    return new Fence(store, this.#clusterId, this.#context.logRef.id);
+  }
+
+  get #clusterId(): string {
+    return this.#context.directory.identity.current.cluster?.clusterId ?? "";
   }
 }
 

@@ -42,7 +42,7 @@ export async function logsToCopy(
 ): Promise<readonly LogToCopy[]> {
   const { args, client } = access;
   const isStopped = await isDefaultLogStopped(client);
-  const logs = await askEveryLog(args, client, isStopped ? "local" : "linearizable");
+  const logs = await askEveryLog(args, isStopped ? "local" : "linearizable");
   if (isStopped)
     notes.push("the default log is corrupt, so one node lists the logs: it may not know them all");
   const all: LogToCopy[] = [];

@@ -1,5 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
+import { ClusterConnection } from "../../src/cli/connection/cluster-connection.ts";
+import { askLog, askLogs } from "../../src/cli/connection/cluster-logs.ts";
 import { toWireHandshake } from "../../src/transport/call-codec.ts";
 import { callNode } from "../../src/wire/grpc/calls.ts";
 import { raftService } from "../../src/wire/protos.ts";
@@ -31,7 +33,8 @@ describe("a founder that is restored from its time as a single node", () => {
     for (const nodeId of ["n2", "n3"]) await cluster.add(nodeId);
     await cluster.append(NEWER);
     await orders.producer().append({ value: "order" });
-    await (await first.logs.create("bills")).producer().append({ value: "bill" });
+    const bills = await first.logs.create("bills");
+    await bills.producer().append({ value: "bill" });
     await first.close();
     await cluster.kill("n1");
     cluster.restore("n1");
@@ -47,6 +50,13 @@ describe("a founder that is restored from its time as a single node", () => {
       expect(await cluster.read()).toEqual(NEWER);
       expect(await cluster.read("orders")).toEqual(["order"]);
     }
+    const args = {
+      connection: new ClusterConnection(),
+      endpoints: own.endpoints.join(),
+      timeout: 30_000,
+    };
+    expect((await askLogs(args, "linearizable")).logs.map(({ id }) => id)).toContain(bills.id);
+    expect(await askLog(args, "bills")).toMatchObject({ id: bills.id });
     expect(await cluster.check()).toEqual({
       code: 5,
       said: expect.stringMatching(/n1 leads beside the cluster.*balsa members replace n1/),

@@ -41,11 +41,28 @@ export async function bestAnswer(
   return { ...later, nodes: nodes.toSorted((a, b) => (a.nodeId < b.nodeId ? -1 : 1)) };
 }
 
+/**
+ * Resolves unless another endpoint knows that the leader of this one is deposed or an old copy.
+ * @param statuses the own status of the node at each endpoint; undefined if the node gives none
+ * @throws LogError UNAVAILABLE
+ */
+export async function requireCurrent(
+  endpoint: string,
+  statuses: ReadonlyMap<string, Promise<WireNodeStatus | undefined>>,
+): Promise<void> {
+  const node = await statuses.get(endpoint);
+  if (node === undefined || !knowsFewerMembers(node, [...statuses.keys()])) return;
+  if ((await answersInTime([...statuses.values()])).some((other) => isSuperseded(node, other)))
+    throw new LogError("UNAVAILABLE", `${endpoint} lacks a committed change of members`, {
+      hint: "`balsa check` shows whether it runs on an old copy of its data directory",
+    });
+}
+
 function leads({ role }: WireNodeStatus): boolean {
   return role === "leader";
 }
 
-async function answersInTime(calls: readonly Promise<StatusAnswer>[]): Promise<StatusAnswer[]> {
+async function answersInTime<T>(calls: readonly Promise<T | undefined>[]): Promise<T[]> {
   const late = sleep(OTHER_ENDPOINTS_MS, undefined, { ref: false });
   const answers = calls.map((call) => Promise.race([call.catch(() => undefined), late]));
   return (await Promise.all(answers)).filter((answer) => answer !== undefined);

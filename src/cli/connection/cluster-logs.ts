@@ -12,6 +12,7 @@ import type {
   WireConsistency,
 } from "../../wire/messages/log-messages.ts";
 import type { Method } from "../../wire/method.ts";
+import { requireCurrent } from "./best-answer.ts";
 import {
   clientWarnings,
   type ClusterArguments,
@@ -123,7 +124,6 @@ export async function askLogs(
  */
 export async function askEveryLog(
   args: ClusterArguments,
-  client: Client,
   consistency: CatalogueConsistency = "linearizable",
 ): Promise<readonly LogRef[]> {
   const { hidden, logs } = await askLogs(args, consistency);
@@ -131,14 +131,7 @@ export async function askEveryLog(
     throw new LogError("PERMISSION_DENIED", `you have no right to ${hidden} of the logs`, {
       hint: "this command concerns all of them: it needs the right `read:*`",
     });
-  if (consistency === "local") return logs;
-  try {
-    // The first node to answer may lead on an old copy of its directory, which a client avoids.
-    return (await client.logs.list()).map(({ id, name }) => ({ id: id ?? DEFAULT_LOG.id, name }));
-  } catch (thrown) {
-    if (isOfOldNode(thrown)) return logs;
-    throw thrown;
-  }
+  return logs;
 }
 
 /**
@@ -160,9 +153,26 @@ async function askCatalogue<Request extends { readonly consistency: WireConsiste
   await requireReachable(endpoints);
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const access = await connection.access();
+  const { logService } = await import("../../wire/protos.ts");
+  const statusAt = (endpoint: string, timeoutMs: number) =>
+    callNode(
+      endpoint,
+      logService().Status,
+      { cluster: false, brief: true },
+      timeoutMs,
+      access,
+    ).then(
+      ({ nodes }) => nodes[0],
+      () => undefined,
+    );
+  // An old copy of a data directory may be a majority by itself, which only other nodes reveal.
+  const compared = wanted === "local" || endpoints.length === 1 ? [] : endpoints;
   const askAll = async (consistency: WireConsistency, timeoutMs: number) => {
     const asked = { ...request, consistency } as Request;
-    const calls = endpoints.map((one) => callNode(one, method, asked, timeoutMs, access));
+    const statuses = new Map(compared.map((one) => [one, statusAt(one, timeoutMs)]));
+    const calls = endpoints.map((one) =>
+      callNode(one, method, asked, timeoutMs, access).finally(() => requireCurrent(one, statuses)),
+    );
     return { answer: await firstOf(calls), isLocal: consistency === "CONSISTENCY_LOCAL" };
   };
   if (wanted === "local") return askAll("CONSISTENCY_LOCAL", timeout);

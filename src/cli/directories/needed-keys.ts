@@ -68,7 +68,7 @@ function allOn(member: string | undefined, args: ClusterArguments): Promise<Keys
   return withClient(args, async (client) => {
     const all: KeysOfLogs = new Map();
     const oldNodes = new Set<string>();
-    for (const { id, name } of await askEveryLog(args, client)) {
+    for (const { id, name } of await askEveryLog(args)) {
       const { admin } = id === DEFAULT_LOG.id ? client : client.log(exactName(name), { id });
       const answer = await admin.segments({ member, keys: true });
       if (!answer.stateKeys) oldNodes.add(answer.nodeId);

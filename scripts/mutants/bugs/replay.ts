@@ -48,6 +48,34 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     test: REPLAY_TEST,
   },
   {
+    name: "membership-by-name",
+    title: "a new disk takes the past of its name for its own",
+    source: SOURCE,
+    breaks: "A node that waits to be added ends, as if it had been removed.",
+    edits: [
+      {
+        file: "runtime/replica/replica.ts",
+        find: "named.find((one) => one.nodeId === nodeId)?.diskId === diskId",
+        replace: "named.some((one) => one.nodeId === nodeId)",
+      },
+    ],
+    test: REPLAY_TEST,
+  },
+  {
+    name: "logs-of-old-copy",
+    title: "a command believes the list of logs of a node that leads on an old copy",
+    source: SOURCE,
+    breaks: "A command says that a log does not exist, and a backup omits it.",
+    edits: [
+      {
+        file: "cli/connection/cluster-logs.ts",
+        find: "endpoints.length === 1 ? [] : endpoints",
+        replace: "endpoints.length >= 1 ? [] : endpoints",
+      },
+    ],
+    test: "test/cluster/old-copy.test.ts",
+  },
+  {
     name: "checkpoint-from-founders-only",
     title: "a node asks only the founders for a corrupt checkpoint",
     source: SOURCE,

@@ -107,7 +107,9 @@ export class Replica implements ReplicaApi {
   #tracedSettings: LogSettings | undefined;
   /** The newest committed configuration that the replica has acted on. */
   #configuration: Configuration | undefined;
-  #wasMember: boolean;
+  /** The id that this node's disk had when a committed entry last named it as a member. */
+  #memberDiskId: string | undefined;
+  #followedVersion = 0;
   /** The log's keys, as of the last check that this node has them all. */
   #encryptionKeys: readonly KeyInForce[] | undefined;
   #tracedKey: KeyInForce | undefined;
@@ -177,10 +179,8 @@ export class Replica implements ReplicaApi {
     core.attach((effect, payload) => this.#effects.run(effect, payload));
     this.leader.onChange((led) => this.#leaderChanged(led));
     // A configuration was committed if another one follows it.
-    const committed = restored.configurations.slice(0, -1);
-    this.#wasMember =
-      this.#isMember() ||
-      committed.some(({ membership }) => membersOf(membership).has(context.nodeId));
+    for (const committed of [this.state.configuration, ...restored.configurations.slice(0, -1)])
+      this.#noteMembership(committed);
     this.#applier.recovered(restored);
   }
 
@@ -400,12 +400,11 @@ export class Replica implements ReplicaApi {
   }
 
   /**
-   * Whether a committed entry has ever named this node as a member. If not, the node may have
-   * received its log from a leader that then lost the entry that added the node.
+   * Whether a committed entry has ever named this node's disk as a member. If not, the node may
+   * have received its log from a leader that then lost the entry that added the node.
    */
   get wasMember(): boolean {
-    // A snapshot may have brought such an entry, with nothing applied after it.
-    return this.#wasMember || this.#isMember();
+    return this.#memberDiskId === this.#context.directory.identity.current.diskId;
   }
 
   /** Answers a peer that asks whether this node has an entry that the peer lacks. */
@@ -606,7 +605,9 @@ export class Replica implements ReplicaApi {
   }
 
   #followVersion(version: number): void {
-    if (version <= this.#context.validation.clusterVersion) return;
+    // More entries may be applied before the disk has stored the version.
+    if (version <= Math.max(this.#followedVersion, this.#context.validation.clusterVersion)) return;
+    this.#followedVersion = version;
     this.#context.tracer.trace("cluster.upgraded", { version });
     this.#context.validation.reachedVersion(version).catch(this.#context.fail);
   }
@@ -640,7 +641,7 @@ export class Replica implements ReplicaApi {
   #followMembers(configuration: Configuration | undefined): void {
     if (configuration === undefined || configuration === this.#configuration) return;
     this.#configuration = configuration;
-    this.#wasMember ||= this.#isMember();
+    this.#noteMembership(configuration);
     this.members.applied();
     this.members.advance();
     this.#forgetRemovedDisks();
@@ -652,16 +653,12 @@ export class Replica implements ReplicaApi {
       validation.marks.membersCommitted(state.configuration.membership).catch(fail);
   }
 
-  /**
-   * Whether this node is a member according to the applied entries. Until an entry names the
-   * members, they are the nodes that founded the cluster.
-   */
-  #isMember(): boolean {
-    const { directory, nodeId, state } = this.#context;
-    const founders = directory.identity.current.cluster?.voters ?? [];
-    const { membership = { voters: founders.map((one) => one.nodeId) } } =
-      state.configuration ?? {};
-    return membersOf(membership).has(nodeId);
+  /** Until an entry names the members and their disks, they are those that founded the cluster. */
+  #noteMembership(committed: Configuration | undefined): void {
+    const { cluster, diskId, nodeId } = this.#context.directory.identity.current;
+    if (committed !== undefined && !membersOf(committed.membership).has(nodeId)) return;
+    const named = [...(committed?.membership.nodes ?? []), ...(cluster?.voters ?? [])];
+    if (named.find((one) => one.nodeId === nodeId)?.diskId === diskId) this.#memberDiskId = diskId;
   }
 
   /**
@@ -673,6 +670,7 @@ export class Replica implements ReplicaApi {
     const { last, nextOffset } = start;
     if (!keepSuffix || state.appliedIndex < last.index)
       state.install(decodeStateImage(image), { index: last.index, nextOffset });
+    this.#noteMembership(state.configuration);
     if (!keepSuffix) this.#applier.reset();
     if (!keepSuffix) this.#context.appendMoments?.truncated(0);
     this.#cleaner.checkpointer.replaced(keepSuffix ? last.index : Number.POSITIVE_INFINITY);

@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import { withoutMember } from "../../../src/common/membership.ts";
 import type { NodePorts } from "../../../src/runtime/context.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
+import { lowBytes } from "../../../src/sim/options.ts";
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
 import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
 import { testKey } from "../../support/encryption.ts";
@@ -82,14 +83,54 @@ describe("a node that joins after all earlier members have gone", () => {
   });
 });
 
+describe("a new disk under the name of a removed member", () => {
+  it("waits if its leader fails before the others know of it", async () => {
+    const cluster = await LogsCluster.withLogs(1, { nodes: 4 });
+    const { simulation } = cluster;
+    const host = await cluster.follower();
+    const { nodeId } = host;
+    await cluster.changeMembers((present) => withoutMember(present, nodeId));
+    await cluster.until("it ends", () => host.halted?.kind === "removed");
+    host.disk.wipe();
+    simulation.start(host);
+    // The node asks twice a second whether it was added, and must do so before the leader fails.
+    await simulation.runFor(450);
+    const leader = await cluster.leader();
+    for (const other of cluster.nodes)
+      if (other !== leader && other.nodeId !== nodeId)
+        simulation.network.cut(leader.nodeId, other.nodeId);
+    const adding = cluster.changeMembers((present) => ({
+      ...present,
+      nodes: [...(present.nodes ?? []), { nodeId, peerAddress: nodeId }],
+      learners: [nodeId],
+    }));
+    await expect(adding).rejects.toMatchObject({ outcome: "unknown" });
+    await cluster.leader();
+    simulation.network.restoreAll();
+    await simulation.runFor(15_000);
+    expect(host.halted).toBeUndefined();
+    expect(host.node?.defaultLog.status().waiting).toMatch(/^is not added yet/);
+  });
+});
+
+describe("a node that applies entries while it stores a new cluster version", () => {
+  it("reports that version once", async () => {
+    const cluster = await LogsCluster.withLogs(1, { nodes: 4 });
+    await cluster.agreed();
+    const reports = cluster.simulation.trace.filter(({ event }) => event === "cluster.upgraded");
+    expect(reports.map(({ node }) => node).toSorted()).toEqual(["n1", "n2", "n3", "n4"]);
+  });
+});
+
 describe("a node that has not reached the present state after its start", () => {
+  // Few compactions reach this ratio, so the leader keeps the entries that order them.
+  const settings = {
+    cleanupPolicy: "compact",
+    snapshotMaxRecordBytes: 3000,
+    minCleanableDirtyRatio: 0.99,
+  } as const;
+
   it("begins no compaction", async () => {
-    // Few compactions reach this ratio, so the leader keeps the entries that order them.
-    const settings = {
-      cleanupPolicy: "compact",
-      snapshotMaxRecordBytes: 3000,
-      minCleanableDirtyRatio: 0.99,
-    } as const;
     const cluster = await LogsCluster.withLogs(1, { ...SMALL_PIECES, settings });
     const { simulation } = cluster;
     await cluster.fill(60, 30);
@@ -105,6 +146,29 @@ describe("a node that has not reached the present state after its start", () => 
         .some(({ event, node }) => event === "compaction.started" && node === host.nodeId),
     );
     expect(host.node?.defaultLog.status().highWatermark).toBe(150);
+  });
+
+  it("does not compact on a full disk by a policy that its log replaces", async () => {
+    const cluster = await LogsCluster.withLogs(1, { settings });
+    const { simulation } = cluster;
+    await cluster.fill(30, 30);
+    await simulation.runFor(3000);
+    await cluster.fill(54, 30);
+    const leader = (await cluster.leadingLog()).replica();
+    await cluster.result(leader.settings.change({ cleanupPolicy: "delete" }));
+    await cluster.agreed();
+    for (const host of simulation.hosts) simulation.kill(host);
+    const { disk } = cluster.host("n1");
+    disk.capacityBytes = Number.MAX_SAFE_INTEGER;
+    disk.capacityBytes += lowBytes(simulation.options) / 2 - disk.freeBytes;
+    const since = simulation.trace.length;
+    await cluster.restarted(cluster.host("n1"));
+    await simulation.runFor(3000);
+    await cluster.restarted(cluster.host("n2"));
+    await cluster.agreed();
+    const events = simulation.trace.slice(since).map(({ event }) => event);
+    expect(events).toContain("disk.low");
+    expect(events).not.toContain("compaction.started");
   });
 
   it("does not take a named log back to an earlier key of the default log", async () => {

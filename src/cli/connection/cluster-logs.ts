@@ -170,9 +170,14 @@ async function askCatalogue<Request extends { readonly consistency: WireConsiste
   const askAll = async (consistency: WireConsistency, timeoutMs: number) => {
     const asked = { ...request, consistency } as Request;
     const statuses = new Map(compared.map((one) => [one, statusAt(one, timeoutMs)]));
-    const calls = endpoints.map((one) =>
-      callNode(one, method, asked, timeoutMs, access).finally(() => requireCurrent(one, statuses)),
-    );
+    const calls = endpoints.map(async (one) => {
+      try {
+        return await callNode(one, method, asked, timeoutMs, access);
+      } finally {
+        // The answer "there is no such log" needs this check too.
+        await requireCurrent(one, statuses);
+      }
+    });
     return { answer: await firstOf(calls), isLocal: consistency === "CONSISTENCY_LOCAL" };
   };
   if (wanted === "local") return askAll("CONSISTENCY_LOCAL", timeout);

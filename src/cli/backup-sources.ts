@@ -11,8 +11,9 @@ import { type BackupSource, type BackupSources, isFaultOfLog } from "../storage/
 import type { LogToCopy } from "../storage/backup/create-backup.ts";
 import type { SegmentStatus } from "../storage/types.ts";
 import type { RequestOf, ResponseOf } from "../wire/call-network.ts";
-import type { NodeConnections } from "../wire/grpc/calls.ts";
+import { callNode, type NodeConnections } from "../wire/grpc/calls.ts";
 import type { WireNodeStatus } from "../wire/messages/log-messages.ts";
+import { logService } from "../wire/protos.ts";
 import { allSegments } from "../wire/answers/segment-pages.ts";
 import { confirmUnlisted } from "../wire/answers/unlisted-node.ts";
 import { type ClusterArguments, leaderOf } from "./connection/cluster-client.ts";
@@ -32,16 +33,36 @@ export interface BackupAccess {
 }
 
 /**
- * All logs of the cluster.
+ * Returns the time on the clock that stamps the default log. Returns undefined if no leader tells
+ * it, because a backup without this time is better than none.
+ */
+async function askClusterTime({ args }: BackupAccess): Promise<number | undefined> {
+  const { connection, endpoints, timeout } = args;
+  const request = { consistency: "CONSISTENCY_LOCAL", withTime: true } as const;
+  try {
+    const leader = leaderOf(await connection.askStatus(resolveEndpoints(endpoints), timeout));
+    if (leader === undefined) return undefined;
+    const caller = await connection.access();
+    const { Offsets } = logService();
+    return (await callNode(leader.clientAddress, Offsets, request, timeout, caller)).nowMs;
+  } catch (thrown) {
+    if (thrown instanceof LogError) return undefined;
+    throw thrown;
+  }
+}
+
+/**
+ * Returns all logs of the cluster, and the time on its clock just before they were listed.
  * @param notes receives a sentence if no majority can confirm that these are all
  * @throws LogError PERMISSION_DENIED when the caller does not see all
  */
 export async function logsToCopy(
   access: BackupAccess,
   notes: string[],
-): Promise<readonly LogToCopy[]> {
+): Promise<{ readonly logs: readonly LogToCopy[]; readonly clusterTime: number | undefined }> {
   const { args, client } = access;
   const isStopped = await isDefaultLogStopped(client);
+  const clusterTime = isStopped ? undefined : await askClusterTime(access);
   const logs = await askEveryLog(args, isStopped ? "local" : "linearizable");
   if (isStopped)
     notes.push("the default log is corrupt, so one node lists the logs: it may not know them all");
@@ -58,7 +79,7 @@ export async function logsToCopy(
     const refersTo = logs.length === 1 ? [] : await referencesOf(handle, logs);
     all.push({ logRef, refersTo, sources });
   }
-  return all;
+  return { logs: all, clusterTime };
 }
 
 /** Whether corruption has stopped the default log. It uses a call that waits out an election. */

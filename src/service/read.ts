@@ -103,10 +103,11 @@ export async function offsets(
 ): Promise<OffsetsResponse> {
   const consistency = readConsistency(request.consistency);
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
-  const { reader } = context.log.replica();
+  const { proposals, reader } = context.log.replica();
   const ends = await reader.offsets(consistency, { signal, minHighWatermark });
   const { logStartOffset, highWatermark, term } = ends;
   let answer: OffsetsResponse = { logStartOffset, highWatermark, term };
+  if (request.withTime === true) answer = { ...answer, nowMs: proposals.logTimeMs() };
   if (request.lastOfKey) {
     const { key, count, beforeOffset = highWatermark } = request.lastOfKey;
     const before = Math.min(beforeOffset, highWatermark);

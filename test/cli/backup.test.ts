@@ -52,6 +52,8 @@ describe("a cluster that is backed up while clients append", () => {
     expect((await appending.finished).code).toBe(0);
     const two = await jsonOf<MadeBackup>(["backup", "create", "store"]);
     expect(two.end.offset).toBe(7_000);
+    const list = readFileSync(cluster.path("store", `${two.id}.backup`), "utf8");
+    expect(list).toMatch(/"clusterTime": \d{13},/);
     expect(two.files).toBeGreaterThan(one.files);
     expect(two.newBytes).toBeLessThan(one.newBytes + two.newBytes);
     const files = cluster.path("store", "files");

@@ -308,8 +308,8 @@ export const BACKUP_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "storage/backup/create-backup.ts",
-        find: "end.index > (ends",
-        replace: "0 > (ends",
+        find: "if (end.index < before.end.index) return false",
+        replace: "if (end.index < before.end.index) return true",
       },
     ],
     test: MANY_LOGS_TEST,
@@ -320,7 +320,67 @@ export const BACKUP_BUGS: readonly Mutant[] = [
     title: "a restore to a time takes the settings of a partition that lags behind",
     breaks: "An outdated retention deletes restored records.",
     edits: [
-      { file: "runtime/restore/restore-plan.ts", find: "first ?? last", replace: "last ?? first" },
+      {
+        file: "runtime/restore/restore-plan.ts",
+        find: "return [first];",
+        replace: "return usable.slice(-1);",
+      },
+    ],
+    test: MANY_LOGS_TEST,
+  },
+  {
+    source: SOURCE,
+    name: "restore-trusts-backup-clock",
+    title: "a restore to a time during a backup trusts the clock that made the backup",
+    breaks: "Missing records are not named.",
+    edits: [
+      {
+        file: "runtime/restore/best-copy.ts",
+        find: "backup.clusterTime ?? backup.madeAt",
+        replace: "backup.madeAt",
+      },
+    ],
+    test: MANY_LOGS_TEST,
+  },
+  {
+    source: SOURCE,
+    name: "verify-trusts-backup-clock",
+    title: "verify takes an omitted log for younger than a backup whose clock was behind",
+    breaks: "An incomplete backup passes.",
+    edits: [
+      {
+        file: "runtime/restore/verify-backup.ts",
+        find: "backup.clusterTime",
+        replace: "backup.madeAt",
+      },
+    ],
+    test: MANY_LOGS_TEST,
+  },
+  {
+    source: SOURCE,
+    name: "backup-of-other-history",
+    title: "a cluster that was set back and has grown again is backed up into its old folder",
+    breaks: "Prune deletes the only copy of the lost records.",
+    edits: [
+      {
+        file: "storage/backup/create-backup.ts",
+        find: "sha256 === last.sha256",
+        replace: "sha256 !== last.sha256",
+      },
+    ],
+    test: MANY_LOGS_TEST,
+  },
+  {
+    source: SOURCE,
+    name: "last-partition-sets-retention",
+    title: "a restore takes the settings of the partition that ends last",
+    breaks: "An outdated retention deletes restored records.",
+    edits: [
+      {
+        file: "runtime/restore/restore-plan.ts",
+        find: "keepingBoth(own, other)",
+        replace: "keepingBoth(own, own)",
+      },
     ],
     test: MANY_LOGS_TEST,
   },

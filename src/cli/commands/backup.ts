@@ -101,14 +101,14 @@ async function backUp(
   try {
     // The backup must have every log that was created before this time.
     const wallMs = Date.now();
-    const logs = await logsToCopy({ client, connections, args, wanted: args.fromNode }, notes);
+    const listed = await logsToCopy({ client, connections, args, wanted: args.fromNode }, notes);
     const nodes = await args.connection.askStatus(resolveEndpoints(args.endpoints), args.timeout);
     // A corrupt default log has no leader.
     const node = leaderOf(nodes) ?? nodes.find(({ clusterId }) => clusterId === client.clusterId);
     if (node === undefined) throw new LogError("NO_QUORUM", "no node leads", { hint: "try again" });
     const { clusterId, clusterVersion } = node;
     const place = { fileSystem: nodeFileSystem, folder: args.folder };
-    return await createBackup({ ...place, clusterId, clusterVersion, logs, wallMs, notes });
+    return await createBackup({ ...place, ...listed, clusterId, clusterVersion, wallMs, notes });
   } finally {
     for (const note of notes) say(note);
     connections.close();
@@ -130,7 +130,7 @@ function summaryOf(backup: Backup) {
   const all = logsOf(backup).map(countsOf);
   const sum = (of: "bytes" | "files" | "newBytes") => all.reduce((s, log) => s + log[of], 0);
   const totals = { files: sum("files"), bytes: sum("bytes"), newBytes: sum("newBytes") };
-  const { logStartOffset: _, deleted: _deleted, ...shown } = backup;
+  const { logStartOffset: _, deleted: _deleted, clusterTime: _time, ...shown } = backup;
   return { ...shown, ...totals, logs: backup.logs && all };
 }
 

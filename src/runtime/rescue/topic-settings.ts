@@ -44,11 +44,15 @@ export function settingsWarnings(kept: readonly Partition[]): readonly string[] 
   return [...new Set(kept.map(({ name }) => topicOf(name)))].flatMap((topic) => {
     const all = candidates(topic, kept).flatMap(({ rescue }) => rescue.state.settings ?? []);
     if (all.every((one) => areSameSettings(one, all[0] ?? one))) return [];
-    return (
-      `the partitions of ${topic} differ in their settings, so the topic keeps every record that ` +
-      namingLog("one of them would keep; check them with `balsa config get`", topic)
-    );
+    return differentSettingsWarning(topic);
   });
+}
+
+export function differentSettingsWarning(topic: string): string {
+  return (
+    `the partitions of ${topic} differ in their settings, so the topic keeps every record that ` +
+    namingLog("one of them would keep; check them with `balsa config get`", topic)
+  );
 }
 
 /** Warns that retention may delete rescued records as soon as the node starts. */
@@ -75,7 +79,7 @@ function candidates(logName: string, kept: readonly Partition[]): readonly Parti
 }
 
 /** Returns `own`, changed so that it deletes no record that `other` keeps. */
-function keepingBoth(own: LogSettings, other: LogSettings): LogSettings {
+export function keepingBoth(own: LogSettings, other: LogSettings): LogSettings {
   const compacting = deletes(own) && deletes(other) ? "compact,delete" : "compact";
   return {
     ...own,

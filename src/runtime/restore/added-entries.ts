@@ -3,7 +3,7 @@ import { type NodeId, Offset } from "../../common/brand.ts";
 import { sizeText } from "../../common/event-text.ts";
 import { logSuffix } from "../../common/log-hints.ts";
 import { type LogId, sequenceOf } from "../../common/log-id.ts";
-import { byCreation, logsOfTopic } from "../../common/topics.ts";
+import { byCreation, logsOfTopic, topicOf } from "../../common/topics.ts";
 import type { CatalogueControl, LogDescriptor } from "../../statemachine/catalogue.ts";
 import type { Control } from "../../statemachine/control.ts";
 import { isGroup } from "../../statemachine/cursors.ts";
@@ -19,6 +19,7 @@ import {
   stoppedGroupWarnings,
 } from "../offline-entries.ts";
 import { queueWarnings } from "../offline-queues.ts";
+import { differentSettingsWarning } from "../rescue/topic-settings.ts";
 import { firstOffsetOf } from "./best-copy.ts";
 import type { PlannedLog, RestorePlan } from "./restore-plan.ts";
 
@@ -148,6 +149,12 @@ export function readerWarnings(plan: RestorePlan): readonly string[] {
     );
   });
   return [...stoppedGroupWarnings(logs), ...cutOff, ...queueWarnings(logs)];
+}
+
+/** Warns of each topic whose newest settings are not known. */
+export function settingsWarnings({ logs }: RestorePlan): readonly string[] {
+  const topics = logs.flatMap((log) => (log.hasMergedSettings === true ? topicOf(log.name) : []));
+  return [...new Set(topics)].map(differentSettingsWarning);
 }
 
 /** Returns a warning for each log with records that retention will delete soon after the start. */

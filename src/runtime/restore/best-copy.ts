@@ -267,9 +267,9 @@ function coversPoint(
   if (to === undefined) return newer.length === 0;
   if ("offset" in to) return log.end.offset >= to.offset;
   if (end.index < log.end.index) return true;
-  // The clock that dated the backup may have been ahead, so the cluster's clock must confirm it.
+  // The clock that dated the backup may have been ahead, so an entry must confirm it.
   const isConfirmed = logsOf(backup).some((one) => one.end.timestamp >= to.timestamp);
-  return isConfirmed && backup.madeAt > to.timestamp;
+  return isConfirmed && (backup.clusterTime ?? backup.madeAt) > to.timestamp;
 }
 
 /**

@@ -18,6 +18,7 @@ import {
   type NewCluster,
   readerWarnings,
   retentionWarnings,
+  settingsWarnings,
 } from "./added-entries.ts";
 import {
   clusterVersionOf,
@@ -62,7 +63,11 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
       throw new FatalError("config", `${path} is not empty (${name}): nothing was changed`);
   }
   const plan = await planRestore(options);
-  const notes = [...(keepAll ? [] : retentionWarnings(plan, wallMs)), ...readerWarnings(plan)];
+  const notes = [
+    ...(keepAll ? [] : retentionWarnings(plan, wallMs)),
+    ...settingsWarnings(plan),
+    ...readerWarnings(plan),
+  ];
   return { ...plan, notes, clusterId: dryRun ? undefined : await writeCluster(options, plan) };
 }
 

@@ -4,10 +4,14 @@ import { FatalError } from "../../common/errors.ts";
 import { timeText } from "../../common/event-text.ts";
 import { MAX_EARLY_LOGS, MAX_LOGS } from "../../common/limits.ts";
 import { DEFAULT_LOG, type LogId, type NamedLog } from "../../common/log-id.ts";
-import { byCreation, topicsOverTime, versionForLogs } from "../../common/topics.ts";
+import { byCreation, topicOf, topicsOverTime, versionForLogs } from "../../common/topics.ts";
 import { findLog, hasDeleted } from "../../statemachine/catalogue.ts";
 import { LogState } from "../../statemachine/log-state.ts";
-import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../../statemachine/settings.ts";
+import {
+  areSameSettings,
+  DEFAULT_LOG_SETTINGS,
+  type LogSettings,
+} from "../../statemachine/settings.ts";
 import { type Backup, logOf } from "../../storage/backup/backup-folder.ts";
 import { corruptionOf } from "../../storage/backup/check-backup.ts";
 import {
@@ -15,6 +19,7 @@ import {
   NO_CONTENTS,
   type RestorePoint,
 } from "../../storage/backup/restore-log.ts";
+import { keepingBoth } from "../rescue/topic-settings.ts";
 import { type BestCopy, findBestCopy } from "./best-copy.ts";
 import { omittedLogs } from "./omitted-logs.ts";
 import { readCopy } from "./read-copy.ts";
@@ -37,6 +42,8 @@ export interface PlannedLog extends NamedLog, BestCopy {
   readonly isYounger: boolean;
   /** The settings of the log's topic. A log that is restored empty begins with them. */
   readonly settings: LogSettings;
+  /** True if the partitions disagree, so that `settings` keep what any of them would keep. */
+  readonly hasMergedSettings?: boolean;
 }
 
 /** A log that the new cluster does not have, although one could expect it. */
@@ -112,6 +119,7 @@ class Planner {
   readonly #time: RestorePoint | undefined;
   readonly #leftOut = new Map<string, LeftOutLog>();
   #corruption: FatalError | undefined;
+  #uncut: PlannedLog | undefined;
 
   constructor(request: RestoreRequest) {
     const { backups, log, to } = request;
@@ -122,6 +130,7 @@ class Planner {
 
   async run(): Promise<RestorePlan> {
     const chosen = await this.#chosenLog();
+    this.#uncut = await this.#findUncut(chosen);
     const main = await this.#planDefault(chosen);
     const { catalogue } = main.state;
     const inBackups = namedLogsOf(this.#request.backups);
@@ -257,19 +266,42 @@ class Planner {
   ): readonly PlannedLog[] {
     const found = topic.flatMap(({ id }) => planned.get(id) ?? []);
     if (found.every(({ id, isYounger }) => isYounger && !this.#current.has(id))) return [];
-    // Give all partitions the newest settings. Otherwise they would take the settings of partition
-    // 0, whose backup may be older, and an outdated retention setting could delete their records.
+    const all = this.#mayBeNewest(found, chosen).map((log) => log.settings);
+    const settings = all.reduce((own, other) =>
+      areSameSettings(own, other) ? own : keepingBoth(own, other),
+    );
+    const hasMergedSettings = all.some((one) => !areSameSettings(one, settings));
+    const shared = { settings, hasMergedSettings };
+    return topic.map((log) => ({ ...(planned.get(log.id) ?? this.#withoutCopy(log)), ...shared }));
+  }
+
+  /**
+   * Returns the partitions that may have the newest settings of their topic, the one that ends last
+   * first. An outdated retention setting could delete the records of all partitions.
+   */
+  #mayBeNewest(found: readonly PlannedLog[], chosen: Chosen | undefined): readonly PlannedLog[] {
+    const whole = found.map((log) => (log.id === this.#uncut?.id ? this.#uncut : log));
     // Settings from after the restore time may be the very mistake that the restore is to undo.
-    const timely = found.filter(
+    const timely = whole.filter(
       (log) => log.contents.end.index > 0 && !this.#endsLate(log, chosen),
     );
-    const last = (timely.length > 0 ? timely : found).reduce((latest, one) =>
-      one.contents.end.timestamp > latest.contents.end.timestamp ? one : latest,
-    );
-    // The others follow partition 0 with a delay, so it decides if its copy reaches the time.
-    const first = timely.find((log) => log.id === topic[0]?.id && this.#endsOnTime(log, chosen));
-    const { settings } = first ?? last;
-    return topic.map((log) => ({ ...(planned.get(log.id) ?? this.#withoutCopy(log)), settings }));
+    const usable = timely.length > 0 ? timely : whole;
+    // The others follow partition 0 with a delay, so it decides up to the end of its copy.
+    const first = usable.find(({ name }) => name === topicOf(name));
+    if (first !== undefined && this.#endsOnTime(first, chosen)) return [first];
+    const endOf = (log?: PlannedLog): number => log?.contents.end.timestamp ?? 0;
+    return usable.filter((log) => endOf(log) >= endOf(first)).sort((a, b) => endOf(b) - endOf(a));
+  }
+
+  /** Returns the whole copy of a partition that ends at an offset, while its topic goes on. */
+  async #findUncut(chosen: Chosen | undefined): Promise<PlannedLog | undefined> {
+    const { backups, to } = this.#request;
+    if (to === undefined || "timestamp" in to || chosen === undefined) return undefined;
+    if (chosen.ofTopic.length === 1) return undefined;
+    const found = await findBestCopy(this.#request, backups, chosen.id, undefined);
+    if (found === undefined || found instanceof FatalError) return undefined;
+    const { settings } = found.state;
+    return settings && { ...chosen, ...found, isYounger: false, settings };
   }
 
   /** Whether the log should end at a time, and its copy has every entry up to then. */

@@ -25,7 +25,7 @@ export async function faultsOf(place: BackupPlace, backup: Backup): Promise<read
 
 async function omissionsOf(place: BackupPlace, backup: Backup): Promise<readonly string[]> {
   try {
-    const missing = await omittedLogs(place, backup, backup.madeAt);
+    const missing = await omittedLogs(place, backup, backup.clusterTime);
     return missingTexts({ ...backup, missing });
   } catch (thrown) {
     return [`log ${DEFAULT_LOG_NAME}: ${corruptionOf(thrown).message}`];

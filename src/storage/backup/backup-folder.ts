@@ -104,6 +104,8 @@ export interface Backup extends BackupLog {
   readonly id: string;
   /** The time at which copying began, in milliseconds since 1970. */
   readonly madeAt: number;
+  /** The same moment on the cluster's clock. Nodes of releases up to 0.4.0 do not tell it. */
+  readonly clusterTime?: number | undefined;
   readonly clusterId: string;
   readonly clusterVersion: number;
   /** The named logs in the order of their creation. Omitted if there are none. */
@@ -298,7 +300,9 @@ function decodeBackup(bytes: Uint8Array): Backup | string {
   const log = logIn(backup);
   if (typeof log === "string") return log;
   const hasDeleted = Array.isArray(deleted) && deleted.every(isLogId);
-  const found = { id, madeAt, clusterId, clusterVersion, ...log, ...(hasDeleted && { deleted }) };
+  const { clusterTime } = backup;
+  const times = { madeAt, ...(isCount(clusterTime) && { clusterTime }) };
+  const found = { id, ...times, clusterId, clusterVersion, ...log, ...(hasDeleted && { deleted }) };
   if (version === FIRST_VERSION) return found;
   const named = namedLogsIn(logs);
   if (typeof named === "string") return named;

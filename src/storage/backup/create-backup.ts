@@ -36,6 +36,8 @@ interface CreateOptions {
   /** All logs of the cluster, including the default log. */
   readonly logs: readonly LogToCopy[];
   readonly wallMs: number;
+  /** The time on the cluster's clock before `logs` were listed, if it is known. */
+  readonly clusterTime?: number | undefined;
   /** Receives one sentence for each corrupt file of a node, and each log that is left out. */
   readonly notes: string[];
 }
@@ -44,7 +46,7 @@ interface CreateOptions {
  * Copies the logs into `folder`, one after the other. The backup exists once its list is written,
  * which happens after all its files are synced. A log that cannot be copied is named in `missing`.
  * @returns Undefined if the default log has no sealed segment and no snapshot yet.
- * @throws FatalError("config") if the folder belongs to another cluster, or is ahead of this one
+ * @throws FatalError("config") if the folder belongs to another cluster, or this one was set back
  * @throws the error of the first log if no log can be copied
  */
 export async function createBackup(options: CreateOptions): Promise<Backup | undefined> {
@@ -66,8 +68,9 @@ export async function createBackup(options: CreateOptions): Promise<Backup | und
     const taken = new Set(backups.map(({ id }) => id));
     let namedAt = wallMs;
     while (taken.has(backupId(namedAt))) namedAt += 1000;
-    const backup = { id: backupId(namedAt), madeAt: wallMs, clusterId, clusterVersion, ...copied };
-    refuseIfBehind(folder, backup, backups);
+    const times = { madeAt: wallMs, clusterTime: options.clusterTime };
+    const backup = { id: backupId(namedAt), ...times, clusterId, clusterVersion, ...copied };
+    refuseIfSetBack(folder, backup, backups);
     await writeBackup(fileSystem, folder, backup);
     return backup;
   } finally {
@@ -76,21 +79,33 @@ export async function createBackup(options: CreateOptions): Promise<Backup | und
 }
 
 /**
- * Backups are ordered by the ends of their logs. If a log has gone back, `prune` and `restore`
- * would take the wrong backup for the newest.
+ * `prune` and `restore` take a longer copy of a log for the successor of a shorter one. After a
+ * cluster was set back, the earlier backups have records that no later backup replaces.
  */
-function refuseIfBehind(folder: string, backup: Backup, earlier: readonly Backup[]): void {
-  const ends = new Map(logsOf(backup).map(({ id, end }) => [id, end.index]));
-  for (const other of earlier) {
-    const ahead = logsOf(other).find(({ id, end }) => end.index > (ends.get(id) ?? end.index));
-    if (ahead === undefined) continue;
-    throw new FatalError(
-      "config",
-      `the backup ${other.id} in ${folder} has more entries of the log ` +
-        `${ahead.name ?? DEFAULT_LOG.name} than the cluster, which may run on old copies of its ` +
-        "disks: no backup was made; next: keep this folder, and use a new folder",
-    );
-  }
+function refuseIfSetBack(folder: string, backup: Backup, earlier: readonly Backup[]): void {
+  const copies = new Map(logsOf(backup).map((log) => [log.id, log]));
+  for (const other of earlier)
+    for (const before of logsOf(other)) {
+      const copy = copies.get(before.id);
+      if (copy === undefined || mayContinue(copy, before)) continue;
+      throw new FatalError(
+        "config",
+        `the backup ${other.id} in ${folder} has entries of the log ` +
+          `${before.name ?? DEFAULT_LOG.name} that the cluster lacks, so it may run on old ` +
+          "copies of its disks: no backup was made; next: keep this folder, and use a new folder",
+      );
+    }
+}
+
+/** Returns false if two copies of a log show that it has lost entries of the earlier copy. */
+function mayContinue({ end, files, start }: BackupLog, before: BackupLog): boolean {
+  if (end.index < before.end.index) return false;
+  if (start.index > before.end.index) return start.offset >= before.end.offset;
+  if (start.index === before.end.index)
+    return start.offset === before.end.offset && start.timestamp === before.end.timestamp;
+  // A sealed segment is the same on all nodes, and its chain values cover all earlier entries.
+  const last = before.files.at(-1);
+  return last?.kind !== "segment" || files.some(({ sha256 }) => sha256 === last.sha256);
 }
 
 async function copyAll(

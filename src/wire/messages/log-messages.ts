@@ -847,6 +847,8 @@ export interface OffsetsRequest {
   readonly minHighWatermark?: number | undefined;
   /** Also search backwards for the newest records of a key. An older node ignores this. */
   readonly lastOfKey?: LastOfKeyRequest | null | undefined;
+  /** Also return the current time. An older node ignores this. */
+  readonly withTime?: boolean | undefined;
 }
 
 export interface LastOfKeyRequest {
@@ -877,6 +879,8 @@ export interface OffsetsResponse {
   readonly offsetAtTimestamp?: number | undefined;
   /** This is set if the request has last_of_key, and the node knows that field. */
   readonly lastOfKey?: LastOfKeyResponse | null | undefined;
+  /** If the request has with_time, this has the same meaning as in DelayLimitResponse. */
+  readonly nowMs?: number | undefined;
 }
 
 export interface LocateRequest {

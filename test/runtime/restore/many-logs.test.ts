@@ -83,8 +83,9 @@ async function backUp(
   logs: readonly LogToCopy[],
   notes: string[] = [],
   wallMs = 1000,
+  clusterTime?: number,
 ) {
-  const cluster = { clusterId: "c1", clusterVersion: 7 };
+  const cluster = { clusterId: "c1", clusterVersion: 7, clusterTime };
   const place = { fileSystem: disk.mount(), folder: FOLDER };
   return (await createBackup({ ...place, ...cluster, logs, wallMs, notes })) as Backup;
 }
@@ -661,13 +662,39 @@ describe("a restore from several backups", () => {
     expect(plan.logs[1]?.missing).toEqual([expect.stringContaining("from offset 25 on")]);
   });
 
+  it("names the records that a log got during a backup whose clock was ahead", async () => {
+    const { cluster: old, orders, bills, disk } = await shop(52);
+    const began = (await now(old)).timestamp + 1;
+    let during = 0;
+    const work = async () => {
+      await old.on(orders).fill(5);
+      during = (await now(old)).timestamp;
+    };
+    const logs = [toCopy(old), toCopy(old, orders), toCopy(old, bills, work)];
+    await backUp(disk, logs, [], began + 3_600_000, began);
+    const { backups } = await listBackups(disk.mount(), FOLDER);
+    const missingAt = async (timestamp: number) => {
+      const options = { to: { timestamp }, dryRun: true };
+      return (await restore(disk.mount(), backups[0] as Backup, options)).logs[1]?.missing;
+    };
+    expect(await missingAt(during)).toEqual([expect.stringContaining("from offset 25 on")]);
+    expect(await missingAt(began - 1)).toEqual([]);
+  });
+
+  it("finds an omitted log in a backup that lacks the cluster's time", async () => {
+    const { cluster: old, orders, disk } = await shop(53);
+    const backup = await backUp(disk, [toCopy(old), toCopy(old, orders)], [], 1);
+    const faults = await faultsOf({ fileSystem: disk.mount(), folder: FOLDER }, backup);
+    expect(faults).toEqual([expect.stringContaining("lacks the log bills")]);
+  });
+
   it("does not take a backup for complete that omits a log of its catalogue", async () => {
     const { cluster: old, orders, disk } = await shop(53);
     await backUpAll(old, disk);
     const { timestamp } = await now(old);
     await old.create("younger");
     const deleted = () => Promise.reject(new LogError("LOG_NOT_FOUND", "deleted"));
-    await backUp(disk, [toCopy(old), toCopy(old, orders, deleted)], [], timestamp);
+    await backUp(disk, [toCopy(old), toCopy(old, orders, deleted)], [], 1000, timestamp);
     const place = { fileSystem: disk.mount(), folder: FOLDER };
     const { backups } = await listBackups(place.fileSystem, FOLDER);
     const faults = await Promise.all(backups.map((backup) => faultsOf(place, backup)));
@@ -692,6 +719,8 @@ describe("a restore from several backups", () => {
     // The same seed gives the cluster as it is after all its disks were set back.
     const setBack = await newCluster(54).start();
     await setBack.fill(2);
+    await expect(backUpAll(setBack, disk)).rejects.toThrow("use a new folder");
+    await setBack.fill(20);
     await expect(backUpAll(setBack, disk)).rejects.toThrow("use a new folder");
   });
 
@@ -850,6 +879,21 @@ describe("a backup of a topic with partitions", () => {
     expect(logs[2]?.state.settings?.retentionMs).toBe(HOUR);
     expect(logs.slice(1).map((log) => log.settings.retentionMs)).toEqual([9 * HOUR, 9 * HOUR]);
   });
+
+  it.each<Options>([{}, { log: "t", to: { offset: Offset(2) } }])(
+    "does not take the retention of a partition that lags until the end (%j)",
+    async (options) => {
+      const { old, disk } = await start(41);
+      const [first, second] = await old.topic("t", [3, 3], { retentionMs: HOUR });
+      vi.spyOn(await old.settingsOf(second), "followTopic").mockReturnValue();
+      await old.result((await old.settingsOf(first)).change({ retentionMs: 9 * HOUR }));
+      const later = toCopy(old, second, () => old.simulation.runFor(3000));
+      const backup = await backUp(disk, [toCopy(old), toCopy(old, first), later]);
+      const { logs, notes } = await restore(disk.mount(), backup, { ...options, dryRun: true });
+      expect(logs.slice(1).map((log) => log.settings.retentionMs)).toEqual([9 * HOUR, 9 * HOUR]);
+      expect(notes).toEqual([expect.stringContaining("partitions of t differ")]);
+    },
+  );
 
   it("ends only one partition at an offset, without its old retention", async () => {
     const { old, disk } = await start(34);

@@ -196,8 +196,8 @@ export const BACKUP_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "storage/backup/backup-folder.ts",
-        find: "entriesAhead(a, b)",
-        replace: "entriesAhead(a, a)",
+        find: "logs.every(isShortest)",
+        replace: "logs.slice(0, 0).every(isShortest)",
       },
     ],
     test: MANY_LOGS_TEST,
@@ -380,6 +380,34 @@ export const BACKUP_BUGS: readonly Mutant[] = [
         file: "runtime/restore/restore-plan.ts",
         find: "keepingBoth(own, other)",
         replace: "keepingBoth(own, own)",
+      },
+    ],
+    test: MANY_LOGS_TEST,
+  },
+  {
+    source: SOURCE,
+    name: "prune-deletes-newest-records",
+    title: "prune deletes an incomplete backup that a restore would use",
+    breaks: "The records after the last complete backup are lost.",
+    edits: [
+      {
+        file: "runtime/restore/prune-backups.ts",
+        find: "found.push(...best.backups)",
+        replace: "found.push()",
+      },
+    ],
+    test: MANY_LOGS_TEST,
+  },
+  {
+    source: SOURCE,
+    name: "default-log-goes-back-silently",
+    title: "the restore of a deleted log does not say that the default log goes back",
+    breaks: "Groups and settings are outdated without a warning.",
+    edits: [
+      {
+        file: "runtime/restore/restore-plan.ts",
+        find: "...lost]",
+        replace: "...lost.slice(0, -1)]",
       },
     ],
     test: MANY_LOGS_TEST,

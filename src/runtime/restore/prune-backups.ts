@@ -9,6 +9,7 @@ import {
 } from "../../storage/backup/backup-folder.ts";
 import type { BackupPlace } from "../../storage/backup/restore-log.ts";
 import { type FileSystem, withFile } from "../../storage/disk/file-system.ts";
+import { findBestCopy } from "./best-copy.ts";
 import { omittedLogs } from "./omitted-logs.ts";
 import { namedLogsOf } from "./restore-plan.ts";
 import { faultOfCopy } from "./verify-backup.ts";
@@ -109,6 +110,9 @@ class Substitutes {
       const copies = older.filter((one) => logOf(one, id));
       const last = await this.#last(copies, (ids) => !ids.includes(id));
       found.push(...(last === undefined ? copies : [last]));
+      // An incomplete copy after the last complete one may have newer records.
+      const best = await findBestCopy(this.#place, [...older, backup], id, undefined);
+      if (best !== undefined && !(best instanceof FatalError)) found.push(...best.backups);
     }
     return found;
   }

@@ -188,11 +188,14 @@ class Planner {
     const log = { ...DEFAULT_LOG, isYounger: false, settings: DEFAULT_LOG_SETTINGS };
     if (typeof found === "string")
       return { ...log, ...emptyCopy(), missing: [`all its records: ${found}`], corruption: found };
+    if (!isDeleted) return { ...log, ...found };
     const { offset } = found.contents.end;
     const newestEnd = all.flatMap((one) => logOf(one, "")?.end.offset ?? []).at(-1) ?? 0;
-    if (!isDeleted || newestEnd === offset) return { ...log, ...found };
-    const why = `the records from offset ${offset} on: later backups have deleted the log ${name}`;
-    return { ...log, ...found, missing: [...found.missing, why] };
+    const lost = [
+      ...(newestEnd === offset ? [] : [`the records from offset ${offset} on`]),
+      "any later changes of its settings, groups and queues, and of all Kafka groups",
+    ].map((what) => `${what}: later backups have deleted the log ${name}`);
+    return { ...log, ...found, missing: [...found.missing, ...lost] };
   }
 
   async #planNamed(

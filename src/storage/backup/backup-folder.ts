@@ -12,7 +12,7 @@ import {
   type NamedLog,
 } from "../../common/log-id.ts";
 import { isCount, isPlainObject, isText, type JsonFields } from "../../common/json-fields.ts";
-import { versionForLogs } from "../../common/topics.ts";
+import { gatherBy, versionForLogs } from "../../common/topics.ts";
 import { isCompactedName, manifestIndex } from "../compaction/manifest.ts";
 import { type File, type FileSystem, ioError, withFile } from "../disk/file-system.ts";
 import { readWhole, removeIfPresent, replaceFile } from "../disk/files.ts";
@@ -265,17 +265,32 @@ export async function listBackups(fileSystem: FileSystem, folder: string): Promi
     else if (found.id !== id) corrupt.push({ path, what: `it is the backup ${found.id}` });
     else backups.push(found);
   }
-  backups.sort((a, b) => a.end.index - b.end.index || entriesAhead(a, b) || (a.id < b.id ? -1 : 1));
-  return { backups, corrupt };
+  return { backups: oldestFirst(backups), corrupt };
 }
 
 /**
- * Counts how far a backup is ahead in the named logs that both have. The default log is often
- * quiet, and the ids come from a clock that may have been wrong.
+ * Orders backups so that no log gets shorter. The ids decide only what that leaves open, because
+ * they come from a clock that may have been wrong. A sort by pairs is not enough, because a backup
+ * that lacks a log is neither before nor after the copies of that log.
  */
-function entriesAhead({ logs = [] }: Backup, other: Backup): number {
-  const ends = new Map(other.logs?.map(({ id, end }) => [id, end.index]));
-  return logs.reduce((sum, { id, end }) => sum + end.index - (ends.get(id) ?? end.index), 0);
+function oldestFirst(backups: readonly Backup[]): readonly Backup[] {
+  const left = backups.toSorted((a, b) => a.end.index - b.end.index || (a.id < b.id ? -1 : 1));
+  const copies = left.flatMap(({ logs = [] }) => logs).sort((a, b) => a.end.index - b.end.index);
+  const copiesLeft = new Map(
+    gatherBy(copies, ({ id }) => id).map((all) => [all[0].id, new Set(all)]),
+  );
+  const isShortest = ({ end, id }: BackupLog & NamedLog): boolean => {
+    const [shortest] = copiesLeft.get(id) ?? [];
+    return end.index === shortest?.end.index;
+  };
+  const isNext = ({ end, logs = [] }: Backup): boolean =>
+    end.index === left[0]?.end.index && logs.every(isShortest);
+  const ordered: Backup[] = [];
+  while (left.length > 0) {
+    ordered.push(...left.splice(Math.max(0, left.findIndex(isNext)), 1));
+    for (const log of ordered.at(-1)?.logs ?? []) copiesLeft.get(log.id)?.delete(log);
+  }
+  return ordered;
 }
 
 function shaOf(body: unknown): string {

@@ -786,6 +786,48 @@ describe("a restore from several backups", () => {
     ]);
   });
 
+  it("prunes no incomplete backup that has the newest records of a log", async () => {
+    const [old, disk] = [await newCluster(55).start(), new SimDisk()];
+    const map = await old.create("map", { cleanupPolicy: "compact" });
+    await old.on(map).append("a", "value");
+    await clean(old, map);
+    await backUpAll(old, disk);
+    await old.on(map).append("b", "value");
+    const made = await backUpAll(old, disk);
+    // Release 0.4.0 left the compacted files out if it could not read their list.
+    const isCopied = ({ kind }: BackupFile) => kind === "segment" || kind === "checkpoint";
+    const logs = (made.logs ?? []).map((log) => ({ ...log, files: log.files.filter(isCopied) }));
+    await writeBackup(disk.mount(), FOLDER, { ...made, logs });
+    await old.fill(1);
+    await backUp(disk, [toCopy(old), corruptLog(map)]);
+    await pruneBackups(disk.mount(), FOLDER, (backups) => backups.slice(-1));
+    const { cluster } = await restoredFromAll(disk);
+    expect(await cluster.counts(map)).toEqual([2, 2, 2]);
+  });
+
+  it("says that the default log goes back with a deleted log that is asked for", async () => {
+    const { cluster: old, orders, bills, disk } = await shop(56);
+    const to = await now(old);
+    const earlier = await backUpAll(old, disk);
+    await old.delete(orders);
+    const { cursors } = (await old.leader()).defaultLog.replica();
+    await old.result(cursors.kafkaGroups.commit("billing", new Map([[bills.id, 5]])));
+    const options = { backups: [earlier, await backUpAll(old, disk)], to, log: "orders" };
+    const [main] = (await restore(disk.mount(), earlier, { ...options, dryRun: true })).logs;
+    expect(main.state.cursors.all()).toEqual([]);
+    expect(main.missing).toEqual([expect.stringContaining("Kafka")]);
+  });
+
+  it("orders backups around one that lacks a log, although the clock went back", async () => {
+    const { cluster: old, orders, disk } = await shop(57);
+    await backUp(disk, [toCopy(old), toCopy(old, orders)], [], 9000);
+    await backUp(disk, [toCopy(old), corruptLog(orders)], [], 5000);
+    await old.on(orders).fill(5);
+    await backUp(disk, [toCopy(old), toCopy(old, orders)], [], 1000);
+    const { backups } = await listBackups(disk.mount(), FOLDER);
+    expect(backups.map(({ logs }) => logs?.[0]?.end.offset)).toEqual([undefined, 25, 30]);
+  });
+
   it("restores the named logs although no backup could copy the default log", async () => {
     const { cluster: old, orders, bills, disk } = await shop(17);
     await old.seek(orders, bills, 2);

@@ -1,7 +1,7 @@
 /** Changes the settings of a log and all its partitions, for gRPC and Kafka clients. */
 import { LogError } from "../common/errors.ts";
 import { noOwnSettings } from "../common/log-errors.ts";
-import { isDefaultLog } from "../common/log-id.ts";
+import { isDefaultLog, type LogId } from "../common/log-id.ts";
 import { partitionOf, partitionsOf } from "../common/partition-name.ts";
 import { sleep } from "../common/scope.ts";
 import type { LogApi, NodeApi } from "../runtime/node-api.ts";
@@ -45,14 +45,19 @@ export async function changeTopicSettings(
       );
     await sleep(scheduler, PARTITIONS_POLL_MS);
   }
+  const caughtUp = new Set<LogId>();
   for (;;) {
     const further = partitionsOf(await node.catalogue.list("local"), log.name).slice(1);
+    // A stale replica may show the wanted settings only because it has missed an earlier change.
+    const asked = further.flatMap(({ id }) => (caughtUp.has(id) ? [] : (node.find(id) ?? [])));
+    if (asked.length > 0)
+      for (const { id } of await confirmedLogs(asked, scheduler)) caughtUp.add(id);
     // The partitions are compared with the current settings and not with `changed`, because a later
     // change may have replaced this one.
     const wanted = settings.current() ?? changed;
     const late = further.find(({ id }) => {
       const copied = node.find(id)?.recoveredReplica?.settings.current();
-      return copied === undefined || !areSameSettings(copied, wanted);
+      return !caughtUp.has(id) || copied === undefined || !areSameSettings(copied, wanted);
     });
     if (late === undefined) return changed;
     if (clock.nowMs() >= untilMs)

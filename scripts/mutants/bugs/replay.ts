@@ -62,6 +62,14 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     test: REPLAY_TEST,
   },
   {
+    name: "settings-of-stale-partition",
+    title: "a change of settings is acknowledged on the word of a stale replica of a partition",
+    source: SOURCE,
+    breaks: "A partition deletes records by a retention that was taken back.",
+    edits: [{ file: "service/settings.ts", find: "!caughtUp.has(id) || ", replace: "" }],
+    test: "test/service/topic-settings.test.ts",
+  },
+  {
     name: "logs-of-old-copy",
     title: "a command believes the list of logs of a node that leads on an old copy",
     source: SOURCE,

@@ -76,12 +76,12 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     breaks: "A command says that a log does not exist, and a backup omits it.",
     edits: [
       {
-        file: "cli/connection/cluster-logs.ts",
-        find: "endpoints.length === 1 ? [] : endpoints",
-        replace: "endpoints.length >= 1 ? [] : endpoints",
+        file: "cli/connection/best-answer.ts",
+        find: "node === undefined || !knowsFewerMembers(",
+        replace: "node === undefined || knowsFewerMembers(",
       },
     ],
-    test: "test/cluster/old-copy.test.ts",
+    test: "test/cli/require-current.test.ts",
   },
   {
     name: "checkpoint-from-founders-only",

@@ -57,7 +57,7 @@ describe("an old copy that leads while its cluster is down", () => {
     await cluster.until("the real cluster deletes objects", () => deleted().length > 0);
   });
 
-  it("keeps the objects of a log that a client deletes there", async () => {
+  it("keeps the objects of a named log that a client trims and deletes there", async () => {
     const cluster = new ManyLogsCluster(
       2,
       {},
@@ -78,6 +78,8 @@ describe("an old copy that leads while its cluster is down", () => {
     const before = [...store.objects.keys()];
 
     await startOnly(cluster, alone, copy);
+    await cluster.result((await cluster.leaderOf(orders)).replica().maintenance.trim(Offset(30)));
+    await simulation.runFor(3000);
     await cluster.delete(orders);
     await simulation.runFor(3000);
     expect(before.filter((name) => !store.objects.has(name))).toEqual([]);

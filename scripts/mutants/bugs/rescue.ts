@@ -178,6 +178,20 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     ],
   },
   {
+    source: "the remote storage of Balsa 0.4.0",
+    test: "test/runtime/replica/maintenance/remote-copies.test.ts",
+    name: "rotten-object-is-trusted",
+    title: "all nodes check only the footer of an old object before they delete its segment",
+    breaks: "The last intact copies of records are deleted.",
+    edits: [
+      {
+        file: "runtime/replica/maintenance/remote-tier.ts",
+        find: "READ_AGAIN_AFTER_MS = 600_000;",
+        replace: "READ_AGAIN_AFTER_MS = Infinity;",
+      },
+    ],
+  },
+  {
     ...COMMON,
     name: "absent-store-is-silent",
     title: "a node without a store does not report its remote records",

@@ -23,7 +23,7 @@ import { unlessDeleted } from "../../../storage/disk/files.ts";
 import { directoryOf, join, LOG_DIRECTORY } from "../../../storage/disk/layout.ts";
 import type { Footer } from "../../../storage/log/sealed-segment.ts";
 import { Fence, fencedText } from "../../../storage/remote/fence.ts";
-import { footerOf, upload } from "../../../storage/remote/remote-object.ts";
+import { footerOf, upload, verifyObject } from "../../../storage/remote/remote-object.ts";
 import type { RemoteStore } from "../../../storage/remote/remote-store.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { BackgroundTask } from "../../background-task.ts";
@@ -49,6 +49,8 @@ const LASTING_FAILURES = 6;
 const UNUSABLE_MS = 600_000;
 /** How often the leader lists the remote store, to notice missing objects that nobody reads. */
 const LIST_EVERY_MS = 3_600_000;
+/** A younger segment was read back so recently that its object is not read completely again. */
+const READ_AGAIN_AFTER_MS = 600_000;
 /** The maximum number of objects that one entry reports as deleted. */
 const MAX_ERASED = 100;
 
@@ -337,8 +339,15 @@ export class RemoteTier {
   async #compare(store: RemoteStore, segment: RemoteSegment, kept: Footer): Promise<void> {
     const { clock, remote } = this.#context;
     const { object } = segment;
+    // An object may have rotted since its upload. One complete read is enough, because the node
+    // that finds corruption keeps its copy, even if it stops leading.
+    const isOld = clock.wallMs() - segment.lastTimestamp >= READ_AGAIN_AFTER_MS;
+    const readsAll = isOld && (this.#leads || this.#replaceAtMs.has(object));
+    const file = remote.fileOf(segment);
     try {
-      const { sha256 } = await footerOf(remote.fileOf(segment), segment);
+      const { sha256 } = await (readsAll
+        ? verifyObject(store, file, segment)
+        : footerOf(file, segment));
       if (!Buffer.from(sha256).equals(kept.sha256))
         throw new FileCorruption(object, 0, "it is not equal to the segment of this node");
       this.#replaceAtMs.delete(object);

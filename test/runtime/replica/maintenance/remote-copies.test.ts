@@ -67,6 +67,22 @@ describe("a log whose old part is in the remote storage", () => {
     await expect(made).rejects.toThrow("does not provide the records from offset 0 to");
   });
 
+  it("replaces an object that has rotted while the nodes still had its segment", async () => {
+    const cluster = await RemoteCluster.with(5, { remoteStorageEnable: true });
+    await cluster.fill(30);
+    await cluster.simulation.runFor(3000);
+    const [object, bytes] = [...cluster.store.objects][1] as [string, Uint8Array];
+    bytes.fill(7, 300, 310);
+    for (const host of cluster.simulation.hosts) host.wallSkewMs += 3_600_000;
+    const { settings } = (await cluster.leadingLog()).replica();
+    await cluster.result(settings.change({ localRetentionBytes: 1 }));
+    await cluster.until("all have moved", () =>
+      cluster.openLogs.every((log) => log.status().segments.length <= 2),
+    );
+    for (const node of cluster.nodes) expect(await cluster.offsetsOf(node)).toEqual(upTo(30));
+    expect(cluster.store.objects.has(object)).toBe(false);
+  });
+
   it("is complete in a backup, and a restored cluster makes its own copies", async () => {
     const old = await filled(1, 100);
     const { clusterId } = (await old.leader()).defaultLog.status();

@@ -3,7 +3,6 @@ import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import { eventText } from "../../../common/event-text.ts";
 import { costToHistories, namingLog } from "../../../common/log-hints.ts";
-import { DEFAULT_LOG } from "../../../common/log-id.ts";
 import { randomHex } from "../../../common/ports.ts";
 import { Sequencer } from "../../../common/promises.ts";
 import {
@@ -165,11 +164,11 @@ export class RemoteTier {
 
   /** Writes a fencing token if the members have changed. */
   wakeFence(): void {
-    const { logRef, remote, state } = this.#context;
+    const { remote, state } = this.#context;
     if (remote.store === undefined || (state.configuration?.index ?? 0) <= this.#raisedIndex)
       return;
-    // The tokens of the default log also guard against the deletion of whole logs.
-    const isNeeded = state.remote !== undefined || logRef.id === DEFAULT_LOG.id;
+    // The tokens of the default log also guard against the deletion of named logs.
+    const isNeeded = state.remote !== undefined || state.catalogue.logs.length > 0;
     if (isNeeded && this.#leads) this.#fencing.wake();
   }
 

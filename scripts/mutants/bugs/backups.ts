@@ -365,7 +365,7 @@ export const BACKUP_BUGS: readonly Mutant[] = [
       {
         file: "storage/backup/create-backup.ts",
         find: "sha256 === last.sha256",
-        replace: "sha256 !== last.sha256",
+        replace: "sha256.length === last.sha256.length",
       },
     ],
     test: MANY_LOGS_TEST,

@@ -599,6 +599,18 @@ describe("a restore from several backups", () => {
     expect(notes).toEqual([expect.stringContaining("of the log t are older than retention.ms")]);
   });
 
+  it("ignores the later retention of a partition 0 that does not reach back", async () => {
+    const [old, disk] = [await newCluster(42).start(), new SimDisk()];
+    const logs = await old.topic("t", [3, 3]);
+    const to = await now(old);
+    await old.retain(logs, 60_000);
+    await old.on(logs[0]).fill(1);
+    await clean(old, logs[0], 4);
+    const plan = await restore(disk.mount(), await backUpAll(old, disk), { to, dryRun: true });
+    expect(plan.logs[2]?.settings).toEqual(plan.logs[2]?.state.settings);
+    expect(plan.logs[1]?.state.settings?.retentionMs).toBe(60_000);
+  });
+
   it("warns that retention will delete compacted records", async () => {
     const [old, disk] = [await newCluster(44).start(), new SimDisk()];
     const map = await old.create("map", { cleanupPolicy: "compact,delete", retentionMs: 60_000 });

@@ -70,6 +70,20 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     test: "test/service/topic-settings.test.ts",
   },
   {
+    name: "compaction-after-repair",
+    title: "a compaction that has waited ignores that a repair has done its work",
+    source: SOURCE,
+    breaks: "A node halts just after it has repaired its compacted log.",
+    edits: [
+      {
+        file: "storage/compaction/compacted-log.ts",
+        find: "lastIndex <= this.#manifest.index",
+        replace: "lastIndex < 0",
+      },
+    ],
+    test: "test/runtime/replica/repair/overtaken-compaction.test.ts",
+  },
+  {
     name: "logs-of-old-copy",
     title: "a command believes the list of logs of a node that leads on an old copy",
     source: SOURCE,

@@ -248,6 +248,8 @@ export class CompactedLog {
     this.#runs.add(run);
     const outcome = this.#changes.run(async (): Promise<CompactionOutcome> => {
       if (run.signal.aborted || this.#prepared !== undefined) throw replaced();
+      // A repair may have copied a newer compacted log since the caller chose the segments.
+      if (segments.some(({ lastIndex }) => lastIndex <= this.#manifest.index)) throw replaced();
       await this.#removeLeftovers();
       const result = await workers.run({ ...this.#taskOf(order, segments), maxBytes }, either);
       if (result.kind === "noRoom") throw noRoomToCompact();

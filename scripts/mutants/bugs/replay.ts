@@ -84,6 +84,20 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     test: "test/runtime/replica/repair/overtaken-compaction.test.ts",
   },
   {
+    name: "keys-without-manifest",
+    title: "a node lists the keys that it needs although its manifest is corrupt",
+    source: SOURCE,
+    breaks: "An operator removes the key of the compacted files.",
+    edits: [
+      {
+        file: "runtime/replica/maintenance/log-maintenance.ts",
+        find: "if (compacted.manifest === undefined)",
+        replace: "if (compacted === undefined)",
+      },
+    ],
+    test: "test/runtime/replica/repair/lost-manifest.test.ts",
+  },
+  {
     name: "logs-of-old-copy",
     title: "a command believes the list of logs of a node that leads on an old copy",
     source: SOURCE,

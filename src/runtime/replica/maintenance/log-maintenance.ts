@@ -341,7 +341,15 @@ export class LogMaintenance implements MaintenanceApi {
   }
 
   stateKeys(): readonly string[] {
-    return stateKeys(this.#context.state);
+    const { compacted, logRef, nodeId, state } = this.#context;
+    // The caller adds the keys of the listed files, and takes all others for unneeded.
+    if (compacted.manifest === undefined)
+      throw new LogError(
+        "UNAVAILABLE",
+        `${nodeId} does not know the keys of the log ${logRef.name}: its manifest is corrupt`,
+        { hint: "remove no key until `balsa check` shows that the file is repaired" },
+      );
+    return stateKeys(state);
   }
 
   diskBytes(): number {

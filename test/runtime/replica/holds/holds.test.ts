@@ -219,6 +219,7 @@ describe("retention.keep.unprocessed", () => {
       }),
     });
     await set(KEEP);
+    await cluster.leaderOf(other);
     const { kafkaGroups } = (await replicaOf(SOURCE)).cursors;
     await cluster.result(
       kafkaGroups.commit("kafka", new Map([SOURCE, other].map((id) => [id, 0]))),

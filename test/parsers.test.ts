@@ -8,7 +8,7 @@ import { encodeFrame } from "../src/common/frame.ts";
 import { randomInteger, seededRandom } from "../src/common/ports.ts";
 import { parseMessage } from "../src/maelstrom/message.ts";
 import * as quantity from "../src/runtime/config/quantity.ts";
-import { queryOf } from "../src/service/http-query.ts";
+import { queryOf } from "../src/service/http/query.ts";
 import { readTrace } from "../src/sim/campaign/trace-file.ts";
 import { parseMix } from "../src/sim/faults/mixes.ts";
 import { parseSkip } from "../src/sim/options.ts";

@@ -1,4 +1,4 @@
-import type { SceneRecord } from "#dist/common/scene.js";
+import type { SceneRecord } from "#dist/common/scene/scene.js";
 import type { WrongCall } from "./cluster-run.ts";
 import { compileCopy } from "./compile.ts";
 import type { Harm } from "./grader.ts";

@@ -1,4 +1,4 @@
-import type { SceneRecord } from "#dist/common/scene.js";
+import type { SceneRecord } from "#dist/common/scene/scene.js";
 import { ALL_CHECKS, type Violation } from "#dist/sim/checkers/index.js";
 import type { SimHost } from "#dist/sim/cluster/host.js";
 import { runSimulation } from "#dist/sim/run.js";

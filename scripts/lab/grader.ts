@@ -3,7 +3,7 @@
  * and reads its messages from standard output.
  */
 import { writeFileSync } from "node:fs";
-import type { SceneRecord } from "#dist/common/scene.js";
+import type { SceneRecord } from "#dist/common/scene/scene.js";
 import { findLab } from "./all-labs.ts";
 import { type BrokenRule, ClusterRun, type Damage, type WrongCall } from "./cluster-run.ts";
 import { judgeExamples, type JudgedExamples } from "./examples.ts";

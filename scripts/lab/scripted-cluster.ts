@@ -1,4 +1,4 @@
-import type { SceneRecord } from "#dist/common/scene.js";
+import type { SceneRecord } from "#dist/common/scene/scene.js";
 import type { RaftStatus } from "#dist/raft/index.js";
 import type { NodePorts } from "#dist/runtime/context.js";
 import { isLeader, type SimHost } from "#dist/sim/cluster/host.js";

@@ -1,8 +1,8 @@
 import { servePage } from "#dist/cli/commands/view.js";
 import { sceneSource } from "#dist/cli/page/recording.js";
 import { say } from "#dist/cli/output/terminal.js";
-import type { DiskRecording } from "#dist/common/disk-recording.js";
-import type { SceneHead, SceneRecord } from "#dist/common/scene.js";
+import type { DiskRecording } from "#dist/common/scene/disk-recording.js";
+import type { SceneHead, SceneRecord } from "#dist/common/scene/scene.js";
 import { addressOf, type Shown } from "#dist/view/page/address.js";
 import { check, type Finding } from "./check.ts";
 import type { Lab, Run } from "./lab.ts";

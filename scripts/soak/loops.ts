@@ -1,13 +1,13 @@
 import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
-import type { ClientPorts } from "#dist/client/calls.js";
+import type { ClientPorts } from "#dist/client/connection/calls.js";
 import { type Client, codecs } from "#dist/client/index.js";
 import { openClient } from "#dist/client/log-client.js";
-import { printGroup } from "#dist/client/print-group.js";
+import { printGroup } from "#dist/client/groups/print-group.js";
 import * as system from "#dist/common/system-ports.js";
 import { createNode } from "#dist/embedding/create-node.js";
 import type { NodeApi } from "#dist/runtime/node-api.js";
-import { startHttp } from "#dist/service/http.js";
+import { startHttp } from "#dist/service/http/server.js";
 import { startService } from "#dist/service/server.js";
 import { NodeConnections } from "#dist/wire/grpc/calls.js";
 import type { Loop, Round } from "./measure.ts";

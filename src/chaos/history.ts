@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { cpSync, createWriteStream, existsSync } from "node:fs";
 import { basename, join } from "node:path";
 import { crc32 } from "node:zlib";
-import type { AppendExpectation } from "../client/conditions.ts";
+import type { AppendExpectation } from "../client/producer/conditions.ts";
 import type { Client, Log, LogError } from "../client/index.ts";
 import type { NodeId } from "../common/brand.ts";
 import {

@@ -1,6 +1,6 @@
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import type { Moment } from "../common/moments.ts";
-import { eventOfMoment, type RunEvent } from "../common/test-recording.ts";
+import { eventOfMoment, type RunEvent } from "../common/scene/test-recording.ts";
 import { parseObject } from "../sim/campaign/trace-file.ts";
 
 /**

@@ -20,28 +20,28 @@ export type {
   SnapshotCleanup,
   SnapshotTransfer,
   TriggeredSnapshot,
-} from "./admin.ts";
-export type { AppendAck, ProducerOptions } from "./append-buffer.ts";
-export type { AppendExpectation, ConditionOptions } from "./conditions.ts";
-export type { LeaderInfo } from "./endpoints.ts";
-export type { OfTopic } from "./further-partitions.ts";
+} from "./admin/admin.ts";
+export type { AppendAck, ProducerOptions } from "./producer/append-buffer.ts";
+export type { AppendExpectation, ConditionOptions } from "./producer/conditions.ts";
+export type { LeaderInfo } from "./connection/endpoints.ts";
+export type { OfTopic } from "./topics/further-partitions.ts";
 export type { Log, LogOffsets } from "./log.ts";
 export type { Client } from "./log-client.ts";
-export type { CreateLogOptions, LogInfo, LogOptions, Logs } from "./logs.ts";
+export type { CreateLogOptions, LogInfo, LogOptions, Logs } from "./admin/logs.ts";
 export { type ClientOptions, connect } from "./client.ts";
-export type { DelayOptions } from "./delays.ts";
-export type { GroupAppendOptions, GroupConsumer, GroupOptions } from "./group.ts";
-export type { Job, JobFailure } from "./job.ts";
-export { GiveUp, RetryLater } from "./job-verdicts.ts";
-export type { AppendOptions, Producer } from "./producer.ts";
-export type { Queue } from "./queue.ts";
-export type { DescribeQueueOptions, JobFilter, QueueChanges } from "./queue-admin.ts";
-export type { QueueOptions, WorkOptions } from "./queue-options.ts";
+export type { DelayOptions } from "./producer/delays.ts";
+export type { GroupAppendOptions, GroupConsumer, GroupOptions } from "./groups/group.ts";
+export type { Job, JobFailure } from "./queues/job.ts";
+export { GiveUp, RetryLater } from "./queues/job-verdicts.ts";
+export type { AppendOptions, Producer } from "./producer/producer.ts";
+export type { Queue } from "./queues/queue.ts";
+export type { DescribeQueueOptions, JobFilter, QueueChanges } from "./queues/queue-admin.ts";
+export type { QueueOptions, WorkOptions } from "./queues/queue-options.ts";
 export { type Appendable, type AppendInput, type Codec, codecs, type LogRecord } from "./record.ts";
-export type { CallOptions } from "./calls.ts";
-export type { RedriveOptions, RedriveResult } from "./queue-redrive.ts";
-export { requireKey, requireValue } from "./required-fields.ts";
-export type { RetryOptions } from "./retries.ts";
+export type { CallOptions } from "./connection/calls.ts";
+export type { RedriveOptions, RedriveResult } from "./queues/queue-redrive.ts";
+export { requireKey, requireValue } from "./reading/required-fields.ts";
+export type { RetryOptions } from "./connection/retries.ts";
 export type {
   OpenJob,
   QueueDetails,
@@ -52,8 +52,8 @@ export type {
   QueueWorker,
 } from "../wire/answers/queue-info.ts";
 export type { TlsFiles } from "../wire/tls/tls.ts";
-export type { BatchesOptions, From, ReadOptions, TailOptions } from "./read-options.ts";
-export type { Tail } from "./tail.ts";
+export type { BatchesOptions, From, ReadOptions, TailOptions } from "./reading/read-options.ts";
+export type { Tail } from "./reading/tail.ts";
 export type {
   ChangeOptions,
   Entry,
@@ -63,5 +63,5 @@ export type {
   View,
   ViewOptions,
   WatchOptions,
-} from "./view.ts";
-export type { GroupMemberInfo } from "../common/scene.ts";
+} from "./reading/view.ts";
+export type { GroupMemberInfo } from "../common/scene/scene.ts";

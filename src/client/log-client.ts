@@ -6,22 +6,22 @@ import { checkLogName, DEFAULT_LOG_NAME, isLogId } from "../common/log-id.ts";
 import { randomInteger } from "../common/ports.ts";
 import { Scope, sleep, within } from "../common/scope.ts";
 import { OTHER_ENDPOINTS_MS } from "../wire/answers/superseded.ts";
-import { ClusterBinding } from "./binding.ts";
+import { ClusterBinding } from "./connection/binding.ts";
 import {
   CALL_OPTIONS,
   type CallOptions,
   checkCallOptions,
   type ClientContext,
   type ClientPorts,
-} from "./calls.ts";
-import { Endpoints, type LeaderInfo } from "./endpoints.ts";
+} from "./connection/calls.ts";
+import { Endpoints, type LeaderInfo } from "./connection/endpoints.ts";
 import { type Log, LogHandle, OpenWriters } from "./log.ts";
-import { LogBinding } from "./log-binding.ts";
-import { createLogs, idIn, type LogOptions, type Logs } from "./logs.ts";
+import { LogBinding } from "./connection/log-binding.ts";
+import { createLogs, idIn, type LogOptions, type Logs } from "./admin/logs.ts";
 import type { Names, Signatures } from "./mistakes.ts";
-import { ReadWindow } from "./read-window.ts";
-import { isFinal, Retries, type RetryOptions, retryPolicy } from "./retries.ts";
-import { RetryBudget } from "./retry-budget.ts";
+import { ReadWindow } from "./reading/read-window.ts";
+import { isFinal, Retries, type RetryOptions, retryPolicy } from "./connection/retries.ts";
+import { RetryBudget } from "./connection/retry-budget.ts";
 
 /** The settings of a client that do not depend on its network. */
 export interface ClientSettings {

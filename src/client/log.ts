@@ -1,27 +1,33 @@
 import { LogError } from "../common/errors.ts";
 import { idIfNamed } from "../common/log-id.ts";
-import { type Admin, createAdmin } from "./admin.ts";
-import { checkProducerOptions } from "./append-arguments.ts";
-import { PRODUCER_OPTIONS, type ProducerOptions } from "./append-buffer.ts";
+import { type Admin, createAdmin } from "./admin/admin.ts";
+import { checkProducerOptions } from "./producer/append-arguments.ts";
+import { PRODUCER_OPTIONS, type ProducerOptions } from "./producer/append-buffer.ts";
 import {
   CALL_OPTIONS,
   callCluster,
   type CallOptions,
   type ClientContext,
   sawEnd,
-} from "./calls.ts";
-import type { LeaderInfo } from "./endpoints.ts";
-import { warnOfFurtherPartitions } from "./further-partitions.ts";
-import { GROUP_OPTIONS, type GroupConsumer, type GroupOptions, LogGroup } from "./group.ts";
+} from "./connection/calls.ts";
+import type { LeaderInfo } from "./connection/endpoints.ts";
+import { warnOfFurtherPartitions } from "./topics/further-partitions.ts";
+import { GROUP_OPTIONS, type GroupConsumer, type GroupOptions, LogGroup } from "./groups/group.ts";
 import { refuseMisspeltSource, refuseOtherLog } from "./log-option.ts";
 import type { AnyNames } from "./mistakes.ts";
-import { LogProducer, type Producer } from "./producer.ts";
-import { LogQueue, OpenWorkers, type Queue } from "./queue.ts";
-import type { QueueOptions } from "./queue-options.ts";
-import { TAIL_OPTIONS, type TailOptions } from "./read-options.ts";
+import { LogProducer, type Producer } from "./producer/producer.ts";
+import { LogQueue, OpenWorkers, type Queue } from "./queues/queue.ts";
+import type { QueueOptions } from "./queues/queue-options.ts";
+import { TAIL_OPTIONS, type TailOptions } from "./reading/read-options.ts";
 import type { Codec } from "./record.ts";
-import { type Tail, TailIterator } from "./tail.ts";
-import { CHANGE_CALL, KeyValueView, type View, VIEW_OPTIONS, type ViewOptions } from "./view.ts";
+import { type Tail, TailIterator } from "./reading/tail.ts";
+import {
+  CHANGE_CALL,
+  KeyValueView,
+  type View,
+  VIEW_OPTIONS,
+  type ViewOptions,
+} from "./reading/view.ts";
 
 const WITHOUT_KEY =
   'reads the records of all keys, because "key" has no value. To read all, leave "key" out.';

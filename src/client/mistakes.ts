@@ -1,5 +1,5 @@
 import { nearest } from "../common/nearest.ts";
-import { classOf, invalid, kindOf } from "./append-arguments.ts";
+import { classOf, invalid, kindOf } from "./producer/append-arguments.ts";
 
 /**
  * The valid names in options of the type `T`, each with the rule for checking its value. The

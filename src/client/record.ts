@@ -12,7 +12,7 @@ import {
   recordSize,
   withRunAt,
 } from "../wire/records/record-batch.ts";
-import { classOf, invalid, kindOf } from "./append-arguments.ts";
+import { classOf, invalid, kindOf } from "./producer/append-arguments.ts";
 import type { Mistakes, Names } from "./mistakes.ts";
 
 /** A record of the log. */

@@ -1,4 +1,4 @@
-import type { ClientPorts } from "./calls.ts";
+import type { ClientPorts } from "./connection/calls.ts";
 
 /**
  * This is far below every timeout of a client or embedded node, and far above the cost of yielding.

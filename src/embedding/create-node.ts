@@ -2,7 +2,7 @@
 import "../common/dispose-symbols.ts";
 import { LogError } from "../common/errors.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
-import { checkIsGiven, invalid, kindOf } from "../client/append-arguments.ts";
+import { checkIsGiven, invalid, kindOf } from "../client/producer/append-arguments.ts";
 import { type ClientOptions, connect } from "../client/client.ts";
 import { processMistakes } from "../client/client-warnings.ts";
 import type { Names } from "../client/mistakes.ts";

@@ -1,6 +1,10 @@
 import { setMaxListeners } from "node:events";
 import { processMistakes } from "../client/client-warnings.ts";
-import { CONDITION_OPTIONS, conditionIn, type ConditionOptions } from "../client/conditions.ts";
+import {
+  CONDITION_OPTIONS,
+  conditionIn,
+  type ConditionOptions,
+} from "../client/producer/conditions.ts";
 import { refuseOtherLog } from "../client/log-option.ts";
 import type { Names } from "../client/mistakes.ts";
 import { addRecords, type AppendInput, codecs, type LogRecord } from "../client/record.ts";

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { LogIndex, type NodeId, Term } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
-import type { Message } from "../raft/messages.ts";
+import type { Message } from "../raft/index.ts";
 import type {
   FetchAnswer,
   FetchRequest,

@@ -1,7 +1,7 @@
 import { connect } from "../client/client.ts";
 import type { Client, Producer } from "../client/index.ts";
-import { LogProducer } from "../client/producer.ts";
-import { isFinal } from "../client/retries.ts";
+import { LogProducer } from "../client/producer/producer.ts";
+import { isFinal } from "../client/connection/retries.ts";
 import { LogError } from "../common/errors.ts";
 import { Scope, sleep, within } from "../common/scope.ts";
 import { systemScheduler } from "../common/system-ports.ts";

@@ -1,4 +1,4 @@
-import { invalid, kindOf } from "../client/append-arguments.ts";
+import { invalid, kindOf } from "../client/producer/append-arguments.ts";
 import { checkClusterId, checkIdentity, IDENTITY, readEndpoints } from "../client/client.ts";
 import type { ClientOptions } from "../client/index.ts";
 import { type Names, refuseMistakes } from "../client/mistakes.ts";

@@ -1,8 +1,18 @@
+// The rest of the source imports the core only through this file.
 export type { Effect } from "./effects.ts";
 export type { Proposal, RaftEvent } from "./events.ts";
+export {
+  FIT,
+  type HandicapCause,
+  HANDICAPS,
+  handicapText,
+  hasCause,
+  mayTakeOver,
+} from "./handicap.ts";
 export { InvariantChecker } from "./invariants.ts";
+export { changeTo } from "./membership.ts";
 export type * from "./messages.ts";
-export { Raft } from "./raft.ts";
 export type { PeerProgressStatus } from "./progress.ts";
+export { Raft } from "./raft.ts";
 export type { RaftStatus } from "./status.ts";
 export type * from "./types.ts";

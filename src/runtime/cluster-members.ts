@@ -1,6 +1,6 @@
 import type { NodeId } from "../common/brand.ts";
 import { changeText, type Member, type Membership, membersOf } from "../common/membership.ts";
-import type { Configuration } from "../raft/types.ts";
+import type { Configuration } from "../raft/index.ts";
 import type { ClusterIdentity } from "../storage/types.ts";
 import type { MemberAddress } from "../transport/peer-transport.ts";
 

@@ -1,12 +1,12 @@
 import type { Cancel } from "../common/ports.ts";
 import type { FreeSpace } from "../storage/disk/file-system.ts";
 import {
+  DEFAULT_SPACE_MARKS,
   type DirectorySpace,
   lacksInodes,
   lowInodes,
   usableBytes,
 } from "../storage/disk/reserve.ts";
-import { DEFAULT_SPACE_MARKS } from "../storage/index.ts";
 import type { LogContext } from "./context.ts";
 
 /** How often free space is checked while there is plenty. */

@@ -11,7 +11,7 @@ import type {
   TraceEventName,
   TraceFacts,
 } from "../common/trace.ts";
-import type { LogTerms } from "../raft/types.ts";
+import type { LogTerms } from "../raft/index.ts";
 
 /** The number of events that are kept, which is enough for an election or two and their causes. */
 export const RECORDED_EVENTS = 4096;

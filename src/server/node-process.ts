@@ -11,7 +11,7 @@ import { measuredFileSystem } from "../runtime/metrics/measured-file-system.ts";
 import { LogNode } from "../runtime/node.ts";
 import { SystemCompactionWorkers } from "./system-compaction-workers.ts";
 import { addDiskSize, addSystemMetrics } from "./system-metrics.ts";
-import { startHttp } from "../service/http.ts";
+import { startHttp } from "../service/http/server.ts";
 import { type Service, startService } from "../service/server.ts";
 import { nodeFileSystem } from "../storage/node-file-system.ts";
 import { openRemoteStore } from "../storage/node-remote-store.ts";

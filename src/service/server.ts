@@ -18,7 +18,7 @@ import type { AccessControl } from "./access.ts";
 import { CLOSE_GRACE_MS, FLOW_CONTROL_WINDOW_BYTES, MAX_CONCURRENT_STREAMS } from "./context.ts";
 import { addHandlers } from "./grpc-calls.ts";
 import { NodeService } from "./handlers.ts";
-import type { LogHandlers } from "./http-records.ts";
+import type { LogHandlers } from "./http/records.ts";
 import { serveHealth, serveReflection } from "./standard-services.ts";
 
 interface ServiceOptions {

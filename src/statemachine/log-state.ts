@@ -6,7 +6,7 @@ import { LogError } from "../common/errors.ts";
 import { type Frame, isKeyId, payloadOf } from "../common/frame.ts";
 import { isCount } from "../common/json-fields.ts";
 import type { TimePeriod } from "../common/time-period.ts";
-import type { Configuration } from "../raft/types.ts";
+import type { Configuration } from "../raft/index.ts";
 import {
   applyCatalogue,
   type Catalogue,

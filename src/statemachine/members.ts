@@ -6,7 +6,7 @@ import {
   type Membership,
   type Promotion,
 } from "../common/membership.ts";
-import type { Configuration } from "../raft/types.ts";
+import type { Configuration } from "../raft/index.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true });

@@ -1,5 +1,5 @@
 import { timeText } from "../common/event-text.ts";
-import type { LookupStep } from "../common/scene.ts";
+import type { LookupStep } from "../common/scene/scene.ts";
 import type { File } from "./disk/file-system.ts";
 import { nameOf } from "./disk/layout.ts";
 import type { OffsetRange } from "./log/search.ts";

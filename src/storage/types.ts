@@ -3,7 +3,7 @@ import type { DiskMark, DiskProgress } from "../common/disk-mark.ts";
 import type { FatalError } from "../common/errors.ts";
 import type { EntryType, ProducerStamp } from "../common/frame.ts";
 import type { NamedLog } from "../common/log-id.ts";
-import type { EntryId } from "../raft/types.ts";
+import type { EntryId } from "../raft/index.ts";
 
 /** Identifies a segment. Its file name is built from these integers only. */
 export interface SegmentRef {

@@ -1,5 +1,5 @@
 import type { LogIndex, Term } from "../common/brand.ts";
-import type { AppendEntries, AppendEntriesResult } from "../raft/messages.ts";
+import type { AppendEntries, AppendEntriesResult } from "../raft/index.ts";
 import { encodeAppendEntries } from "../wire/codecs/append-entries.ts";
 import { raftService } from "../wire/protos.ts";
 import type {

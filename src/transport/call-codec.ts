@@ -4,7 +4,7 @@ import type { LogIndex, Term } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../common/limits.ts";
 import { isLogId, type LogId } from "../common/log-id.ts";
-import type { Message, ReadIndexResult, RequestVote, RequestVoteResult } from "../raft/messages.ts";
+import type { Message, ReadIndexResult, RequestVote, RequestVoteResult } from "../raft/index.ts";
 import { LOG_ID_KEY } from "../wire/log-routing.ts";
 import type {
   FetchEntriesRequest,

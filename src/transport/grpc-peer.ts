@@ -5,7 +5,7 @@ import type { LogId } from "../common/log-id.ts";
 import { afterCongestion, type Scheduler } from "../common/ports.ts";
 import { deferred } from "../common/promises.ts";
 import { sleep } from "../common/scope.ts";
-import type { AppendEntries, Message } from "../raft/messages.ts";
+import type { AppendEntries, Message } from "../raft/index.ts";
 import type { Method } from "../wire/method.ts";
 import { raftService } from "../wire/protos.ts";
 import type {

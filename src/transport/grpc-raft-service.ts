@@ -12,7 +12,7 @@ import { MAX_MEMBERS } from "../common/limits.ts";
 import type { LogId } from "../common/log-id.ts";
 import type { Cancel, Scheduler } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
-import type { AppendEntriesResult, ReadIndexResult, RequestVoteResult } from "../raft/messages.ts";
+import type { AppendEntriesResult, ReadIndexResult, RequestVoteResult } from "../raft/index.ts";
 import type { Connections } from "../wire/ports/connections.ts";
 import { accept } from "../wire/call-network.ts";
 import type { Received } from "../wire/method.ts";

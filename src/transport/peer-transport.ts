@@ -2,8 +2,7 @@ import type { LogIndex, NodeId, Term } from "../common/brand.ts";
 import type { DiskMark } from "../common/disk-mark.ts";
 import { SNAPSHOT_CHUNK_BYTES, SNAPSHOT_WINDOW_BYTES } from "../common/limits.ts";
 import type { CatalogueIds, LogId } from "../common/log-id.ts";
-import type { Message, ReceivedMessage } from "../raft/messages.ts";
-import type { EntryId } from "../raft/types.ts";
+import type { EntryId, Message, ReceivedMessage } from "../raft/index.ts";
 import type { TracedEntry } from "../wire/messages/raft-messages.ts";
 
 /** The identity that a node sends with every stream and call. */

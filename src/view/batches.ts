@@ -1,5 +1,5 @@
 // This file tracks the record offsets of the log entries that the web page draws.
-import type { BatchRun } from "../common/scene.ts";
+import type { BatchRun } from "../common/scene/scene.ts";
 
 /**
  * The most runs to remember. A run is a sequence of entries with equal record counts. This limit is

@@ -6,8 +6,8 @@ import type {
   NodePicture,
   NodeRecord,
   SceneRecord,
-} from "../common/scene.ts";
-import { changedBy } from "../common/scene-changes.ts";
+} from "../common/scene/scene.ts";
+import { changedBy } from "../common/scene/scene-changes.ts";
 import { withNewest } from "./batches.ts";
 
 /** A node at one moment. Values that are not known yet are undefined. */

@@ -1,5 +1,5 @@
 // This file formats the messages of a Raft that a student wrote, for the page and the terminal.
-import type { MessageRecord } from "../common/scene.ts";
+import type { MessageRecord } from "../common/scene/scene.ts";
 
 /** Longer values are shortened, because a student may add a field of any size to a message. */
 const MAX_VALUE_COLUMNS = 60;

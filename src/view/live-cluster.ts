@@ -1,5 +1,5 @@
-import type { NodePicture, PeerPicture, ProcessState, SceneRecord } from "../common/scene.ts";
-import { type PictureChanges, segmentPictureOf } from "../common/scene-changes.ts";
+import type { NodePicture, PeerPicture, ProcessState, SceneRecord } from "../common/scene/scene.ts";
+import { type PictureChanges, segmentPictureOf } from "../common/scene/scene-changes.ts";
 import { LogError } from "../common/errors.ts";
 import { sleep } from "../common/scope.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";

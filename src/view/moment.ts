@@ -1,6 +1,11 @@
 import { hasMajority, majorityOf } from "../common/membership.ts";
 import { listed } from "../common/event-text.ts";
-import type { AppendRecord, EventRecord, LookupRecord, MembersPicture } from "../common/scene.ts";
+import type {
+  AppendRecord,
+  EventRecord,
+  LookupRecord,
+  MembersPicture,
+} from "../common/scene/scene.ts";
 import type { NodeView, SceneHistory } from "./history.ts";
 
 /**

@@ -1,4 +1,4 @@
-import type { EventRecord } from "../common/scene.ts";
+import type { EventRecord } from "../common/scene/scene.ts";
 
 type Facts = EventRecord["facts"];
 

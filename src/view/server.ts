@@ -5,13 +5,13 @@ import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { foreignSite, isThisMachine } from "../common/address.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
-import type { Overview } from "../common/overview.ts";
+import type { Overview } from "../common/scene/overview.ts";
 import {
   JOB_FILTERS,
   type JobsQuery,
   type QueueAction,
   type QueuePage,
-} from "../common/queue-page.ts";
+} from "../common/scene/queue-page.ts";
 import {
   type LogSummary,
   type NodeRecord,
@@ -21,8 +21,8 @@ import {
   type StructurePicture,
   type Subject,
   TABLES,
-} from "../common/scene.ts";
-import { changedBy } from "../common/scene-changes.ts";
+} from "../common/scene/scene.ts";
+import { changedBy } from "../common/scene/scene-changes.ts";
 import { systemClock } from "../common/system-ports.ts";
 import { normalizeTarget } from "../wire/ports/http-target.ts";
 

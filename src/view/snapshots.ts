@@ -1,6 +1,6 @@
 // This file derives the nodes' snapshots and their transfers from a scene, the recorded history of
 // a cluster. It also works with scenes that older releases have recorded.
-import type { EventRecord, SegmentPicture } from "../common/scene.ts";
+import type { EventRecord, SegmentPicture } from "../common/scene/scene.ts";
 import type { NodeView, SceneHistory } from "./history.ts";
 
 /** One attempt to send a snapshot to a node. */

@@ -8,7 +8,7 @@ import {
   text as factText,
 } from "../common/event-text.ts";
 import { failpointText, type FiredFailpoint, offsetsText } from "../common/moment-text.ts";
-import type { EventRecord, MessageRecord } from "../common/scene.ts";
+import type { EventRecord, MessageRecord } from "../common/scene/scene.ts";
 import type { SceneHistory } from "./history.ts";
 import { Moment } from "./moment.ts";
 import { replacedIndexOf } from "./snapshots.ts";

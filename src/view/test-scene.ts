@@ -1,7 +1,7 @@
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
-import type { NodePicture, ProcessState, SceneHead, SceneRecord } from "../common/scene.ts";
-import type { PictureChanges } from "../common/scene-changes.ts";
-import { isOfTest, type RunEvent, type TestRecordingHead } from "../common/test-recording.ts";
+import type { NodePicture, ProcessState, SceneHead, SceneRecord } from "../common/scene/scene.ts";
+import type { PictureChanges } from "../common/scene/scene-changes.ts";
+import { isOfTest, type RunEvent, type TestRecordingHead } from "../common/scene/test-recording.ts";
 import { TraceScene } from "./trace-scene.ts";
 
 /** Describes a recorded test run. `seed` is missing if only the nodes' output was saved. */

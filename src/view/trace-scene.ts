@@ -1,5 +1,5 @@
-import type { EventRecord, LinksRecord, SceneHead, SceneRecord } from "../common/scene.ts";
-import { type PictureChanges, NodePictures } from "../common/scene-changes.ts";
+import type { EventRecord, LinksRecord, SceneHead, SceneRecord } from "../common/scene/scene.ts";
+import { type PictureChanges, NodePictures } from "../common/scene/scene-changes.ts";
 import type { TraceEvent, TraceFacts } from "../common/trace.ts";
 import type { Fault } from "../sim/observations/history.ts";
 

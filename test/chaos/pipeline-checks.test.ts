@@ -4,7 +4,7 @@ import { loadReportOf } from "../../src/chaos/load-report.ts";
 import { IDLE_LOG } from "../../src/chaos/named-logs.ts";
 import { GROUP, JOBS_LOG, QUEUE, RESULTS_LOG } from "../../src/chaos/pipeline.ts";
 import { judgePipeline } from "../../src/chaos/pipeline-checks.ts";
-import type { AppendExpectation } from "../../src/client/conditions.ts";
+import type { AppendExpectation } from "../../src/client/producer/conditions.ts";
 import { judge } from "../../src/sim/checkers/index.ts";
 import type { RunRecord } from "../../src/sim/observations/history.ts";
 

@@ -3,7 +3,7 @@ import { ClusterConnection } from "../../src/cli/connection/cluster-connection.t
 import { LiveLogs } from "../../src/cli/page/live-logs.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { problemsOf } from "../../src/runtime/problems.ts";
-import { startHttp } from "../../src/service/http.ts";
+import { startHttp } from "../../src/service/http/server.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
 import { balsa } from "./run-balsa.ts";
 

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import type { SceneRecord, StructurePicture } from "../../src/common/scene.ts";
+import type { SceneRecord, StructurePicture } from "../../src/common/scene/scene.ts";
 import { SceneHistory } from "../../src/view/history.ts";
 import { eventually } from "../support/until.ts";
 import { TemporaryCluster } from "./temporary-cluster.ts";

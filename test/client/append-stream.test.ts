@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { type AppendStream, LeaderLivenessCheck } from "../../src/client/append-stream.ts";
-import type { ClientContext } from "../../src/client/calls.ts";
-import { RetryBudget } from "../../src/client/retry-budget.ts";
+import { type AppendStream, LeaderLivenessCheck } from "../../src/client/producer/append-stream.ts";
+import type { ClientContext } from "../../src/client/connection/calls.ts";
+import { RetryBudget } from "../../src/client/connection/retry-budget.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { type Client, codecs, connect, type Producer } from "../../src/index.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";

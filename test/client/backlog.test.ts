@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { Backlog } from "../../src/client/backlog.ts";
-import { type Place, ReadWindow } from "../../src/client/read-window.ts";
+import { Backlog } from "../../src/client/producer/backlog.ts";
+import { type Place, ReadWindow } from "../../src/client/reading/read-window.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { turns } from "../support/until.ts";
 import { ManualScheduler } from "../transport/manual-scheduler.ts";

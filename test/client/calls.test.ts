@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { Backoff, Retries, retryPolicy } from "../../src/client/retries.ts";
-import { Endpoints } from "../../src/client/endpoints.ts";
+import { Backoff, Retries, retryPolicy } from "../../src/client/connection/retries.ts";
+import { Endpoints } from "../../src/client/connection/endpoints.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 

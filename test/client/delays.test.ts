@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { runAtIn } from "../../src/client/delays.ts";
+import { runAtIn } from "../../src/client/producer/delays.ts";
 import { Mistakes } from "../../src/client/mistakes.ts";
 import { RUN_AT_HEADER } from "../../src/common/run-at.ts";
 import type { DelayOptions, LogError } from "../../src/index.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { createTestCluster } from "../../src/embedding/test-cluster.ts";
-import type { Program } from "../../src/embedding/test-program.ts";
+import { createTestCluster } from "../../src/testing/simulated/cluster.ts";
+import type { Program } from "../../src/testing/simulated/program.ts";
 import { codecs, type GroupOptions, type LogRecord } from "../../src/index.ts";
 
 /** Sends the request, and gives up before any answer can arrive. */

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type Batch, type ImportOptions, importRecords } from "../../src/client/import.ts";
+import { type Batch, type ImportOptions, importRecords } from "../../src/client/producer/import.ts";
 import { deferred } from "../../src/common/promises.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { type Client, connect, LogError } from "../../src/index.ts";

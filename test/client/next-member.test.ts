@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { Endpoints } from "../../src/client/endpoints.ts";
-import { Retries, retryPolicy } from "../../src/client/retries.ts";
+import { Endpoints } from "../../src/client/connection/endpoints.ts";
+import { Retries, retryPolicy } from "../../src/client/connection/retries.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { connect, type Log } from "../../src/index.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";

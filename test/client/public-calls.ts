@@ -1,5 +1,5 @@
 import { expect } from "vitest";
-import { importRecords } from "../../src/client/import.ts";
+import { importRecords } from "../../src/client/producer/import.ts";
 import { type Client, codecs, type Log, type TailOptions } from "../../src/client/index.ts";
 import type { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import type { Caller, FaultRig } from "./fault-rig.ts";

@@ -1,6 +1,6 @@
 import { onTestFinished } from "vitest";
-import { createTestCluster, type TestClusterOptions } from "../../src/embedding/test-cluster.ts";
-import type { Program } from "../../src/embedding/test-program.ts";
+import { createTestCluster, type TestClusterOptions } from "../../src/testing/simulated/cluster.ts";
+import type { Program } from "../../src/testing/simulated/program.ts";
 import {
   type Appendable,
   codecs,

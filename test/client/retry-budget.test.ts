@@ -1,9 +1,9 @@
 import { setMaxListeners } from "node:events";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { Endpoints } from "../../src/client/endpoints.ts";
-import { askIfLeader } from "../../src/client/find-leader.ts";
-import { Retries, retryPolicy } from "../../src/client/retries.ts";
-import { RetryBudget } from "../../src/client/retry-budget.ts";
+import { Endpoints } from "../../src/client/connection/endpoints.ts";
+import { askIfLeader } from "../../src/client/connection/find-leader.ts";
+import { Retries, retryPolicy } from "../../src/client/connection/retries.ts";
+import { RetryBudget } from "../../src/client/connection/retry-budget.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 import {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
-import { thrownText } from "../../src/client/thrown-text.ts";
+import { thrownText } from "../../src/client/queues/thrown-text.ts";
 
 const wrapped = (message: string, cause: unknown) => new Error(message, { cause });
 const refused = (address: string) => new Error(`connect ECONNREFUSED ${address}`);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { OwnCluster } from "../../src/chaos/own-cluster.ts";
 import type { MomentName } from "../../src/common/moments.ts";
-import { failpointsOfProcesses } from "../../src/embedding/real-failpoints.ts";
+import { failpointsOfProcesses } from "../../src/testing/real/failpoints.ts";
 import { copyOf, stopHealthy, untilSettled, verifyData } from "../support/cluster-state.ts";
 import { eventually } from "../support/until.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";

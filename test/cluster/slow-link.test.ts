@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, it } from "vitest";
-import { importRecords } from "../../src/client/import.ts";
+import { importRecords } from "../../src/client/producer/import.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { connect } from "../../src/index.ts";
 import { OwnCluster } from "../../src/chaos/own-cluster.ts";

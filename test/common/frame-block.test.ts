@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { LogIndex, Term } from "../../src/common/brand.ts";
 import { crc32At } from "../../src/common/crc32.ts";
 import { FrameBlock, viewOf } from "../../src/common/frame.ts";
-import { parseBlock, stampBlock } from "../../src/storage/index.ts";
+import { parseBlock, stampBlock } from "../../src/storage/log/log-tail.ts";
 import {
   isIndexEntryIntact,
   INDEX_ENTRY_BYTES,

@@ -5,7 +5,7 @@ import {
   LogError,
   type LogRecord,
   type StateMachine,
-} from "../../src/embedding/test-cluster.ts";
+} from "../../src/testing/simulated/cluster.ts";
 
 const text = new TextDecoder();
 

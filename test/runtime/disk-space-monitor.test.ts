@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { DiskSpaceMonitor } from "../../src/runtime/disk-space-monitor.ts";
-import { DEFAULT_SPACE_MARKS } from "../../src/storage/index.ts";
+import { DEFAULT_SPACE_MARKS } from "../../src/storage/disk/reserve.ts";
 import { testContext } from "../support/node-context.ts";
 import { turns } from "../support/until.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { Admin } from "../../src/client/admin.ts";
+import type { Admin } from "../../src/client/admin/admin.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import type { RequestOf, UnaryName } from "../../src/wire/call-network.ts";

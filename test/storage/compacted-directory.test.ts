@@ -1,7 +1,7 @@
 import { beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { SimDisk } from "../../src/sim/disk/index.ts";
 import { type ClusterImage, prepareImage } from "../../src/sim/matrix/cluster-image.ts";
-import { repairDataDirectory } from "../../src/storage/index.ts";
+import { repairDataDirectory } from "../../src/storage/recovery/repair.ts";
 import { dumpCompacted } from "../../src/storage/recovery/dump.ts";
 import { describedFiles } from "../../src/storage/recovery/list.ts";
 import { lines, verify } from "./support/written-disk.ts";

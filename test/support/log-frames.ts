@@ -1,7 +1,7 @@
 import type { Offset } from "../../src/common/brand.ts";
 import type { Frame, FrameHeader } from "../../src/common/frame.ts";
-import { type LogTail, parseBlock, stampBlock } from "../../src/storage/index.ts";
-import { logOrigin, tailBehind } from "../../src/storage/log/log-tail.ts";
+import { logOrigin, parseBlock, stampBlock, tailBehind } from "../../src/storage/log/log-tail.ts";
+import type { LogTail } from "../../src/storage/types.ts";
 
 /** Returns the tail of a log that has never had an entry. */
 export function emptyTail(chainSeed: number): LogTail {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { BatchRun } from "../../src/common/scene.ts";
+import type { BatchRun } from "../../src/common/scene/scene.ts";
 import { Sandbox } from "../../src/sim/sandbox/sandbox.ts";
 import { batchAt, withNewest } from "../../src/view/batches.ts";
 import { SceneHistory } from "../../src/view/history.ts";

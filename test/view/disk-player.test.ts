@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import type { DirectoryPicture, DiskRecording } from "../../src/common/disk-recording.ts";
+import type { DirectoryPicture, DiskRecording } from "../../src/common/scene/disk-recording.ts";
 import {
   findChromium,
   openPage,

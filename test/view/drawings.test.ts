@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, it } from "vitest";
-import type { FileLayout } from "../../src/common/file-layout.ts";
-import type { LookupRecord } from "../../src/common/scene.ts";
+import type { FileLayout } from "../../src/common/scene/file-layout.ts";
+import type { LookupRecord } from "../../src/common/scene/scene.ts";
 import type { Scenario } from "../../src/sim/sandbox/scenario.ts";
 import { EPOCH_MS } from "../../src/sim/virtual-time.ts";
 import { compactionsIn, drawCompaction } from "../../src/view/drawings/compaction.ts";

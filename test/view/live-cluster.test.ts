@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from "vitest";
-import type { ProcessState, SceneRecord } from "../../src/common/scene.ts";
+import type { ProcessState, SceneRecord } from "../../src/common/scene/scene.ts";
 import { SceneHistory } from "../../src/view/history.ts";
 import { LiveCluster, type LiveNode } from "../../src/view/live-cluster.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";

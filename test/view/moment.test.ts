@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { MembersPicture } from "../../src/common/scene.ts";
+import type { MembersPicture } from "../../src/common/scene/scene.ts";
 import { SceneHistory } from "../../src/view/history.ts";
 import { Moment } from "../../src/view/moment.ts";
 import { headlineOf } from "../../src/view/story.ts";

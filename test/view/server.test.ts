@@ -1,7 +1,7 @@
 import { type IncomingMessage, request } from "node:http";
 import { Readable } from "node:stream";
 import { afterEach, describe, expect, it } from "vitest";
-import type { SceneRecord } from "../../src/common/scene.ts";
+import type { SceneRecord } from "../../src/common/scene/scene.ts";
 import {
   lastPictures,
   RequestError,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { SceneRecord } from "../../src/common/scene.ts";
+import type { SceneRecord } from "../../src/common/scene/scene.ts";
 import type { TraceFacts } from "../../src/common/trace.ts";
 import { SceneHistory } from "../../src/view/history.ts";
 import { snapshotText, transfersAt } from "../../src/view/snapshots.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { DiskStep } from "../../src/common/disk-recording.ts";
+import type { DiskStep } from "../../src/common/scene/disk-recording.ts";
 import { pictureOf } from "../../src/sim/disk/directory-picture.ts";
 import { ALL_KEPT, ALL_LOST, type CrashPolicy } from "../../src/sim/disk/fate.ts";
 import type { OperationRecord } from "../../src/sim/disk/operations.ts";

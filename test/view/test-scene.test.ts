@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { RunEvent } from "../../src/common/test-recording.ts";
+import type { RunEvent } from "../../src/common/scene/test-recording.ts";
 import { batchAt } from "../../src/view/batches.ts";
 import { SceneHistory } from "../../src/view/history.ts";
 import { sceneOfTest } from "../../src/view/test-scene.ts";

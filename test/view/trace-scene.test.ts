@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { Term } from "../../src/common/brand.ts";
-import type { SceneHead, SceneRecord } from "../../src/common/scene.ts";
-import { NodePictures } from "../../src/common/scene-changes.ts";
+import type { SceneHead, SceneRecord } from "../../src/common/scene/scene.ts";
+import { NodePictures } from "../../src/common/scene/scene-changes.ts";
 import type { TraceEvent, TraceEventName, TraceFacts } from "../../src/common/trace.ts";
 import { SceneHistory } from "../../src/view/history.ts";
 import { recordsOfFaults, sceneOfTrace } from "../../src/view/trace-scene.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { EventRecord, NodeRecord } from "../../src/common/scene.ts";
+import type { EventRecord, NodeRecord } from "../../src/common/scene/scene.ts";
 import { SceneHistory } from "../../src/view/history.ts";
 import { Moment } from "../../src/view/moment.ts";
 import { headlineOf, storyOf, wordsOf } from "../../src/view/story.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { Query, RecordsPicture, WholeRecord } from "../../src/common/scene.ts";
+import type { Query, RecordsPicture, WholeRecord } from "../../src/common/scene/scene.ts";
 import { askNode } from "../../src/sim/sandbox/scene-probe.ts";
 import type { LogSettings } from "../../src/statemachine/settings.ts";
 import { Search } from "../../src/view/page/records/search.ts";

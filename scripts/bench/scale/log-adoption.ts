@@ -1,7 +1,7 @@
 import { cpSync, existsSync, linkSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { seededRandom } from "#dist/common/ports.js";
-import { openDataDirectory } from "#dist/storage/index.js";
+import { openDataDirectory } from "#dist/storage/data-directory.js";
 import { nodeFileSystem } from "#dist/storage/node-file-system.js";
 
 export interface StoppedNode {

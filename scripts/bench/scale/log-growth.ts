@@ -7,15 +7,10 @@ import {
   termAt,
 } from "#dist/runtime/replica/checkpoints/checkpoints.js";
 import { encodeStateImage } from "#dist/statemachine/log-state.js";
-import {
-  type DataDirectory,
-  type LogListener,
-  type WriteAheadLog,
-  openDataDirectory,
-  type SegmentStatus,
-  stampBlock,
-  type StampInput,
-} from "#dist/storage/index.js";
+import { type DataDirectory, openDataDirectory } from "#dist/storage/data-directory.js";
+import { stampBlock } from "#dist/storage/log/log-tail.js";
+import type { WriteAheadLog } from "#dist/storage/log/write-ahead-log.js";
+import type { LogListener, SegmentStatus, StampInput } from "#dist/storage/types.js";
 import { nodeFileSystem } from "#dist/storage/node-file-system.js";
 import { encodeRecordBatch } from "#dist/wire/records/record-batch.js";
 import { type LogShape, shapedEntries } from "./log-shape.ts";

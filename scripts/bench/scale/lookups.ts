@@ -1,12 +1,9 @@
 import type { Offset } from "#dist/common/brand.js";
 import { randomInteger, seededRandom } from "#dist/common/ports.js";
 import { altered } from "#dist/storage/disk/file-system.js";
-import {
-  type LogListener,
-  type WriteAheadLog,
-  openDataDirectory,
-  type SegmentStatus,
-} from "#dist/storage/index.js";
+import { openDataDirectory } from "#dist/storage/data-directory.js";
+import type { WriteAheadLog } from "#dist/storage/log/write-ahead-log.js";
+import type { LogListener, SegmentStatus } from "#dist/storage/types.js";
 import { nodeFileSystem } from "#dist/storage/node-file-system.js";
 import type { StoppedNode } from "./log-adoption.ts";
 

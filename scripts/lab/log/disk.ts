@@ -1,5 +1,5 @@
 import { types } from "node:util";
-import type { TouchedBytes } from "#dist/common/disk-recording.js";
+import type { TouchedBytes } from "#dist/common/scene/disk-recording.js";
 import type { OperationRecord } from "#dist/sim/disk/operations.js";
 import type { SimDirectory } from "#dist/sim/disk/sim-directory.js";
 import { SimInode } from "#dist/sim/disk/sim-inode.js";

@@ -1,4 +1,4 @@
-import type { DiskRecording } from "#dist/common/disk-recording.js";
+import type { DiskRecording } from "#dist/common/scene/disk-recording.js";
 import { type Run, runsOf, type Selection, type Verdict } from "../part-grader.ts";
 import { type Failure, stageOf } from "../report.ts";
 import type { Compiled } from "../student-code.ts";

@@ -1,4 +1,4 @@
-import type { DiskRecording } from "#dist/common/disk-recording.js";
+import type { DiskRecording } from "#dist/common/scene/disk-recording.js";
 import type { LabInParts } from "../parts.ts";
 import { scenariosOf } from "./judge.ts";
 import { PARTS } from "./steps.ts";

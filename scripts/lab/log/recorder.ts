@@ -1,4 +1,4 @@
-import type { DiskRecording, DiskStep, TouchedBytes } from "#dist/common/disk-recording.js";
+import type { DiskRecording, DiskStep, TouchedBytes } from "#dist/common/scene/disk-recording.js";
 import { pictureOf } from "#dist/sim/disk/directory-picture.js";
 import type { OperationRecord } from "#dist/sim/disk/operations.js";
 import type { SimDirectory } from "#dist/sim/disk/sim-directory.js";

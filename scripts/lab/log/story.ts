@@ -1,5 +1,5 @@
 // The terminal tells a run more briefly than the page, which has every step.
-import type { DiskStep } from "#dist/common/disk-recording.js";
+import type { DiskStep } from "#dist/common/scene/disk-recording.js";
 
 const STORY_LINES = 45;
 /** A long call shows so many lines of its beginning, and as many of its end. */

@@ -1,4 +1,4 @@
-import type { MessageRecord } from "#dist/common/scene.js";
+import type { MessageRecord } from "#dist/common/scene/scene.js";
 import { secondsOf } from "../report.ts";
 import { MAX_DELAY_MS, type Packet } from "./network.ts";
 import type { NodeState } from "./node-state.ts";

@@ -1,4 +1,4 @@
-import type { SceneRecord } from "#dist/common/scene.js";
+import type { SceneRecord } from "#dist/common/scene/scene.js";
 import { type Run, runsOf, type Selection, type Verdict } from "../part-grader.ts";
 import type { Failure, Stage } from "../report.ts";
 import type { Part, Plan } from "./plan.ts";

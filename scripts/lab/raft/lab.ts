@@ -1,4 +1,4 @@
-import type { SceneRecord } from "#dist/common/scene.js";
+import type { SceneRecord } from "#dist/common/scene/scene.js";
 import type { LabInParts } from "../parts.ts";
 import { PARTS } from "./plan.ts";
 import { SCENARIOS } from "./scenarios.ts";

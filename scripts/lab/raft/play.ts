@@ -1,5 +1,5 @@
 import { unreachable } from "#dist/common/assert.js";
-import type { SceneRecord } from "#dist/common/scene.js";
+import type { SceneRecord } from "#dist/common/scene/scene.js";
 import { CALL_TIMEOUT_MS, endsWithin, hasComputedSince } from "../student-code.ts";
 import { type Call, Cluster, leads, type Machine } from "./cluster.ts";
 import { expectFewCopies, expectProgress, expectQuiet, expectSmallDisks } from "./expectations.ts";

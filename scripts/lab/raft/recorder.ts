@@ -1,6 +1,6 @@
 import { listed } from "#dist/common/event-text.js";
-import type { EventRecord, SceneRecord } from "#dist/common/scene.js";
-import { NodePictures } from "#dist/common/scene-changes.js";
+import type { EventRecord, SceneRecord } from "#dist/common/scene/scene.js";
+import { NodePictures } from "#dist/common/scene/scene-changes.js";
 import type { TraceFacts } from "#dist/common/trace.js";
 import type { VirtualTime } from "#dist/sim/virtual-time.js";
 import { spanText } from "#dist/view/lab-messages.js";

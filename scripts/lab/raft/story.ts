@@ -1,5 +1,5 @@
 // This file tells a recorded run in the terminal. The page lists the same events.
-import type { MessageRecord, SceneRecord } from "#dist/common/scene.js";
+import type { MessageRecord, SceneRecord } from "#dist/common/scene/scene.js";
 import { SceneHistory } from "#dist/view/history.js";
 import { fieldTexts, marksOf } from "#dist/view/lab-messages.js";
 import { type StoryItem, storyOf, wordsOf } from "#dist/view/story.js";

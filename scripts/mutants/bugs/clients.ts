@@ -11,21 +11,25 @@ export const CLIENT_BUGS: readonly Mutant[] = [
     breaks: "Lines from the middle of the input are missing, and a repetition skips them.",
     edits: [
       {
-        file: "client/import.ts",
+        file: "client/producer/import.ts",
         find: "      await within(signal, this.#pending[0]);",
         replace: "      await this.#pending[0];",
       },
       {
-        file: "client/import.ts",
+        file: "client/producer/import.ts",
         find: "        await this.#nextTurn();\n        if (signal.aborted) throw signal.reason;",
         replace: "        await this.#nextTurn();",
       },
       {
-        file: "client/import.ts",
+        file: "client/producer/import.ts",
         find: "new Import(producer, options)",
         replace: "new Import(producer, { ...options, silenceMs: undefined })",
       },
-      { file: "client/import.ts", find: "stopOnFailure: true", replace: "stopOnFailure: false" },
+      {
+        file: "client/producer/import.ts",
+        find: "stopOnFailure: true",
+        replace: "stopOnFailure: false",
+      },
     ],
     simulation: CLIENTS,
   },
@@ -36,7 +40,7 @@ export const CLIENT_BUGS: readonly Mutant[] = [
     breaks: "A program that starts again continues after a record that was never written.",
     edits: [
       {
-        file: "client/producer.ts",
+        file: "client/producer/producer.ts",
         find: "    if (missing === undefined || sequence <= missing) return;",
         replace: "    if (missing === undefined || sequence >= 0) return;",
       },
@@ -50,7 +54,7 @@ export const CLIENT_BUGS: readonly Mutant[] = [
     breaks: "A condition that was false holds at the second attempt, and records change places.",
     edits: [
       {
-        file: "client/producer-session.ts",
+        file: "client/producer/producer-session.ts",
         find: "      if (this.#mayPipelineConditions) this.#buffer.rejectOvertaken();\n",
         replace: "",
       },
@@ -78,12 +82,12 @@ export const CLIENT_BUGS: readonly Mutant[] = [
     breaks: "Appends and trims go to another cluster, or leave a hole in a restored one.",
     edits: [
       {
-        file: "client/binding.ts",
+        file: "client/connection/binding.ts",
         find: "    if (mismatch !== undefined) throw mismatch;",
         replace: "    void mismatch;",
       },
       {
-        file: "client/binding.ts",
+        file: "client/connection/binding.ts",
         find: "network.channel(address, this.#clusterId, logId)",
         replace: "network.channel(address, undefined, logId)",
       },
@@ -111,7 +115,7 @@ export const CLIENT_BUGS: readonly Mutant[] = [
     breaks: "Records that were in the output's buffer at the end are never printed.",
     edits: [
       {
-        file: "client/print-group.ts",
+        file: "client/groups/print-group.ts",
         find: "await within(abandon, output.write(record));",
         replace: "void within(abandon, output.write(record)).catch(() => undefined);",
       },

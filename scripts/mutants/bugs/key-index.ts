@@ -39,7 +39,7 @@ export const KEY_INDEX_BUGS: readonly Mutant[] = [
     breaks: "A program takes the rest of a history for all of it.",
     edits: [
       {
-        file: "client/tail.ts",
+        file: "client/reading/tail.ts",
         find: 'if (onTrimmed !== "skip-to-start") throw lostBeginning(',
         replace: 'if (onTrimmed === "error") throw lostBeginning(',
       },

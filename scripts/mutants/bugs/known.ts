@@ -480,7 +480,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     breaks: "An append whose answer was lost is in the log twice.",
     edits: [
       {
-        file: "client/producer-session.ts",
+        file: "client/producer/producer-session.ts",
         find: "if (![...this.#buffer.sent()].some(({ maybeWritten }) => maybeWritten))",
         replace: "if (barrier >= 0)",
       },

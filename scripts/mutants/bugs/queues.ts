@@ -31,7 +31,7 @@ export const QUEUE_BUGS: readonly Mutant[] = [
     breaks: "A job is finished, and its results are never written.",
     edits: [
       {
-        file: "client/worker.ts",
+        file: "client/queues/worker.ts",
         find: "if (outcome) stream.report(outcome);",
         replace: "if (outcome) stream.report({ ...outcome, results: new Uint8Array(0) });",
       },
@@ -59,7 +59,7 @@ export const QUEUE_BUGS: readonly Mutant[] = [
     breaks: "A job runs twice under one attempt, even if the leader only hands over.",
     edits: [
       {
-        file: "client/worker.ts",
+        file: "client/queues/worker.ts",
         find: "const held = [...this.#held.values()]",
         replace: "this.#held.clear();\n    const held = [...this.#held.values()]",
       },
@@ -87,7 +87,7 @@ export const QUEUE_BUGS: readonly Mutant[] = [
     breaks: "A crash at that moment loses the job.",
     edits: [
       {
-        file: "client/job-runner.ts",
+        file: "client/queues/job-runner.ts",
         find: "await deadLetters.append(job)",
         replace: "await Promise.race([deadLetters.append(job), Promise.resolve(0)])",
       },

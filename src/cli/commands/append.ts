@@ -1,4 +1,4 @@
-import type { Batch, BatchSize, ImportResult } from "../../client/import.ts";
+import type { Batch, BatchSize, ImportResult } from "../../client/producer/import.ts";
 import type { AppendAck, DelayOptions, Log } from "../../client/index.ts";
 import { MAX_JOB_DELAY_MS } from "../../common/limits.ts";
 import { RUN_AT_HEADER, runAtOf } from "../../common/run-at.ts";
@@ -268,7 +268,7 @@ class AppendRun {
 
   async #all(log: Log, signal: AbortSignal): Promise<void> {
     const args = this.#args;
-    const { importRecords } = await import("../../client/import.ts");
+    const { importRecords } = await import("../../client/producer/import.ts");
     this.#progress = new AppendProgress();
     const stopProgress = this.#showProgress();
     const { expectLastKeyOffset } = args;

@@ -185,7 +185,7 @@ export const list = defineCommand({
   ],
   async run(args) {
     const { hidden, logs } = await askLogs(args);
-    const { logInfo } = await import("../../client/logs.ts");
+    const { logInfo } = await import("../../client/admin/logs.ts");
     const [only] = logs;
     const isOld = logs.length === 1 && only?.id === DEFAULT_LOG.id && only.status === null;
     const shown = isOld ? [{ ...only, ...(await statusOfOnlyLog(args)) }] : logs;

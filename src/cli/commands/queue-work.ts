@@ -1,6 +1,6 @@
 import { Readable } from "node:stream";
 import type { AppendInput, Job, JobFailure, Log, QueueInfo } from "../../client/index.ts";
-import { GiveUp, RetryLater } from "../../client/job-verdicts.ts";
+import { GiveUp, RetryLater } from "../../client/queues/job-verdicts.ts";
 import { LogError } from "../../common/errors.ts";
 import {
   LONGEST_DOUBLED_DELAY_MS,

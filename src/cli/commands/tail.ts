@@ -195,7 +195,7 @@ async function printAsMember(
     await output.flushThrough();
     isWriting = false;
   };
-  const { printGroup } = await import("../../client/print-group.ts");
+  const { printGroup } = await import("../../client/groups/print-group.ts");
   const reading = { from, count, key, keyPrefix, onTrimmed, onSkipped: reportSkipped };
   const signals = { signal: stop.signal, abandon: abandon.signal };
   try {

@@ -71,7 +71,7 @@ export async function logIdOf(args: LogCommandArguments): Promise<LogId> {
   const { id, partitions = 1 } = await askLog(args, name);
   logIds.set(name, id);
   if (partitions > 1 && !namesOnePartition(givenLog(args) ?? name)) {
-    const { reportPartitions } = await import("../../client/further-partitions.ts");
+    const { reportPartitions } = await import("../../client/topics/further-partitions.ts");
     reportPartitions(await clientWarnings(), name, partitions, "concerns");
   }
   return id;

@@ -5,7 +5,7 @@ import type { Client, ConsumerGroup, Log } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { namingLog } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { largest } from "../../common/overview.ts";
+import { largest } from "../../common/scene/overview.ts";
 import {
   exactName,
   namesOnePartition,

@@ -1,4 +1,4 @@
-import type { Level } from "../../common/overview.ts";
+import type { Level } from "../../common/scene/overview.ts";
 import type { Observed } from "./observed.ts";
 
 /**

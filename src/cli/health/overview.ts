@@ -11,7 +11,7 @@ import {
   type Overview,
   type QueueRow,
   type Row,
-} from "../../common/overview.ts";
+} from "../../common/scene/overview.ts";
 import { printable } from "../../common/printable.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import { findingsOnLog, findingsOnNode, judge } from "./checks.ts";

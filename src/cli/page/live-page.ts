@@ -4,7 +4,7 @@ import type { Readable } from "node:stream";
 import type { Client, Producer } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
-import type { AppendRecord, Query, StructurePicture, Subject } from "../../common/scene.ts";
+import type { AppendRecord, Query, StructurePicture, Subject } from "../../common/scene/scene.ts";
 import { exactName } from "../../common/partition-name.ts";
 import type { ClusterConnection, IdentityArguments } from "../connection/cluster-connection.ts";
 import { packagePath } from "../../server/package-files.ts";

@@ -7,7 +7,7 @@ import type {
   QueueAction,
   QueuePage,
   ShownQueue,
-} from "../../common/queue-page.ts";
+} from "../../common/scene/queue-page.ts";
 import { systemClock } from "../../common/system-ports.ts";
 import { exactName } from "../../common/partition-name.ts";
 import { type QueueSource, RequestError } from "../../view/server.ts";

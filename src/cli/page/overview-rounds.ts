@@ -1,4 +1,4 @@
-import type { Overview } from "../../common/overview.ts";
+import type { Overview } from "../../common/scene/overview.ts";
 import type { Clock } from "../../common/ports.ts";
 import type { Observed } from "../health/observed.ts";
 import { type Earlier, endsOf, overviewOf } from "../health/overview.ts";

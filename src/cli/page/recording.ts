@@ -7,13 +7,13 @@ import { finished } from "node:stream/promises";
 import { MOMENTS_FILE, parseMomentLog, readMomentLog } from "../../chaos/moment-log.ts";
 import { NodeTrace } from "../../chaos/node-trace.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import type { SceneHead, SceneRecord } from "../../common/scene.ts";
+import type { SceneHead, SceneRecord } from "../../common/scene/scene.ts";
 import {
   type RunEvent,
   runEventOf,
   TEST_RECORDING_FILE,
   type TestRecordingHead,
-} from "../../common/test-recording.ts";
+} from "../../common/scene/test-recording.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import type { Fault } from "../../sim/observations/history.ts";
 import type { RunOptions } from "../../sim/options.ts";

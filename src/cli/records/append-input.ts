@@ -1,5 +1,5 @@
 import type { Readable } from "node:stream";
-import type { Batch } from "../../client/import.ts";
+import type { Batch } from "../../client/producer/import.ts";
 import type { AppendInput } from "../../client/index.ts";
 import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS, MAX_RECORD_BYTES } from "../../common/limits.ts";
 import { JsonObjects } from "../../wire/records/json-objects.ts";

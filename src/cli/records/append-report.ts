@@ -1,4 +1,4 @@
-import type { ImportResult } from "../../client/import.ts";
+import type { ImportResult } from "../../client/producer/import.ts";
 import { LogError } from "../../common/errors.ts";
 import { EXIT, type FailureCode, ReportedFailure, reportOf } from "../failure.ts";
 import { counted, grouped } from "../output/numbers.ts";

@@ -3,7 +3,7 @@ import { LogError } from "../../common/errors.ts";
 import { type Membership, membersOf } from "../../common/membership.ts";
 import type { Cancel } from "../../common/ports.ts";
 import type { LogDescriptor } from "../../statemachine/catalogue.ts";
-import { mayTakeOver } from "../../raft/handicap.ts";
+import { mayTakeOver } from "../../raft/index.ts";
 import type { LocalLog } from "../local-log.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { NamedLogs } from "./named-logs.ts";

@@ -4,7 +4,7 @@ import { FatalError, LogError } from "../../common/errors.ts";
 import { type Random, randomHex } from "../../common/ports.ts";
 import { deferred } from "../../common/promises.ts";
 import type { PairedRecord } from "../../storage/disk/paired-record.ts";
-import { initialChain } from "../../storage/index.ts";
+import { initialChain } from "../../storage/disk/identity.ts";
 import type { ClusterIdentity, DiskIdentity, Voter } from "../../storage/types.ts";
 import type { Handshake } from "../../transport/peer-transport.ts";
 import type { LogContext, NodeOptions, NodePorts } from "../context.ts";

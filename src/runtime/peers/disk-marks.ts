@@ -2,7 +2,7 @@ import type { NodeId, Term } from "../../common/brand.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { type DiskMark, type DiskProgress, isBehind } from "../../common/disk-mark.ts";
 import { type Membership, membersOf } from "../../common/membership.ts";
-import type { Configuration } from "../../raft/types.ts";
+import type { Configuration } from "../../raft/index.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { KnownDisks } from "../../storage/types.ts";
 import type { Handshake, PeerIdentity } from "../../transport/peer-transport.ts";

@@ -1,5 +1,4 @@
-import type { Proposal } from "../../raft/events.ts";
-import type { Effect, Raft, RaftEvent, RaftStatus } from "../../raft/index.ts";
+import type { Effect, Proposal, Raft, RaftEvent, RaftStatus } from "../../raft/index.ts";
 import type { LogContext, StepObserver } from "../context.ts";
 import type { Core, EventPayload } from "./replica-context.ts";
 import type { Rest } from "./rest.ts";

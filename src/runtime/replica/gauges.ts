@@ -1,8 +1,7 @@
 import type { LogIndex, NodeId } from "../../common/brand.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
-import type { GroupActivity } from "../../common/scene.ts";
-import { FIT } from "../../raft/handicap.ts";
-import type { RaftStatus } from "../../raft/status.ts";
+import type { GroupActivity } from "../../common/scene/scene.ts";
+import { FIT, type RaftStatus } from "../../raft/index.ts";
 import { type Cursor, isGroup } from "../../statemachine/cursors.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";

@@ -1,9 +1,7 @@
 import { type NodeId, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import { listed } from "../../common/event-text.ts";
-import { hasCause } from "../../raft/handicap.ts";
-import type { RaftStatus } from "../../raft/status.ts";
-import type { RejectReason, Role } from "../../raft/types.ts";
+import { hasCause, type RaftStatus, type RejectReason, type Role } from "../../raft/index.ts";
 import type { ClusterMembers } from "../cluster-members.ts";
 import type { StartingLogs } from "../starting-logs.ts";
 

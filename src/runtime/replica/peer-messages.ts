@@ -1,6 +1,6 @@
 import type { NodeId, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
-import type { Message } from "../../raft/messages.ts";
+import type { Message } from "../../raft/index.ts";
 import { byteLengthOf } from "../../storage/disk/file-system.ts";
 import type { PeerMessage } from "../../transport/peer-transport.ts";
 import { withLongerSegments } from "./checkpoints/large-state.ts";

@@ -1,8 +1,7 @@
 import type { LogIndex, Offset } from "../../common/brand.ts";
 import type { LogId } from "../../common/log-id.ts";
-import type { BatchRun } from "../../common/scene.ts";
-import type { RaftStatus } from "../../raft/status.ts";
-import type { LogTerms } from "../../raft/types.ts";
+import type { BatchRun } from "../../common/scene/scene.ts";
+import type { LogTerms, RaftStatus } from "../../raft/index.ts";
 import type { LogSettings } from "../../statemachine/settings.ts";
 import type { FilePiece, FileWanted } from "../../transport/peer-transport.ts";
 import type { AppendApi } from "./appends/append-api.ts";

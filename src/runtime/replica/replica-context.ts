@@ -1,6 +1,5 @@
 import type { FrameBlock } from "../../common/frame.ts";
-import type { Proposal } from "../../raft/events.ts";
-import type { RaftEvent, RaftStatus } from "../../raft/index.ts";
+import type { Proposal, RaftEvent, RaftStatus } from "../../raft/index.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import type { CompactedLog } from "../../storage/compaction/index.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";

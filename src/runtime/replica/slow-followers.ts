@@ -1,6 +1,6 @@
 import { LogIndex, type NodeId } from "../../common/brand.ts";
 import type { LogError } from "../../common/errors.ts";
-import type { PeerProgressStatus } from "../../raft/progress.ts";
+import type { PeerProgressStatus } from "../../raft/index.ts";
 import { FOLLOWER_LIVE_MS } from "./maintenance/retention.ts";
 import type { Pin } from "./maintenance/transfer-pins.ts";
 import type { ReplicaContext } from "./replica-context.ts";

@@ -3,7 +3,7 @@
 import { crc32 } from "node:zlib";
 import { Offset } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
-import type { EntryId } from "../../raft/types.ts";
+import type { EntryId } from "../../raft/index.ts";
 import { type Control, decodeControl, encodeControl } from "../../statemachine/control.ts";
 import { checkControl, type LogState } from "../../statemachine/log-state.ts";
 import { exists, readWhole, removeIfPresent, replaceFile } from "../../storage/disk/files.ts";

@@ -1,7 +1,7 @@
 import { type LogIndex, type NodeId, Offset, Term } from "../../common/brand.ts";
 import { FatalError, LogError } from "../../common/errors.ts";
 import type { Membership } from "../../common/membership.ts";
-import type { EntryId } from "../../raft/types.ts";
+import type { EntryId } from "../../raft/index.ts";
 import { corruptionIn } from "../../storage/disk/corruption.ts";
 import type { FileSystem } from "../../storage/disk/file-system.ts";
 import { KNOWN_DISKS_FORMAT } from "../../storage/disk/known-disks.ts";

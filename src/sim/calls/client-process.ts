@@ -1,4 +1,4 @@
-import type { CallOptions, ClientPorts } from "../../client/calls.ts";
+import type { CallOptions, ClientPorts } from "../../client/connection/calls.ts";
 import { type Client, type ClientSettings, openClient } from "../../client/log-client.ts";
 import type { Clock, Random } from "../../common/ports.ts";
 import { sleep } from "../../common/scope.ts";

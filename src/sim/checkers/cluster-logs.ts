@@ -1,7 +1,7 @@
 import { countHolding } from "../../common/binary-search.ts";
 import { LogIndex, type NodeId, Term } from "../../common/brand.ts";
 import type { TraceEvent } from "../../common/trace.ts";
-import type { LogTerms } from "../../raft/types.ts";
+import type { LogTerms } from "../../raft/index.ts";
 import { parseTermRuns } from "../../runtime/tracer.ts";
 import type { ReadEntry, ReadLog, RunRecord } from "../observations/history.ts";
 

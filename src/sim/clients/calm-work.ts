@@ -1,5 +1,5 @@
-import type { Admin } from "../../client/admin.ts";
-import type { Job } from "../../client/job.ts";
+import type { Admin } from "../../client/admin/admin.ts";
+import type { Job } from "../../client/queues/job.ts";
 import type { Log } from "../../client/log.ts";
 import { LogError } from "../../common/errors.ts";
 import { isDefaultLog } from "../../common/log-id.ts";

@@ -1,6 +1,6 @@
-import type { AppendAck } from "../../client/append-buffer.ts";
-import { type Batch, type ImportResult, importRecords } from "../../client/import.ts";
-import { printGroup, type RecordOutput } from "../../client/print-group.ts";
+import type { AppendAck } from "../../client/producer/append-buffer.ts";
+import { type Batch, type ImportResult, importRecords } from "../../client/producer/import.ts";
+import { printGroup, type RecordOutput } from "../../client/groups/print-group.ts";
 import { randomInteger } from "../../common/ports.ts";
 import type { AppendOperation } from "../observations/history.ts";
 import { type DrawnBatch, drawBatch } from "./batch.ts";

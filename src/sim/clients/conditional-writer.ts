@@ -1,6 +1,6 @@
-import type { AppendAck } from "../../client/append-buffer.ts";
-import type { AppendExpectation } from "../../client/conditions.ts";
-import type { Producer } from "../../client/producer.ts";
+import type { AppendAck } from "../../client/producer/append-buffer.ts";
+import type { AppendExpectation } from "../../client/producer/conditions.ts";
+import type { Producer } from "../../client/producer/producer.ts";
 import type { ErrorCode, LogError } from "../../common/errors.ts";
 import { randomInteger } from "../../common/ports.ts";
 import type { AppendOperation } from "../observations/history.ts";

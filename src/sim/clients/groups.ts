@@ -1,8 +1,8 @@
 import { type ErrorCode, LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, isDefaultLog } from "../../common/log-id.ts";
-import type { AppendAck } from "../../client/append-buffer.ts";
-import type { GroupConsumer, GroupOptions } from "../../client/group.ts";
-import type { Processed } from "../../client/group-turn.ts";
+import type { AppendAck } from "../../client/producer/append-buffer.ts";
+import type { GroupConsumer, GroupOptions } from "../../client/groups/group.ts";
+import type { Processed } from "../../client/groups/group-turn.ts";
 import type { LogRecord } from "../../client/record.ts";
 import type { Random } from "../../common/ports.ts";
 import { ClientProcess } from "../calls/client-process.ts";

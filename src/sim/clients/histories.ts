@@ -1,6 +1,6 @@
-import type { AppendAck } from "../../client/append-buffer.ts";
+import type { AppendAck } from "../../client/producer/append-buffer.ts";
 import type { Log } from "../../client/log.ts";
-import type { Producer } from "../../client/producer.ts";
+import type { Producer } from "../../client/producer/producer.ts";
 import { type ErrorCode, LogError } from "../../common/errors.ts";
 import { randomInteger } from "../../common/ports.ts";
 import type { HistoryRead } from "../observations/programs-record.ts";

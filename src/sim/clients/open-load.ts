@@ -1,5 +1,5 @@
 import type { Log } from "../../client/log.ts";
-import type { Producer } from "../../client/producer.ts";
+import type { Producer } from "../../client/producer/producer.ts";
 import { LogError } from "../../common/errors.ts";
 import { randomInteger } from "../../common/ports.ts";
 import type { Excess, LoadCall } from "../observations/overload-record.ts";

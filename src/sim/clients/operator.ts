@@ -1,4 +1,4 @@
-import type { Admin, LogSettings } from "../../client/admin.ts";
+import type { Admin, LogSettings } from "../../client/admin/admin.ts";
 import { LogError } from "../../common/errors.ts";
 import { randomInteger } from "../../common/ports.ts";
 import type { ClientEvent } from "../rare-states/list.ts";

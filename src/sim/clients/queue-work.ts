@@ -1,6 +1,6 @@
 import { DEFAULT_LOG_NAME, isDefaultLog, type LogId } from "../../common/log-id.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
-import type { QueueOptions } from "../../client/queue-options.ts";
+import type { QueueOptions } from "../../client/queues/queue-options.ts";
 import type { Deal } from "../../statemachine/queue-controls.ts";
 import { CommittedLog } from "../observations/committed-log.ts";
 import type { AppendOperation } from "../observations/history.ts";

@@ -1,5 +1,5 @@
-import type { AppendAck } from "../../client/append-buffer.ts";
-import type { AppendOptions, Producer } from "../../client/producer.ts";
+import type { AppendAck } from "../../client/producer/append-buffer.ts";
+import type { AppendOptions, Producer } from "../../client/producer/producer.ts";
 import { LogError } from "../../common/errors.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
 import { deletedQueue } from "../../runtime/replica/queues/queue-errors.ts";

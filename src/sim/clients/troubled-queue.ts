@@ -1,5 +1,5 @@
-import type { Job } from "../../client/job.ts";
-import type { QueueOptions } from "../../client/queue-options.ts";
+import type { Job } from "../../client/queues/job.ts";
+import type { QueueOptions } from "../../client/queues/queue-options.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
 import type { ClientProcess } from "../calls/client-process.ts";
 import type { Fault } from "../observations/history.ts";

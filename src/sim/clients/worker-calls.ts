@@ -1,5 +1,5 @@
-import { GiveUp, RetryLater } from "../../client/job-verdicts.ts";
-import type { Job } from "../../client/job.ts";
+import { GiveUp, RetryLater } from "../../client/queues/job-verdicts.ts";
+import type { Job } from "../../client/queues/job.ts";
 import type { AppendInput } from "../../client/record.ts";
 import type { LogError } from "../../common/errors.ts";
 import type { WorkRequest, WorkResponse } from "../../wire/messages/log-messages.ts";

@@ -1,7 +1,7 @@
-import type { Admin } from "../../client/admin.ts";
-import type { AppendAck } from "../../client/append-buffer.ts";
-import { GiveUp, RetryLater } from "../../client/job-verdicts.ts";
-import type { Job } from "../../client/job.ts";
+import type { Admin } from "../../client/admin/admin.ts";
+import type { AppendAck } from "../../client/producer/append-buffer.ts";
+import { GiveUp, RetryLater } from "../../client/queues/job-verdicts.ts";
+import type { Job } from "../../client/queues/job.ts";
 import { type ErrorCode, LogError } from "../../common/errors.ts";
 import { isDefaultLog } from "../../common/log-id.ts";
 import { randomInteger } from "../../common/ports.ts";

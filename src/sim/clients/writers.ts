@@ -1,5 +1,5 @@
-import type { AppendAck, ProducerOptions } from "../../client/append-buffer.ts";
-import type { AppendOptions, Producer } from "../../client/producer.ts";
+import type { AppendAck, ProducerOptions } from "../../client/producer/append-buffer.ts";
+import type { AppendOptions, Producer } from "../../client/producer/producer.ts";
 import { randomInteger } from "../../common/ports.ts";
 import type { AppendOperation } from "../observations/history.ts";
 import { type DrawnBatch, drawBatch } from "./batch.ts";

@@ -1,4 +1,8 @@
-import type { ByteRange, DirectoryPicture, FilePicture } from "../../common/disk-recording.ts";
+import type {
+  ByteRange,
+  DirectoryPicture,
+  FilePicture,
+} from "../../common/scene/disk-recording.ts";
 import { isFile, type SimDirectory } from "./sim-directory.ts";
 import type { SimInode } from "./sim-inode.ts";
 

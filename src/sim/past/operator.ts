@@ -1,4 +1,4 @@
-import type { Admin } from "../../client/admin.ts";
+import type { Admin } from "../../client/admin/admin.ts";
 import type { Client } from "../../client/log-client.ts";
 import type { Random } from "../../common/ports.ts";
 import type { ClientProcess } from "../calls/client-process.ts";

@@ -1,6 +1,6 @@
-import type { AppendAck } from "../../client/append-buffer.ts";
+import type { AppendAck } from "../../client/producer/append-buffer.ts";
 import type { Client } from "../../client/log-client.ts";
-import type { Producer } from "../../client/producer.ts";
+import type { Producer } from "../../client/producer/producer.ts";
 import { isDefaultLog } from "../../common/log-id.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
 import { drawBatch } from "../clients/batch.ts";

@@ -1,6 +1,6 @@
 // This file reads a simulated disk, so that the page can draw the files of a log.
-import type { ByteRange } from "../../common/disk-recording.ts";
-import type { FileLayout, FrameLayout } from "../../common/file-layout.ts";
+import type { ByteRange } from "../../common/scene/disk-recording.ts";
+import type { FileLayout, FrameLayout } from "../../common/scene/file-layout.ts";
 import { ENCRYPTED_FLAG, type FrameHeader } from "../../common/frame.ts";
 import { inflatingFileSystem } from "../../storage/compression/inflating-file-system.ts";
 import { withFile } from "../../storage/disk/file-system.ts";

@@ -1,7 +1,7 @@
 // This file has the programs that use the nodes of the sandbox. One more is in
 // `sandbox-producer.ts`.
 import { LogError } from "../../common/errors.ts";
-import type { AppendRecord } from "../../common/scene.ts";
+import type { AppendRecord } from "../../common/scene/scene.ts";
 import { Scope } from "../../common/scope.ts";
 import type { AppendResponse } from "../../wire/messages/log-messages.ts";
 import { encodeRecordBatch } from "../../wire/records/record-batch.ts";

@@ -1,7 +1,7 @@
 import { LogError } from "../../common/errors.ts";
 import { type Membership, membersOf, withoutMember } from "../../common/membership.ts";
 import { seededRandom } from "../../common/ports.ts";
-import type { LookupRecord } from "../../common/scene.ts";
+import type { LookupRecord } from "../../common/scene/scene.ts";
 import { Scope } from "../../common/scope.ts";
 import type { Channel } from "../../wire/call-network.ts";
 import { changeSize, findRecord } from "../../wire/answers/scene-calls.ts";

@@ -1,8 +1,8 @@
 import type { Client } from "../../client/log-client.ts";
-import type { Producer } from "../../client/producer.ts";
+import type { Producer } from "../../client/producer/producer.ts";
 import { LogError } from "../../common/errors.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
-import type { AppendRecord } from "../../common/scene.ts";
+import type { AppendRecord } from "../../common/scene/scene.ts";
 import type {
   AppendStreamRequest,
   AppendStreamResponse,

@@ -1,5 +1,5 @@
 import { FailpointCounter } from "../../common/moments.ts";
-import type { SceneRecord } from "../../common/scene.ts";
+import type { SceneRecord } from "../../common/scene/scene.ts";
 import { ALL_LOST } from "../disk/index.ts";
 import type { SimHost } from "../cluster/host.ts";
 import { SimFailpoints } from "../faults/failpoints.ts";

@@ -1,7 +1,11 @@
 import { type FrameHeader, frameAt, frameLengthAt, viewOf } from "../../common/frame.ts";
 import type { NodeId } from "../../common/brand.ts";
-import type { MessageRecord, NodePicture, SceneRecord } from "../../common/scene.ts";
-import { type PictureChanges, NodePictures, segmentPictureOf } from "../../common/scene-changes.ts";
+import type { MessageRecord, NodePicture, SceneRecord } from "../../common/scene/scene.ts";
+import {
+  type PictureChanges,
+  NodePictures,
+  segmentPictureOf,
+} from "../../common/scene/scene-changes.ts";
 import type { TraceFacts } from "../../common/trace.ts";
 import type { Message, RaftStatus } from "../../raft/index.ts";
 import { parseTermRuns } from "../../runtime/tracer.ts";

@@ -1,5 +1,5 @@
 // These functions inspect a simulation that has stopped at the moment that the page shows.
-import type { Query, StructurePicture, Subject, Tables } from "../../common/scene.ts";
+import type { Query, StructurePicture, Subject, Tables } from "../../common/scene/scene.ts";
 import { inflatingFileSystem } from "../../storage/compression/inflating-file-system.ts";
 import { inspectSubject } from "../../storage/hexdump/structures.ts";
 import { askTable } from "../../wire/answers/scene-calls.ts";

@@ -1,4 +1,4 @@
-import type { EventRecord, NodePicture } from "../../common/scene.ts";
+import type { EventRecord, NodePicture } from "../../common/scene/scene.ts";
 
 type Picture = Partial<NodePicture>;
 type StreamEvent = Pick<EventRecord, "event" | "facts">;

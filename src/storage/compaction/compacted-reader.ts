@@ -16,7 +16,7 @@ import {
   viewOf,
 } from "../../common/frame.ts";
 import { MAX_PAYLOAD_BYTES } from "../../common/limits.ts";
-import type { EntryId } from "../../raft/types.ts";
+import type { EntryId } from "../../raft/index.ts";
 import { FAULT_WORDS } from "../disk/corruption.ts";
 import type { File } from "../disk/file-system.ts";
 import type { LookupTrail } from "../lookup-trail.ts";

@@ -1,7 +1,7 @@
 import { assert } from "../../common/assert.ts";
 import { LogIndex, Offset, Term } from "../../common/brand.ts";
 import { isCount, isPlainObject, isText } from "../../common/json-fields.ts";
-import type { EntryId } from "../../raft/types.ts";
+import type { EntryId } from "../../raft/index.ts";
 import type { HardStateRecord, LogStart, SegmentRef } from "../types.ts";
 import type { FileSystem } from "./file-system.ts";
 import { HARD_STATE_FILE } from "./layout.ts";

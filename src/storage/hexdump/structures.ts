@@ -1,5 +1,5 @@
 import { FRAME_HEADER_BYTES, type FrameHeader, viewOf } from "../../common/frame.ts";
-import type { StructurePicture, Subject } from "../../common/scene.ts";
+import type { StructurePicture, Subject } from "../../common/scene/scene.ts";
 import {
   COMPACTED_FOOTER_BYTES,
   COMPACTED_INDEX_ENTRY_BYTES,

@@ -1,5 +1,5 @@
 import type { LogIndex } from "../../common/brand.ts";
-import type { BatchRun } from "../../common/scene.ts";
+import type { BatchRun } from "../../common/scene/scene.ts";
 import type { Segment } from "./log-contents.ts";
 
 /** The most entries that the web page has room to draw. */

@@ -2,7 +2,7 @@ import type { LogIndex } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import type { Frame } from "../../common/frame.ts";
 import { deferred } from "../../common/promises.ts";
-import type { EntryId } from "../../raft/types.ts";
+import type { EntryId } from "../../raft/index.ts";
 import type { FaultyEntry, Possession } from "../types.ts";
 import type { FrameReader } from "./frame-reader.ts";
 import type { LogContents, Segment } from "./log-contents.ts";

@@ -7,7 +7,7 @@ import {
   viewOf,
   writeU64,
 } from "../../common/frame.ts";
-import type { TermRun } from "../../raft/types.ts";
+import type { TermRun } from "../../raft/index.ts";
 import type { File } from "../disk/file-system.ts";
 import { readAt } from "../disk/files.ts";
 import type { SegmentStatus } from "../types.ts";

@@ -1,6 +1,6 @@
 import { assert } from "../../common/assert.ts";
 import type { LogIndex, Offset } from "../../common/brand.ts";
-import type { EntryId } from "../../raft/types.ts";
+import type { EntryId } from "../../raft/index.ts";
 import { StorageBudgets } from "../budgets.ts";
 import { deflatedFrom, deflateName } from "../compression/compressed-file.ts";
 import { removeIfPresent, replaceFile } from "../disk/files.ts";

@@ -3,7 +3,7 @@ import { crc32 } from "node:zlib";
 import { assert } from "../../common/assert.ts";
 import type { LogIndex, Offset, Term } from "../../common/brand.ts";
 import { type Frame, type FrameBlock, payloadOf, viewOf } from "../../common/frame.ts";
-import type { TermRun } from "../../raft/types.ts";
+import type { TermRun } from "../../raft/index.ts";
 import type { File } from "../disk/file-system.ts";
 import type { SegmentRef, SegmentState, SegmentStatus } from "../types.ts";
 import {

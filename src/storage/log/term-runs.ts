@@ -1,7 +1,7 @@
 import { assert } from "../../common/assert.ts";
 import { countHolding } from "../../common/binary-search.ts";
 import type { LogIndex, Term } from "../../common/brand.ts";
-import type { EntryId, LogTerms, TermRun } from "../../raft/types.ts";
+import type { EntryId, LogTerms, TermRun } from "../../raft/index.ts";
 
 /**
  * Stores the term of every entry as runs of equal terms, which takes a few numbers per election.

@@ -1,8 +1,8 @@
 import { assert } from "../../common/assert.ts";
 import type { LogIndex, Offset } from "../../common/brand.ts";
 import { type EntryType, type Frame, FrameBlock } from "../../common/frame.ts";
-import type { BatchRun } from "../../common/scene.ts";
-import type { EntryId, LogTerms } from "../../raft/types.ts";
+import type { BatchRun } from "../../common/scene/scene.ts";
+import type { EntryId, LogTerms } from "../../raft/index.ts";
 import type { LogJournal } from "../journal/log-journal.ts";
 import type { LookupTrail } from "../lookup-trail.ts";
 import type { CheckpointStore } from "../snapshots/checkpoints.ts";

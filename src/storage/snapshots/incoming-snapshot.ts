@@ -3,7 +3,7 @@ import { assert } from "../../common/assert.ts";
 import { LogIndex, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import { isCount, isText } from "../../common/json-fields.ts";
-import type { EntryId } from "../../raft/types.ts";
+import type { EntryId } from "../../raft/index.ts";
 import { hashOfFile, readExactly, replaceFile } from "../disk/files.ts";
 import type { StagedFile } from "../compaction/types.ts";
 import { type File, type FileSystem, isNoRoom, withFile } from "../disk/file-system.ts";

@@ -1,7 +1,7 @@
 import { unreachable } from "../../common/assert.ts";
 import type { NodeId } from "../../common/brand.ts";
 import type { LogId } from "../../common/log-id.ts";
-import type { Message } from "../../raft/messages.ts";
+import type { Message } from "../../raft/index.ts";
 import { isAnswer, type LogPeerHandler, type PeerMessage } from "../peer-transport.ts";
 import type { ReplicationSpans } from "../replication-spans.ts";
 import { BatchQueue } from "./batch-queue.ts";

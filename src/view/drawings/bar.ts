@@ -1,5 +1,5 @@
-import type { ByteRange } from "../../common/disk-recording.ts";
-import type { FileLayout, FrameLayout } from "../../common/file-layout.ts";
+import type { ByteRange } from "../../common/scene/disk-recording.ts";
+import type { FileLayout, FrameLayout } from "../../common/scene/file-layout.ts";
 import { indexText, offsetRangeText } from "../numbers.ts";
 
 /**

@@ -1,7 +1,7 @@
 // This module finds the records that a compaction has dropped, by comparing the log's files before
 // and after.
-import type { FileLayout } from "../../common/file-layout.ts";
-import type { EventRecord } from "../../common/scene.ts";
+import type { FileLayout } from "../../common/scene/file-layout.ts";
+import type { EventRecord } from "../../common/scene/scene.ts";
 import { offsetRangeText } from "../numbers.ts";
 import { type Bar, barOf } from "./bar.ts";
 

@@ -1,7 +1,7 @@
 // This file computes, step by step, the drawing of how a node finds a record by offset or time.
-import type { ByteRange } from "../../common/disk-recording.ts";
-import type { FileLayout, FrameLayout } from "../../common/file-layout.ts";
-import type { LookupRecord, LookupStep } from "../../common/scene.ts";
+import type { ByteRange } from "../../common/scene/disk-recording.ts";
+import type { FileLayout, FrameLayout } from "../../common/scene/file-layout.ts";
+import type { LookupRecord, LookupStep } from "../../common/scene/scene.ts";
 
 /**
  * The state of one segment or entry in a binary search: still a candidate (`open`), being compared,

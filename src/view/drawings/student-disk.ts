@@ -6,7 +6,7 @@ import type {
   DiskRecording,
   FilePicture,
   NameChange,
-} from "../../common/disk-recording.ts";
+} from "../../common/scene/disk-recording.ts";
 import { type Bar, bytesText, type Part } from "./bar.ts";
 
 /** The bytes of a file that one step wrote. */

@@ -1,6 +1,6 @@
 // This file draws a write that was torn by a power loss, and how the node dealt with it at its next
 // start.
-import type { FileLayout } from "../../common/file-layout.ts";
+import type { FileLayout } from "../../common/scene/file-layout.ts";
 import type { SceneHistory } from "../history.ts";
 import { indexText } from "../numbers.ts";
 import { type Bar, barOf, type Part } from "./bar.ts";

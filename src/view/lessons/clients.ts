@@ -148,5 +148,8 @@ export const EXACTLY_ONCE: Lesson = {
   startMs: 3000,
   controls: ["kill"],
   onRealNodes: false,
-  sources: [{ file: "src/client/producer-session.ts" }, { file: "docs/internals/wire.md" }],
+  sources: [
+    { file: "src/client/producer/producer-session.ts" },
+    { file: "docs/internals/wire.md" },
+  ],
 };

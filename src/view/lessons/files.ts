@@ -1,4 +1,4 @@
-import type { LookupRecord } from "../../common/scene.ts";
+import type { LookupRecord } from "../../common/scene/scene.ts";
 import { EPOCH_MS } from "../../sim/virtual-time.ts";
 import type { NodeView } from "../history.ts";
 import type { Moment } from "../moment.ts";

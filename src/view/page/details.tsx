@@ -7,7 +7,7 @@ import type {
   NodePicture,
   SegmentPicture,
   StructurePicture,
-} from "../../common/scene.ts";
+} from "../../common/scene/scene.ts";
 import { messageName } from "../../sim/sandbox/scenario.ts";
 import { decodeRecordBatch } from "../../wire/records/record-batch.ts";
 import { bytesText } from "../../wire/answers/record-text.ts";

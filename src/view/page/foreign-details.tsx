@@ -1,4 +1,4 @@
-import type { MessageRecord } from "../../common/scene.ts";
+import type { MessageRecord } from "../../common/scene/scene.ts";
 import type { NodeView } from "../history.ts";
 import { termOf } from "./layout.ts";
 import { messageText } from "./message-drawing.ts";

@@ -1,5 +1,5 @@
 import { COPY_CLOSED } from "../../common/event-text.ts";
-import type { SegmentPicture } from "../../common/scene.ts";
+import type { SegmentPicture } from "../../common/scene/scene.ts";
 import { batchAt } from "../batches.ts";
 import type { NodeView } from "../history.ts";
 import type { Moment } from "../moment.ts";

@@ -1,6 +1,6 @@
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { exactName, namesOnePartition } from "../../common/partition-name.ts";
-import type { LogSummary } from "../../common/scene.ts";
+import type { LogSummary } from "../../common/scene/scene.ts";
 import { topicOf } from "../../common/topics.ts";
 import { addressOf, type WideViewName } from "./address.ts";
 import type { Viewer } from "./viewer.ts";

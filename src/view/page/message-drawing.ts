@@ -1,4 +1,4 @@
-import type { MessageRecord } from "../../common/scene.ts";
+import type { MessageRecord } from "../../common/scene/scene.ts";
 import { marksOf } from "../lab-messages.ts";
 import { indexRangeText } from "../numbers.ts";
 import type { LogSpan } from "./log-axis.ts";

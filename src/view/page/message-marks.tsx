@@ -1,4 +1,4 @@
-import type { MessageRecord } from "../../common/scene.ts";
+import type { MessageRecord } from "../../common/scene/scene.ts";
 import { fieldTexts, marksOf } from "../lab-messages.ts";
 
 interface Props {

@@ -1,4 +1,4 @@
-import type { MessageRecord, SegmentPicture } from "../../common/scene.ts";
+import type { MessageRecord, SegmentPicture } from "../../common/scene/scene.ts";
 
 /** The tables and forms beside the nodes. */
 export const TOOLS = [

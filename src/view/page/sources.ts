@@ -1,6 +1,6 @@
-import type { Overview } from "../../common/overview.ts";
-import type { JobsQuery, QueueAction, QueuePage } from "../../common/queue-page.ts";
-import type { LogSummary, SceneHead, SceneRecord } from "../../common/scene.ts";
+import type { Overview } from "../../common/scene/overview.ts";
+import type { JobsQuery, QueueAction, QueuePage } from "../../common/scene/queue-page.ts";
+import type { LogSummary, SceneHead, SceneRecord } from "../../common/scene/scene.ts";
 import { SANDBOX_VERBS, type SandboxAction, type Scenario } from "../../sim/sandbox/scenario.ts";
 import type { SceneHistory } from "../history.ts";
 import type { BrokenRule, FromWorker, Request, ToWorker } from "../sandbox/messages.ts";

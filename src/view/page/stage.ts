@@ -1,5 +1,5 @@
 import { sizeText } from "../../common/event-text.ts";
-import type { SegmentPicture } from "../../common/scene.ts";
+import type { SegmentPicture } from "../../common/scene/scene.ts";
 import type { SceneHistory } from "../history.ts";
 import { Moment } from "../moment.ts";
 import { indexRangeText, offsetRangeText, shortNames } from "../numbers.ts";

@@ -1,5 +1,5 @@
 import { sizeText, timeText } from "../../common/event-text.ts";
-import type { GroupPicture, RecordPicture, SegmentPicture } from "../../common/scene.ts";
+import type { GroupPicture, RecordPicture, SegmentPicture } from "../../common/scene/scene.ts";
 import { GROUP } from "../../sim/sandbox/scenario.ts";
 import { lagAgeText, lagText, membersText, sourceText } from "../../wire/answers/group-position.ts";
 import { PAGE_ROWS } from "../../wire/answers/record-pages.ts";

@@ -1,4 +1,4 @@
-import type { MessageRecord, NodePicture } from "../../common/scene.ts";
+import type { MessageRecord, NodePicture } from "../../common/scene/scene.ts";
 import type { SceneHistory } from "../history.ts";
 import { Moment } from "../moment.ts";
 import type { StoryItem } from "../story.ts";

@@ -1,5 +1,11 @@
-import type { FileLayout } from "../../common/file-layout.ts";
-import type { Query, SceneHead, StructurePicture, Subject, Tables } from "../../common/scene.ts";
+import type { FileLayout } from "../../common/scene/file-layout.ts";
+import type {
+  Query,
+  SceneHead,
+  StructurePicture,
+  Subject,
+  Tables,
+} from "../../common/scene/scene.ts";
 import type { SandboxAction, SandboxVerb, Scenario } from "../../sim/sandbox/scenario.ts";
 import { SceneHistory } from "../history.ts";
 import type { LessonRun, WayBack } from "../lessons/course.ts";

@@ -1,5 +1,5 @@
-import type { LayoutQuery } from "../../common/file-layout.ts";
-import type { Query, SceneRecord, Subject } from "../../common/scene.ts";
+import type { LayoutQuery } from "../../common/scene/file-layout.ts";
+import type { Query, SceneRecord, Subject } from "../../common/scene/scene.ts";
 import type { RunOptions } from "../../sim/options.ts";
 import type { Scenario } from "../../sim/sandbox/scenario.ts";
 

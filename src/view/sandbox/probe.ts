@@ -1,4 +1,4 @@
-import type { FileLayout, LayoutQuery } from "../../common/file-layout.ts";
+import type { FileLayout, LayoutQuery } from "../../common/scene/file-layout.ts";
 import type { RunOptions } from "../../sim/options.ts";
 import { fileLayouts } from "../../sim/sandbox/file-layouts.ts";
 import { Sandbox } from "../../sim/sandbox/sandbox.ts";

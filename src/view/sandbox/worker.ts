@@ -1,4 +1,4 @@
-import type { SceneRecord } from "../../common/scene.ts";
+import type { SceneRecord } from "../../common/scene/scene.ts";
 import type { Violation } from "../../sim/checkers/index.ts";
 import type { RunOptions } from "../../sim/options.ts";
 import { Sandbox } from "../../sim/sandbox/sandbox.ts";

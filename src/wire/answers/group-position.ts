@@ -1,6 +1,6 @@
 // This file computes the position of a consumer group for programs, commands and the page.
 import { elapsedText } from "../../common/event-text.ts";
-import type { GroupActivity, GroupMemberInfo, GroupPosition } from "../../common/scene.ts";
+import type { GroupActivity, GroupMemberInfo, GroupPosition } from "../../common/scene/scene.ts";
 import type { WireName } from "../messages/log-messages.ts";
 
 /** The range of offsets in the log that a group reads. Older nodes do not report the start. */

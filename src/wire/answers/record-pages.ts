@@ -7,7 +7,7 @@ import type {
   RecordPicture,
   RecordsPicture,
   WholeRecord,
-} from "../../common/scene.ts";
+} from "../../common/scene/scene.ts";
 import type { Channel } from "../call-network.ts";
 import type { LogRecord } from "../messages/log-messages.ts";
 import { frameRecords, iterateFrames } from "../records/frame-records.ts";

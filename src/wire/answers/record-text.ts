@@ -1,6 +1,6 @@
 // This file turns the bytes of records into the texts that the page shows, and the user's texts
 // into the bytes to look for.
-import type { RecordPicture, WholeRecord } from "../../common/scene.ts";
+import type { RecordPicture, WholeRecord } from "../../common/scene/scene.ts";
 import type { LogRecord, WireHeader } from "../messages/log-messages.ts";
 
 /** A key or value that is longer than this is cut off in a table. */

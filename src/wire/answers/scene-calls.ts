@@ -1,7 +1,7 @@
 // This file has the calls that the page makes to a node, whether it is simulated or real.
 import { LogError } from "../../common/errors.ts";
-import type { LookupRecord, Query, Tables } from "../../common/scene.ts";
-import { segmentPictureOf } from "../../common/scene-changes.ts";
+import type { LookupRecord, Query, Tables } from "../../common/scene/scene.ts";
+import { segmentPictureOf } from "../../common/scene/scene-changes.ts";
 import type { Channel } from "../call-network.ts";
 import { positionOf } from "./group-position.ts";
 import { readFromIn } from "../read-from.ts";

@@ -1,7 +1,7 @@
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { expect, it, vi } from "vitest";
-import { RecordOutput } from "../../../src/service/http-output.ts";
+import { RecordOutput } from "../../../src/service/http/output.ts";
 import { turns } from "../../support/until.ts";
 
 it("An event stream that has ended sends no heartbeat while its reader is stalled", async () => {

@@ -8,7 +8,7 @@ import { LogError } from "../../../src/common/errors.ts";
 import { systemClock } from "../../../src/common/system-ports.ts";
 import { hashOfToken } from "../../../src/service/access.ts";
 import { AccessControl } from "../../../src/service/access.ts";
-import { type HttpService, startHttp } from "../../../src/service/http.ts";
+import { type HttpService, startHttp } from "../../../src/service/http/server.ts";
 import { startService } from "../../../src/service/server.ts";
 import { TestAuthority } from "../../support/certificates.ts";
 import { type FakeCluster, startFakeCluster } from "../../support/fake-cluster.ts";

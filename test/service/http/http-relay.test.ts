@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import { Readable } from "node:stream";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { systemScheduler } from "../../../src/common/system-ports.ts";
-import { Relay } from "../../../src/service/http-relay.ts";
+import { Relay } from "../../../src/service/http/relay.ts";
 
 const options = { scheduler: systemScheduler };
 

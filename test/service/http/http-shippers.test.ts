@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { request } from "node:https";
 import { gzipSync } from "node:zlib";
 import { describe, expect, it } from "vitest";
-import { startHttp } from "../../../src/service/http.ts";
+import { startHttp } from "../../../src/service/http/server.ts";
 import { frameRecords } from "../../../src/wire/records/frame-records.ts";
 import type { TlsCredentials } from "../../../src/wire/tls/tls.ts";
 import { TestAuthority } from "../../support/certificates.ts";

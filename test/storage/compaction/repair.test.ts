@@ -4,7 +4,7 @@ import type { Offset } from "../../../src/common/brand.ts";
 import { crashOutcomes, everyBoundary, SimDisk } from "../../../src/sim/disk/index.ts";
 import type { CompactedLog } from "../../../src/storage/compaction/index.ts";
 import { FetchedFiles } from "../../../src/storage/compaction/compacted-files.ts";
-import type { FileSystem } from "../../../src/storage/index.ts";
+import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { withoutDirectorySync } from "../../support/altered-file-system.ts";
 import {
   compactAll,

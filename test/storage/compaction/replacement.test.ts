@@ -6,7 +6,7 @@ import {
   inlineWorkers,
   type StagedFile,
 } from "../../../src/storage/compaction/index.ts";
-import type { FileSystem } from "../../../src/storage/index.ts";
+import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { batchCodec } from "../../../src/wire/records/record-batch.ts";
 import {
   compactAll,

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { SimDisk } from "../../../src/sim/disk/index.ts";
 import { inflatingFileSystem } from "../../../src/storage/compression/inflating-file-system.ts";
 import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
-import { repairDataDirectory } from "../../../src/storage/index.ts";
+import { repairDataDirectory } from "../../../src/storage/recovery/repair.ts";
 import { listSegments } from "../../../src/storage/recovery/list.ts";
 import { verifyDataDirectory } from "../../../src/storage/recovery/verify.ts";
 import { lines, writtenDisk } from "../support/written-disk.ts";

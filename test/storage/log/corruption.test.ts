@@ -2,7 +2,9 @@ import { crc32 } from "node:zlib";
 import { describe, expect, it, vi } from "vitest";
 import type { LogIndex } from "../../../src/common/brand.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
-import { initialChain, openDataDirectory, openSegmentedLog } from "../../../src/storage/index.ts";
+import { openDataDirectory } from "../../../src/storage/data-directory.ts";
+import { initialChain } from "../../../src/storage/disk/identity.ts";
+import { openSegmentedLog } from "../../../src/storage/recovery/recover-log.ts";
 import { INDEX_ENTRY_BYTES } from "../../../src/storage/log/index-entry.ts";
 import {
   eachByte,

@@ -10,7 +10,7 @@ import {
 } from "../../../src/sim/disk/index.ts";
 import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
 import { sharedDisk } from "../../../src/storage/disk/shared-disk.ts";
-import type { FileSystem } from "../../../src/storage/index.ts";
+import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { withoutSync } from "../../support/altered-file-system.ts";
 import { testKey } from "../../support/encryption.ts";
 import { digestOf } from "./support/disk-digest.ts";

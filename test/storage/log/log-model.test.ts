@@ -2,7 +2,8 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { LogIndex, Offset } from "../../../src/common/brand.ts";
 import { assert } from "../../../src/common/assert.ts";
-import type { WriteAheadLog, StampInput } from "../../../src/storage/index.ts";
+import type { WriteAheadLog } from "../../../src/storage/log/write-ahead-log.ts";
+import type { StampInput } from "../../../src/storage/types.ts";
 import { append, bytesOf, data, newDisk, openLog, other, readAll } from "./support/log-bench.ts";
 import { LogModel } from "./support/log-model.ts";
 

@@ -1,10 +1,10 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { LogIndex, Offset } from "../../../src/common/brand.ts";
 import type { SimDisk } from "../../../src/sim/disk/index.ts";
-import { type FileSystem, newestInLog } from "../../../src/storage/index.ts";
+import { altered, type FileSystem } from "../../../src/storage/disk/file-system.ts";
+import { newestInLog } from "../../../src/storage/recovery/recover-log.ts";
 import { append, data, LOG, newDisk, type OpenLog, openLog, other } from "./support/log-bench.ts";
 import { diskAfter, FAR_AHEAD, startAfterSegment } from "./support/tracked-prefix.ts";
-import { altered } from "../../../src/storage/disk/file-system.ts";
 import { parseFrames } from "../../support/log-frames.ts";
 
 /** Entries 1 to 4, 5 to 8 and 9 to 12 sealed, each with a checkpoint; 13 and 14 in the active. */

@@ -3,18 +3,13 @@ import { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import { encodeFrame, type Frame, FrameBlock, type FrameStamp } from "../../../src/common/frame.ts";
 import { encodeControl } from "../../../src/statemachine/control.ts";
-import {
-  initialChain,
-  type LogTail,
-  type RollSettings,
-  type StampInput,
-} from "../../../src/storage/index.ts";
+import { initialChain } from "../../../src/storage/disk/identity.ts";
+import type { LogEnd, LogTail, RollSettings, StampInput } from "../../../src/storage/types.ts";
 import {
   followFault,
   isRollRequest,
   MAX_NON_DATA_BYTES,
 } from "../../../src/storage/log/log-tail.ts";
-import type { LogEnd } from "../../../src/storage/types.ts";
 import { bytesOf, data, other } from "./support/log-bench.ts";
 import { emptyTail, nextTail, parseFrames, stampFrames } from "../../support/log-frames.ts";
 

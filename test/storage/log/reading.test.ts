@@ -3,8 +3,7 @@ import { assert } from "../../../src/common/assert.ts";
 import type { LogIndex, Offset } from "../../../src/common/brand.ts";
 import type { Frame } from "../../../src/common/frame.ts";
 import { randomInteger, seededRandom } from "../../../src/common/ports.ts";
-import type { FileSystem } from "../../../src/storage/index.ts";
-import { altered } from "../../../src/storage/disk/file-system.ts";
+import { altered, type FileSystem } from "../../../src/storage/disk/file-system.ts";
 import {
   append,
   bytesOf,

@@ -3,7 +3,8 @@ import { LogIndex, Offset } from "../../../src/common/brand.ts";
 import type { Frame } from "../../../src/common/frame.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
 import type { SimDisk } from "../../../src/sim/disk/index.ts";
-import { openDataDirectory, type SegmentRef } from "../../../src/storage/index.ts";
+import { openDataDirectory } from "../../../src/storage/data-directory.ts";
+import type { SegmentRef } from "../../../src/storage/types.ts";
 import { INDEX_ENTRY_BYTES } from "../../../src/storage/log/index-entry.ts";
 import {
   append,

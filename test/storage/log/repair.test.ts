@@ -2,7 +2,8 @@ import { setImmediate } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import type { LogIndex, Term } from "../../../src/common/brand.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
-import type { FaultyEntry, WriteAheadLog } from "../../../src/storage/index.ts";
+import type { WriteAheadLog } from "../../../src/storage/log/write-ahead-log.ts";
+import type { FaultyEntry } from "../../../src/storage/types.ts";
 import { ROLL_REQUEST } from "../../../src/storage/log/log-tail.ts";
 import {
   FIRST,

@@ -4,7 +4,7 @@ import { LogIndex, Term } from "../../../src/common/brand.ts";
 import { type Frame, FrameBlock } from "../../../src/common/frame.ts";
 import { MAX_GROUP_BYTES, MAX_TAIL_CACHE_BYTES } from "../../../src/common/limits.ts";
 import { randomInteger, seededRandom } from "../../../src/common/ports.ts";
-import type { LogTail } from "../../../src/storage/index.ts";
+import type { LogTail } from "../../../src/storage/types.ts";
 import { TailCache } from "../../../src/storage/log/tail-cache.ts";
 import {
   append,

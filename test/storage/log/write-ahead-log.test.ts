@@ -8,7 +8,7 @@ import { seededRandom } from "../../../src/common/ports.ts";
 import { deferred } from "../../../src/common/promises.ts";
 import type { SimDisk } from "../../../src/sim/disk/index.ts";
 import { altered, type FileSystem } from "../../../src/storage/disk/file-system.ts";
-import { openDataDirectory } from "../../../src/storage/index.ts";
+import { openDataDirectory } from "../../../src/storage/data-directory.ts";
 import { nodeFileSystem } from "../../../src/storage/node-file-system.ts";
 import {
   append,

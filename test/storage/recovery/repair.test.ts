@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
 import type { SimDisk } from "../../../src/sim/disk/index.ts";
-import { type RepairFinding, repairDataDirectory } from "../../../src/storage/index.ts";
+import { repairDataDirectory, type RepairFinding } from "../../../src/storage/recovery/repair.ts";
 import {
   FIRST,
   FRAME_BYTES,

@@ -13,7 +13,7 @@ import { type ImageKind, IMAGES } from "../../../src/sim/matrix/image-recipes.ts
 import { CompactedLog, inlineWorkers } from "../../../src/storage/compaction/index.ts";
 import { inflatingFileSystem } from "../../../src/storage/compression/inflating-file-system.ts";
 import { readWhole } from "../../../src/storage/disk/files.ts";
-import { openDataDirectory } from "../../../src/storage/index.ts";
+import { openDataDirectory } from "../../../src/storage/data-directory.ts";
 import {
   isCorruption,
   verifyDataDirectory,

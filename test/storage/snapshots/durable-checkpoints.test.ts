@@ -2,7 +2,8 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
 import { ALL_LOST, crashOutcomes, everyBoundary, SimDisk } from "../../../src/sim/disk/index.ts";
 import { CheckpointStore } from "../../../src/storage/snapshots/checkpoints.ts";
-import type { Checkpoint, FileSystem } from "../../../src/storage/index.ts";
+import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
+import type { Checkpoint } from "../../../src/storage/types.ts";
 import { withoutDirectorySync } from "../../support/altered-file-system.ts";
 
 const FOLDER = "data/snapshots";

@@ -45,14 +45,18 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     folders: [...BELOW_RUNTIME, "runtime", "server", "client", "sim"],
     packages: ["yaml", "zod"],
   },
-  // Programs import this folder to run real or simulated nodes themselves.
-  embedding: { folders: [...BELOW_RUNTIME, "runtime", "server", "client", "sim", "chaos"] },
+  embedding: { folders: [...BELOW_RUNTIME, "runtime", "server", "client"] },
+  testing: {
+    folders: [...BELOW_RUNTIME, "runtime", "server", "client", "sim", "chaos", "embedding"],
+  },
   "index.ts": { folders: ["common", "client", "wire"] },
 };
 
 /** The adapters for Node.js. The simulator has its own adapters in their place. */
 const NODE_ADAPTER =
   /^src\/(storage\/node-|transport\/grpc-|common\/system-|server\/|wire\/(grpc\/(grpc-|calls)|ports\/port-calls)|service\/(server|grpc-|http)|kafka\/(port|records\/compression)|client\/(client|index))/;
+
+const INSIDE_CORE = /^src\/raft\/(?!index\.ts$)/;
 
 /** Returns the first path segment below `src/`: a folder, or a file at the top. */
 export function folderOf(path: string): string {
@@ -62,6 +66,8 @@ export function folderOf(path: string): string {
 function refusal(found: Import): string | undefined {
   const folder = folderOf(found.from);
   const layer = LAYERS[folder];
+  if (folder !== "raft" && INSIDE_CORE.test(found.target ?? ""))
+    return "the core is imported through src/raft/index.ts";
   if (folder === "cli") return undefined;
   if (layer === undefined) return `src/${folder} is not in the table of layers`;
   if (found.target === undefined) {

@@ -22,14 +22,18 @@ export function narrowedTests(files: readonly SourceFile[]): readonly Fault[] {
   );
 }
 
-/** Finds folders of `src/` that no short test imports. `npm test` must cover every folder. */
+/**
+ * Finds folders of `src/` that no short test imports. `npm test` must cover every folder. A library
+ * counts as one folder, because it is tested through its entry point.
+ */
 export function foldersWithoutShortTest(
   sources: readonly SourceFile[],
   tests: readonly SourceFile[],
   longTests: readonly string[],
 ): readonly Fault[] {
   const short = tests.filter(({ path }) => path.endsWith(".test.ts") && !longTests.includes(path));
-  const folderOf = (path: string) => posix.dirname(path);
+  const folderOf = (path: string) =>
+    /^src\/(client|testing)\b/.exec(path)?.[0] ?? posix.dirname(path);
   const tested = new Set(short.flatMap(importsOf).map(({ target }) => folderOf(target ?? "")));
   const folders = new Set(sources.map(({ path }) => folderOf(path)));
   return [...folders]

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import type { Overview } from "../../../src/common/overview.ts";
+import type { Overview } from "../../../src/common/scene/overview.ts";
 import { OverviewFeed } from "../../../src/view/page/overview/feed.ts";
 
 const WELL: Overview = { ageMs: 0, problems: [], nodes: [], logs: [], groups: [], queues: [] };

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { type Deferred, deferred } from "../../../src/common/promises.ts";
-import type { RecordPicture, RecordsPicture } from "../../../src/common/scene.ts";
+import type { RecordPicture, RecordsPicture } from "../../../src/common/scene/scene.ts";
 import { Search } from "../../../src/view/page/records/search.ts";
 
 /** A search of 300 offsets, whose steps the test answers. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { LookupRecord, RecordsPicture } from "../../../src/common/scene.ts";
+import type { LookupRecord, RecordsPicture } from "../../../src/common/scene/scene.ts";
 import { Sandbox } from "../../../src/sim/sandbox/sandbox.ts";
 import type { SandboxAction, Variant } from "../../../src/sim/sandbox/scenario.ts";
 import { askNode, inspectDisk } from "../../../src/sim/sandbox/scene-probe.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { AppendRecord, SceneRecord } from "../../../src/common/scene.ts";
+import type { AppendRecord, SceneRecord } from "../../../src/common/scene/scene.ts";
 import { Sandbox } from "../../../src/sim/sandbox/sandbox.ts";
 import type { SandboxAction, SandboxVerb } from "../../../src/sim/sandbox/scenario.ts";
 import { SceneHistory } from "../../../src/view/history.ts";

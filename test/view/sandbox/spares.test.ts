@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { SceneRecord } from "../../../src/common/scene.ts";
+import type { SceneRecord } from "../../../src/common/scene/scene.ts";
 import { Sandbox } from "../../../src/sim/sandbox/sandbox.ts";
 import type { SandboxAction, Scenario } from "../../../src/sim/sandbox/scenario.ts";
 import { Spares } from "../../../src/view/sandbox/spares.ts";

@@ -1,5 +1,5 @@
 import type { Page } from "playwright-core";
-import type { SceneHead, SceneRecord } from "../../../src/common/scene.ts";
+import type { SceneHead, SceneRecord } from "../../../src/common/scene/scene.ts";
 import { valueWhenThere } from "./chromium.ts";
 
 /** Shows `count` nodes with their buttons. The first leads, and each other is further behind. */

@@ -1,4 +1,4 @@
-import type { SceneRecord } from "../../../src/common/scene.ts";
+import type { SceneRecord } from "../../../src/common/scene/scene.ts";
 import { Sandbox } from "../../../src/sim/sandbox/sandbox.ts";
 import type { Scenario } from "../../../src/sim/sandbox/scenario.ts";
 

@@ -9,9 +9,7 @@ import {
 } from "../../../common/frame.ts";
 import { MAX_APPEND_ENTRIES_BYTES, MAX_UNCOMMITTED_BYTES } from "../../../common/limits.ts";
 import { deferred, type Deferred } from "../../../common/promises.ts";
-import type { Effect } from "../../../raft/index.ts";
-import { changeTo } from "../../../raft/membership.ts";
-import type { Membership, RejectReason } from "../../../raft/types.ts";
+import { changeTo, type Effect, type Membership, type RejectReason } from "../../../raft/index.ts";
 import { type Control, encodeControl } from "../../../statemachine/control.ts";
 import {
   type CursorControl,
@@ -21,7 +19,7 @@ import {
 import { encodeMembers } from "../../../statemachine/members.ts";
 import { isQueueControl, type QueueControl } from "../../../statemachine/queue-controls.ts";
 import { type LogSettings, settingsProblem } from "../../../statemachine/settings.ts";
-import { isTimePeriod, stampBlock } from "../../../storage/index.ts";
+import { isTimePeriod, stampBlock } from "../../../storage/log/log-tail.ts";
 import { keyNamedIn } from "../encryption.ts";
 import { requireFeature } from "../features.ts";
 import { withLongerSegments } from "../checkpoints/large-state.ts";

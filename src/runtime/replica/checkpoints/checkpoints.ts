@@ -3,7 +3,7 @@ import { FIRST_CLUSTER_VERSION } from "../../../common/cluster-version.ts";
 import { type FatalError, LogError } from "../../../common/errors.ts";
 import { type Frame, FRAME_HEADER_BYTES } from "../../../common/frame.ts";
 import { CorruptionError, START_EMPTY } from "../../../storage/disk/corruption.ts";
-import type { Configuration, EntryId, LogTerms } from "../../../raft/types.ts";
+import type { Configuration, EntryId, LogTerms } from "../../../raft/index.ts";
 import {
   checkControl,
   decodeStateImage,

@@ -1,6 +1,6 @@
 import type { Offset } from "../../../common/brand.ts";
 import type { LogError } from "../../../common/errors.ts";
-import type { GroupActivity } from "../../../common/scene.ts";
+import type { GroupActivity } from "../../../common/scene/scene.ts";
 import type { Cursor, CursorKind, SourceId } from "../../../statemachine/cursors.ts";
 import type { ReadRange } from "../../../wire/answers/group-position.ts";
 import type { ProducerOpened } from "../appends/append-api.ts";

@@ -5,7 +5,7 @@ import { KAFKA_PRODUCER_IDLE_MS, MAX_RECEIVED_NUMBER } from "../../../common/lim
 import { nameInCommand } from "../../../common/log-hints.ts";
 import { DEFAULT_LOG } from "../../../common/log-id.ts";
 import { partitionOf } from "../../../common/partition-name.ts";
-import type { GroupActivity, GroupMemberInfo } from "../../../common/scene.ts";
+import type { GroupActivity, GroupMemberInfo } from "../../../common/scene/scene.ts";
 import {
   type Cursor,
   type CursorKind,

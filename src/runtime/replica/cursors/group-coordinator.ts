@@ -1,7 +1,7 @@
 import { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { Cancel } from "../../../common/ports.ts";
-import type { GroupMemberInfo } from "../../../common/scene.ts";
+import type { GroupMemberInfo } from "../../../common/scene/scene.ts";
 import { Lease } from "../lease.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { CursorOpened, CursorsApi, GroupMember, GroupPlace } from "./cursors-api.ts";

@@ -1,8 +1,13 @@
 import type { LogIndex, NodeId } from "../../../common/brand.ts";
 import type { LogId } from "../../../common/log-id.ts";
 import { randomInteger } from "../../../common/ports.ts";
-import { FIT, type HandicapCause, HANDICAPS, handicapText } from "../../../raft/handicap.ts";
-import type { RaftStatus } from "../../../raft/status.ts";
+import {
+  FIT,
+  type HandicapCause,
+  HANDICAPS,
+  handicapText,
+  type RaftStatus,
+} from "../../../raft/index.ts";
 import { CHECK_EVERY_MS } from "../../periodic-checks.ts";
 import { type Problem, problemsOf } from "../../problems.ts";
 import type { KeyIndexes } from "../appends/committed-keys.ts";

@@ -1,5 +1,5 @@
 import type { LogIndex } from "../../../common/brand.ts";
-import type { RaftStatus } from "../../../raft/status.ts";
+import type { RaftStatus } from "../../../raft/index.ts";
 
 /**
  * An entry counts as late if this node syncs it at least this long after a majority has done so.

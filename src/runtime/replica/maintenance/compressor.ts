@@ -2,7 +2,7 @@ import type { LogIndex } from "../../../common/brand.ts";
 import type { CompressionResult } from "../../../storage/compaction/compress.ts";
 import { DEFAULT_BLOCK_BYTES } from "../../../storage/compression/compressed-file.ts";
 import { join, LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../../../storage/disk/layout.ts";
-import { DEFAULT_SPACE_MARKS } from "../../../storage/index.ts";
+import { DEFAULT_SPACE_MARKS } from "../../../storage/disk/reserve.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 

@@ -11,10 +11,12 @@ import {
 } from "../../../common/membership.ts";
 import type { Cancel } from "../../../common/ports.ts";
 import { type Deferred, deferred } from "../../../common/promises.ts";
-import { changeTo } from "../../../raft/membership.ts";
-import { mayTakeOver } from "../../../raft/handicap.ts";
-import type { PeerProgressStatus } from "../../../raft/progress.ts";
-import type { RaftStatus } from "../../../raft/status.ts";
+import {
+  changeTo,
+  mayTakeOver,
+  type PeerProgressStatus,
+  type RaftStatus,
+} from "../../../raft/index.ts";
 import type { SegmentStatus, Voter } from "../../../storage/types.ts";
 import { runsLate } from "../../peers/peer-delays.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";

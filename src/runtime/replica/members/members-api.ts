@@ -1,5 +1,5 @@
 import type { NodeId, Term } from "../../../common/brand.ts";
-import type { Membership } from "../../../raft/types.ts";
+import type { Membership } from "../../../raft/index.ts";
 
 /** The members of a log. Only the leader changes them. All promises reject with LogError only. */
 export interface MembersApi {

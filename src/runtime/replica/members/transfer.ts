@@ -2,7 +2,7 @@ import { LogIndex, type NodeId, type Term } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { Cancel } from "../../../common/ports.ts";
 import { type Deferred, deferred } from "../../../common/promises.ts";
-import type { PeerProgressStatus } from "../../../raft/progress.ts";
+import type { PeerProgressStatus } from "../../../raft/index.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { NewLeader } from "./members-api.ts";

@@ -1,5 +1,5 @@
 import type { LogIndex, Offset, Term } from "../../../common/brand.ts";
-import type { LookupStep } from "../../../common/scene.ts";
+import type { LookupStep } from "../../../common/scene/scene.ts";
 import type { FrameRun, RecordLocation } from "../../../storage/types.ts";
 
 /** Reads committed records. */

@@ -1,5 +1,5 @@
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
-import type { DiskRecording, DiskStep, FilePicture } from "../../../common/disk-recording.ts";
+import type { DiskRecording, DiskStep, FilePicture } from "../../../common/scene/disk-recording.ts";
 import { type Bar, scaleOf } from "../../drawings/bar.ts";
 import { drawDisk, nameChangeText, type PowerCutDrawing } from "../../drawings/student-disk.ts";
 import { shortNames, withCode } from "../panel.tsx";

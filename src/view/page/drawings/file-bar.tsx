@@ -1,4 +1,4 @@
-import type { ByteRange } from "../../../common/disk-recording.ts";
+import type { ByteRange } from "../../../common/scene/disk-recording.ts";
 import { type Bar, bytesText, type Part, type Tone } from "../../drawings/bar.ts";
 import { shortNames } from "../panel.tsx";
 

@@ -1,6 +1,6 @@
 import { timeText } from "../../../common/event-text.ts";
-import type { FileLayout, FrameLayout } from "../../../common/file-layout.ts";
-import type { LookupRecord } from "../../../common/scene.ts";
+import type { FileLayout, FrameLayout } from "../../../common/scene/file-layout.ts";
+import type { LookupRecord } from "../../../common/scene/scene.ts";
 import { barOf, bytesText, offsetsOf, type Part } from "../../drawings/bar.ts";
 import {
   drawLookup,

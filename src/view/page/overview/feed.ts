@@ -1,4 +1,4 @@
-import type { Overview } from "../../../common/overview.ts";
+import type { Overview } from "../../../common/scene/overview.ts";
 import { failureOf } from "../answers.ts";
 
 /** The part of the viewer that the feed uses. */

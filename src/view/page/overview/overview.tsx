@@ -1,5 +1,5 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
-import type { Overview, Problem, QueueRow, Row } from "../../../common/overview.ts";
+import type { Overview, Problem, QueueRow, Row } from "../../../common/scene/overview.ts";
 import { showLog } from "../log-choice.tsx";
 import { withCode } from "../panel.tsx";
 import type { Viewer } from "../viewer.ts";

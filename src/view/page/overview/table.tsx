@@ -1,6 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import type { Level, Row } from "../../../common/overview.ts";
+import type { Level, Row } from "../../../common/scene/overview.ts";
 
 export interface Column<R> {
   readonly header: string;

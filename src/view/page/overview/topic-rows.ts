@@ -1,7 +1,7 @@
 // This file merges the overview's rows for the partitions of a topic. The rows arrive with the
 // least healthy partition first. The merged row takes that first row's health, hyperlink and place
 // in the list.
-import { type GroupRow, largest, type LogRow, type Row } from "../../../common/overview.ts";
+import { type GroupRow, largest, type LogRow, type Row } from "../../../common/scene/overview.ts";
 import { gatherBy, type Some, topicOf } from "../../../common/topics.ts";
 
 /** A row that may stand for several partitions. */

@@ -1,5 +1,5 @@
 import { offsetText } from "../../numbers.ts";
-import type { JobRow, QueueChange } from "../../../common/queue-page.ts";
+import type { JobRow, QueueChange } from "../../../common/scene/queue-page.ts";
 
 interface Props {
   readonly jobs: readonly JobRow[];

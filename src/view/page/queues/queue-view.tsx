@@ -6,7 +6,7 @@ import {
   type QueueChange,
   type QueuePage,
   type ShownQueue,
-} from "../../../common/queue-page.ts";
+} from "../../../common/scene/queue-page.ts";
 import { type Answer, failureOf } from "../answers.ts";
 import { showLog } from "../log-choice.tsx";
 import { numberText } from "../overview/columns.tsx";

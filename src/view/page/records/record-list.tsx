@@ -1,6 +1,6 @@
 import { useMemo, useState } from "preact/hooks";
 import { timeText } from "../../../common/event-text.ts";
-import type { RecordPicture, WholeRecord } from "../../../common/scene.ts";
+import type { RecordPicture, WholeRecord } from "../../../common/scene/scene.ts";
 import { offsetText } from "../../numbers.ts";
 import { splitAtMatches, visible } from "../../value-formats.ts";
 import { Whole } from "./whole-record.tsx";

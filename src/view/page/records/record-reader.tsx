@@ -1,5 +1,5 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { Query, RecordsPicture, WholeRecord } from "../../../common/scene.ts";
+import type { Query, RecordsPicture, WholeRecord } from "../../../common/scene/scene.ts";
 import { Moment } from "../../moment.ts";
 import type { Place } from "../../record-place.ts";
 import { addressOf } from "../address.ts";

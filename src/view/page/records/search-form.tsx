@@ -1,6 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import type { Query } from "../../../common/scene.ts";
+import type { Query } from "../../../common/scene/scene.ts";
 import { type Bound, boundIn } from "../../record-place.ts";
 import { visible } from "../../value-formats.ts";
 

@@ -1,5 +1,5 @@
 import { useMemo } from "preact/hooks";
-import type { Query, WholeRecord } from "../../../common/scene.ts";
+import type { Query, WholeRecord } from "../../../common/scene/scene.ts";
 import { visible } from "../../value-formats.ts";
 import { Pending } from "../panel.tsx";
 import { RecordList } from "./record-list.tsx";

@@ -1,4 +1,9 @@
-import type { OffsetRange, Query, RecordPicture, RecordsPicture } from "../../../common/scene.ts";
+import type {
+  OffsetRange,
+  Query,
+  RecordPicture,
+  RecordsPicture,
+} from "../../../common/scene/scene.ts";
 import { PAGE_ROWS } from "../../../wire/answers/record-pages.ts";
 import { messageOf } from "../answers.ts";
 

@@ -1,5 +1,5 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
-import type { WholeRecord } from "../../../common/scene.ts";
+import type { WholeRecord } from "../../../common/scene/scene.ts";
 import { textOf } from "../../../wire/answers/record-text.ts";
 import {
   type Formatted,

@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
 import { codecs } from "../../../../src/client/record.ts";
-import type { View } from "../../../../src/client/view.ts";
+import type { View } from "../../../../src/client/reading/view.ts";
 import { Offset } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import { randomInteger, seededRandom } from "../../../../src/common/ports.ts";

@@ -20,7 +20,7 @@ import {
   type CompactedLogOptions,
 } from "../../../../src/storage/compaction/index.ts";
 import { aesCipher } from "../../../../src/storage/encryption/aes-gcm.ts";
-import type { FileSystem } from "../../../../src/storage/index.ts";
+import type { FileSystem } from "../../../../src/storage/disk/file-system.ts";
 import { batchCodec, decodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 import { testKey } from "../../../support/encryption.ts";
 import { LOG, type SourceLog, type SourceRecord } from "./source-log.ts";

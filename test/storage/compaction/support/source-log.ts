@@ -1,7 +1,7 @@
 import type { LogIndex, Offset, Term } from "../../../../src/common/brand.ts";
 import { encodeFrame, type Frame } from "../../../../src/common/frame.ts";
 import type { SimDisk } from "../../../../src/sim/disk/index.ts";
-import type { SegmentStatus } from "../../../../src/storage/index.ts";
+import type { SegmentStatus } from "../../../../src/storage/types.ts";
 import { encodeFooter } from "../../../../src/storage/log/sealed-segment.ts";
 import { SegmentDigest } from "../../../../src/storage/log/segment.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";

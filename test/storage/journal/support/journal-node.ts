@@ -6,11 +6,8 @@ import { deferred } from "../../../../src/common/promises.ts";
 import { ALL_LOST, SimDisk } from "../../../../src/sim/disk/index.ts";
 import { StorageBudgets } from "../../../../src/storage/budgets.ts";
 import { altered, type FileSystem } from "../../../../src/storage/disk/file-system.ts";
-import {
-  type DataDirectory,
-  type LogStart,
-  openDataDirectory,
-} from "../../../../src/storage/index.ts";
+import { type DataDirectory, openDataDirectory } from "../../../../src/storage/data-directory.ts";
+import type { LogStart } from "../../../../src/storage/types.ts";
 import { SLOT_BYTES } from "../../../../src/storage/journal/format.ts";
 import type { JournalWriter } from "../../../../src/storage/journal/journal-writer.ts";
 import type { LogDirectory } from "../../../../src/storage/log-directory.ts";

@@ -4,7 +4,8 @@ import { FatalError, LogError } from "../../../../src/common/errors.ts";
 import type { Frame } from "../../../../src/common/frame.ts";
 import type { SimDisk } from "../../../../src/sim/disk/index.ts";
 import type { FileSystem } from "../../../../src/storage/disk/file-system.ts";
-import type { FaultyEntry, WriteAheadLog, SegmentStatus } from "../../../../src/storage/index.ts";
+import type { WriteAheadLog } from "../../../../src/storage/log/write-ahead-log.ts";
+import type { FaultyEntry, SegmentStatus } from "../../../../src/storage/types.ts";
 import {
   append,
   bytesOf,

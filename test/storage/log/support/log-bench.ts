@@ -4,18 +4,17 @@ import type { EntryType, Frame, PayloadSealer } from "../../../../src/common/fra
 import { type Scheduler, seededRandom } from "../../../../src/common/ports.ts";
 import type { EntryId } from "../../../../src/raft/types.ts";
 import { SimDisk, type Timing } from "../../../../src/sim/disk/index.ts";
-import {
-  type ClusterIdentity,
-  type DataDirectory,
-  type FaultyEntry,
-  type FileSystem,
-  type LogListener,
-  type WriteAheadLog,
-  openDataDirectory,
-  type RollSettings,
-  type SegmentStatus,
-  type StampInput,
-} from "../../../../src/storage/index.ts";
+import { type DataDirectory, openDataDirectory } from "../../../../src/storage/data-directory.ts";
+import type { FileSystem } from "../../../../src/storage/disk/file-system.ts";
+import type { WriteAheadLog } from "../../../../src/storage/log/write-ahead-log.ts";
+import type {
+  ClusterIdentity,
+  FaultyEntry,
+  LogListener,
+  RollSettings,
+  SegmentStatus,
+  StampInput,
+} from "../../../../src/storage/types.ts";
 import { stampFrames } from "../../../support/log-frames.ts";
 
 /** Segments so small that a handful of entries rolls them. */

@@ -4,7 +4,8 @@ import type { Frame, PayloadSealer } from "../../../../src/common/frame.ts";
 import type { Scheduler } from "../../../../src/common/ports.ts";
 import type { EntryId } from "../../../../src/raft/types.ts";
 import { ALL_LOST, type SimDisk } from "../../../../src/sim/disk/index.ts";
-import type { FileSystem, StampInput } from "../../../../src/storage/index.ts";
+import type { FileSystem } from "../../../../src/storage/disk/file-system.ts";
+import type { StampInput } from "../../../../src/storage/types.ts";
 import {
   append,
   bytesOf,

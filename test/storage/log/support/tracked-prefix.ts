@@ -8,7 +8,9 @@ import {
   type OutcomeLimits,
   type SimDisk,
 } from "../../../../src/sim/disk/index.ts";
-import type { FileSystem, LogStart, WriteAheadLog } from "../../../../src/storage/index.ts";
+import type { FileSystem } from "../../../../src/storage/disk/file-system.ts";
+import type { WriteAheadLog } from "../../../../src/storage/log/write-ahead-log.ts";
+import type { LogStart } from "../../../../src/storage/types.ts";
 import { verifyDataDirectory } from "../../../../src/storage/recovery/verify.ts";
 import { digestOf } from "./disk-digest.ts";
 import { append, bytesOf, data, Heard, LOG, type OpenLog, openLog, other } from "./log-bench.ts";

@@ -1,0 +1,131 @@
+import { reasonOf } from "../../common/error-reasons.ts";
+import { copyError, LogError } from "../../common/errors.ts";
+import { deletedLog } from "../../common/log-errors.ts";
+import { errorAbout } from "../../common/log-hints.ts";
+import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
+import { namesOnePartition, storedName } from "../../common/partition-name.ts";
+import type { Scheduler, SinceCongested } from "../../common/ports.ts";
+import { Scope } from "../../common/scope.ts";
+import type { Channel } from "../../wire/call-network.ts";
+import type { WireConsistency } from "../../wire/messages/log-messages.ts";
+import type { ClusterBinding } from "./binding.ts";
+
+/** The client gives up on a node that does not resolve a name in this time: it may be paused. */
+const RESOLVE_TIMEOUT_MS = 3000;
+/** How long a caller that accepts a local answer waits for a majority first. */
+const MAJORITY_PATIENCE_MS = 500;
+
+/**
+ * Binds calls to one log of the cluster. The first call resolves the name to an id, which never
+ * changes, because offsets, sequences and positions mean nothing in a later log of the same name.
+ */
+export class LogBinding {
+  readonly name: string;
+  /**
+   * Whether the caller has named a whole topic, such as `orders`, and not one partition, such as
+   * `orders@0`. False for the default log.
+   */
+  readonly meansTopic: boolean;
+  readonly #cluster: ClusterBinding;
+  readonly #scheduler: Scheduler;
+  /** The id that the named log must have, if the caller gave one. */
+  readonly #expected: LogId | undefined;
+  #id: LogId | undefined;
+  #partitions = 1;
+  #onResolved: ((partitions: number) => void) | undefined;
+
+  constructor(cluster: ClusterBinding, scheduler: Scheduler, given: string, expected?: LogId) {
+    const name = storedName(given);
+    this.name = name;
+    this.meansTopic = name !== DEFAULT_LOG.name && !namesOnePartition(given);
+    this.#cluster = cluster;
+    this.#scheduler = scheduler;
+    this.#expected = expected;
+    if (name === DEFAULT_LOG.name) this.#id = DEFAULT_LOG.id;
+  }
+
+  get clusterId(): string | undefined {
+    return this.#cluster.clusterId;
+  }
+
+  /** Undefined until the name is resolved. */
+  get id(): LogId | undefined {
+    return this.#id;
+  }
+
+  get isResolved(): boolean {
+    return this.#id !== undefined;
+  }
+
+  /** Records the id that a node returned for the name. Later ids do not replace the first. */
+  resolved(id: LogId, partitions = 1): void {
+    if ((this.#expected ?? id) !== id) throw deletedLog(this.name);
+    if (this.isResolved) return;
+    if (id === DEFAULT_LOG.id)
+      throw new LogError("UNAVAILABLE", `the node gave no id for "${this.name}"`);
+    this.#id = id;
+    this.#partitions = partitions;
+    this.#onResolved?.(partitions);
+  }
+
+  /**
+   * Calls `listener` with the number of partitions in this log's topic, as soon as a node has
+   * reported that number. Only one listener can wait at a time, so a new listener replaces the
+   * earlier one.
+   */
+  whenResolved(listener: (partitions: number) => void): void {
+    if (this.isResolved) listener(this.#partitions);
+    else this.#onResolved = listener;
+  }
+
+  /**
+   * Returns a channel for this log's calls to the node at `address`.
+   * @param isLocal true if the caller accepts what that node knows when no majority answers
+   */
+  channel(address: string, signal: AbortSignal, isLocal = false): Promise<Channel> {
+    if (this.isResolved) return this.#cluster.channel(address, signal, this.#id);
+    return this.#resolve(address, signal, isLocal).then(() => this.channel(address, signal));
+  }
+
+  congestion(address?: string): SinceCongested {
+    return this.#cluster.congestion(address);
+  }
+
+  /**
+   * Works like {@link ClusterBinding.failed}, and adds the name of the log to the error. The nodes
+   * cannot do that for a deleted log, because they have forgotten its name.
+   */
+  failed(address: string, thrown: unknown): LogError {
+    const error = LogError.from(thrown);
+    if (error.code !== "LOG_NOT_FOUND")
+      return errorAbout(this.name, this.#cluster.failed(address, error));
+    if (reasonOf(error) !== "deletedLogId") return errorAbout(this.name, error);
+    return copyError(error, { message: deletedLog(this.name).message });
+  }
+
+  async #resolve(address: string, signal: AbortSignal, isLocal: boolean): Promise<void> {
+    const channel = await this.#cluster.channel(address, signal);
+    const ask = async (consistency: WireConsistency, timeoutMs: number): Promise<void> => {
+      using scope = new Scope()
+        .follow(signal)
+        .limit(this.#scheduler, timeoutMs, this.congestion(address));
+      const request = { name: this.name, consistency };
+      const { id, partitions } = await channel.unary("ResolveLog", request, scope.signal);
+      this.resolved(id, partitions);
+    };
+    try {
+      await ask("CONSISTENCY_LINEARIZABLE", isLocal ? MAJORITY_PATIENCE_MS : RESOLVE_TIMEOUT_MS);
+    } catch (thrown) {
+      const error = LogError.from(thrown);
+      if (!error.retryable && error.code !== "TIMEOUT") throw thrown;
+      // Drop the leader that the error may name, because it is the leader of the default log.
+      const undecided = copyError(error, { leader: undefined, term: undefined });
+      if (!isLocal) throw undecided;
+      await ask("CONSISTENCY_LOCAL", RESOLVE_TIMEOUT_MS).catch((local: unknown) => {
+        // A node that is behind may still have an earlier log of this name. If it runs an earlier
+        // release, it also answers LOG_NOT_FOUND for every log that it does not know yet.
+        throw LogError.from(local).code === "LOG_NOT_FOUND" ? undecided : local;
+      });
+    }
+  }
+}

@@ -1,0 +1,116 @@
+import { LogError } from "../../common/errors.ts";
+import type { Scope } from "../../common/scope.ts";
+import { invalid, kindOf } from "../producer/append-arguments.ts";
+import type { LogRecord } from "../record.ts";
+import type { TailIterator } from "../reading/tail.ts";
+
+/** What a loop has received: a record, or all or part of an array from `batches()`. */
+export type Processed<V = unknown> = LogRecord<V> | readonly LogRecord<V>[];
+
+/** The progress of a member through the log during a period in which no other member is active. */
+export interface Turn<V> {
+  readonly generation: number;
+  readonly tail: TailIterator<V>;
+  /** Ends when the turn ends, which cancels everything that waits for the turn's commits. */
+  readonly scope: Scope;
+  /** Records before this offset belong to an earlier turn. */
+  readonly began: number;
+  /** The offset after the last record that the program has received. */
+  delivered: number;
+  /** The loop has finished or filtered out all records before this offset. */
+  finished: number;
+  /** The position that the last append committed. */
+  appended: number;
+  /** The position of an append that the client gave up on. Nothing may be committed past it. */
+  givenUp?: number | undefined;
+}
+
+/** A range of records: the offset of the first, and the offset after the last. */
+export interface Span {
+  readonly first: number;
+  readonly next: number;
+}
+
+/**
+ * Records that the program receives `records`, which implies that it has finished all earlier
+ * records. Returns the offset after them.
+ */
+export function deliver(turn: Turn<unknown>, records: Processed): number {
+  const { first, next } = offsetsOf(records);
+  turn.finished = first;
+  turn.delivered = next;
+  return next;
+}
+
+/** Records that the log has the results of all records before `next`. */
+export function appended(turn: Turn<unknown>, next: number): void {
+  turn.appended = next;
+  if (next === turn.givenUp) turn.givenUp = undefined;
+}
+
+/** Returns the offset after all records that the program has received or that were filtered out. */
+export function reached({ delivered, finished }: Turn<unknown>): number {
+  return Math.max(delivered, finished);
+}
+
+/** Returns the range of `records`. @throws LogError if this turn has not reached them yet */
+export function spanOf(records: Processed, turn: Turn<unknown>): Span {
+  const span = offsetsOf(records);
+  if (span.next > reached(turn)) throw replaced();
+  return span;
+}
+
+/** Finds the lowest and highest offset, because the program may have sorted its array. */
+function offsetsOf(records: Processed): Span {
+  const all: readonly LogRecord<unknown>[] = Array.isArray(records) ? records : [records];
+  if (all.length === 0) throw noRecord("an empty array");
+  let first = Infinity;
+  let next = 0;
+  for (const record of all) {
+    if (!Number.isSafeInteger(record?.offset))
+      throw noRecord(all === records ? `an array with ${kindOf(record)}` : kindOf(record));
+    first = Math.min(first, record.offset);
+    next = Math.max(next, record.offset + 1);
+  }
+  return { first, next };
+}
+
+/** Refuses to commit past an append that was given up, because its results may be missing. */
+export function checkNoneIsMissing({ givenUp = Infinity }: Turn<unknown>, next: number): void {
+  if (next > givenUp) throw undecided(givenUp);
+}
+
+/**
+ * Checks that an append does not overlap an earlier one. The leader recognizes a repeated append by
+ * its position alone, so two appends with different positions must never cover the same records.
+ */
+export function checkAppendable(turn: Turn<unknown>, { first, next }: Span): void {
+  if (first < turn.began) throw replaced();
+  if (first < turn.appended) throw committedTwice(first);
+  if (next !== (turn.givenUp ?? next)) throw undecided(turn.givenUp ?? next);
+}
+
+export function replaced(): LogError {
+  return new LogError("PRODUCER_FENCED", "this member is not the active one, or not any more", {
+    hint: "records that are not committed come again, at the member that is active",
+  });
+}
+
+function noRecord(what: string): LogError {
+  return invalid(
+    `the value to commit is ${what}, not a record`,
+    "give the record or the array that the loop received: append(inputs, { commit: records })",
+  );
+}
+
+function undecided(givenUp: number): LogError {
+  return new LogError("ABORTED", `the append that commits offset ${givenUp - 1} has failed`, {
+    hint: "repeat it, or let the loop go on: the records that are not committed come again",
+  });
+}
+
+function committedTwice(offset: number): LogError {
+  return new LogError("INVALID_ARGUMENT", `an append has already committed offset ${offset}`, {
+    hint: "put all results of a record into one append",
+  });
+}

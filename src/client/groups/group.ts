@@ -1,0 +1,631 @@
+import { reasonOf } from "../../common/error-reasons.ts";
+import { copyError, LogError } from "../../common/errors.ts";
+import { MAX_BATCH_RECORDS } from "../../common/limits.ts";
+import { errorAbout, nameInCommand, namingLog } from "../../common/log-hints.ts";
+import type { Cancel } from "../../common/ports.ts";
+import { Sequencer } from "../../common/promises.ts";
+import { Scope, within } from "../../common/scope.ts";
+import type { GroupOpened } from "../../wire/messages/log-messages.ts";
+import { checkSeekIsGiven } from "../producer/append-arguments.ts";
+import type { AppendAck } from "../producer/append-buffer.ts";
+import {
+  CALL_OPTIONS,
+  type CallOptions,
+  type ClientContext,
+  openScope,
+  sawEnd,
+} from "../connection/calls.ts";
+import { CONDITION_OPTIONS, conditionIn, type ConditionOptions } from "../producer/conditions.ts";
+import { DELAY_OPTIONS, DelayLimit, type DelayOptions, runAtIn } from "../producer/delays.ts";
+import { warnOfFurtherPartitions } from "../topics/further-partitions.ts";
+import { GroupMember } from "./group-member.ts";
+import { sourceContext } from "./group-source.ts";
+import {
+  appended,
+  checkAppendable,
+  checkNoneIsMissing,
+  deliver,
+  type Processed,
+  reached,
+  replaced,
+  type Span,
+  spanOf,
+  type Turn,
+} from "./group-turn.ts";
+import type { MemberStream, Results } from "./member-stream.ts";
+import type { Mistakes, Names } from "../mistakes.ts";
+import { type AppendInput, type Codec, encodeInputs, type LogRecord, plainOr } from "../record.ts";
+import { TailIterator } from "../reading/tail.ts";
+import {
+  type BatchesOptions,
+  checkBatchesOptions,
+  checkFrom,
+  checkReadOptions,
+  type From,
+  FROM_NAMES,
+  keyFilter,
+  READ_OPTIONS,
+  type ReadOptions,
+  startOffset,
+} from "../reading/read-options.ts";
+import { gaveUp, isFinal, Retries } from "../connection/retries.ts";
+
+export interface GroupOptions<V = Uint8Array> extends ReadOptions<V> {
+  /**
+   * The name of the log that the group reads, by default the group's own log. The position and the
+   * results stay in the group's own log. A group keeps the source that it was created with.
+   */
+  readonly source?: string | undefined;
+  /** Where a new group begins. Default `start`. An existing group continues at its position. */
+  readonly from?: From | undefined;
+  /**
+   * Commits the records that the loop has finished, every second or at the given interval, and on
+   * `close`. A record is finished when the loop asks for the next one. Default true.
+   */
+  readonly autoCommit?: boolean | { readonly everyMs: number } | undefined;
+  /**
+   * Another member takes over when the leader has not heard from this one for this long. Default
+   * 3000.
+   */
+  readonly leaseMs?: number | undefined;
+  /**
+   * Stops the loop without an error. When the loop's body has returned, the member commits
+   * according to `autoCommit`, and lets another member take over.
+   */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export const GROUP_OPTIONS: Names<GroupOptions> = {
+  source: true,
+  from: FROM_NAMES,
+  ...READ_OPTIONS,
+  autoCommit: { everyMs: true },
+  leaseMs: true,
+  signal: true,
+};
+
+export interface GroupAppendOptions<W> extends CallOptions, ConditionOptions, DelayOptions {
+  /**
+   * The records that the inputs were computed from, or the last of them. The group continues after
+   * them.
+   */
+  readonly commit: Processed;
+  /**
+   * Encodes the inputs. By default, strings and bytes are stored as they are, and the group's codec
+   * encodes other values.
+   */
+  readonly codec?: Codec<W> | undefined;
+}
+
+const GROUP_APPEND_OPTIONS: Names<GroupAppendOptions<unknown>> = {
+  commit: "opaque",
+  codec: "opaque",
+  ...CONDITION_OPTIONS,
+  ...DELAY_OPTIONS,
+  ...CALL_OPTIONS,
+};
+
+/**
+ * A member of a consumer group. One member is active and reads the log, while the others wait in
+ * their loops for their turn. The log stores the position of the group.
+ */
+export interface GroupConsumer<V = Uint8Array>
+  extends AsyncIterable<LogRecord<V>>,
+    AsyncDisposable {
+  /**
+   * Yields the records in arrays, each with the records that have arrived so far. One `append` for
+   * each array is far faster than one for each record. An array is finished when the loop asks for
+   * the next one.
+   */
+  batches(options?: BatchesOptions): AsyncIterable<LogRecord<V>[]>;
+  /**
+   * Marks all records up to and including `upTo` as processed, so that no member receives them
+   * again. By default, it commits all records that the loop has received.
+   * @throws LogError PRODUCER_FENCED if another member has taken over
+   */
+  commit(upTo?: Processed<V>, options?: CallOptions): Promise<void>;
+  /**
+   * Atomically appends all inputs and commits the records, so that the results of a record are
+   * written exactly once. Without inputs, it only commits. It throws the same errors as {@link
+   * commit}, and the records are then delivered again, to this or another member. They are also
+   * delivered again after a timeout, unless the loop's body repeats the append.
+   */
+  append<W = V | string | Uint8Array>(
+    inputs: readonly AppendInput<NoInfer<W>>[],
+    options: GroupAppendOptions<W>,
+  ): Promise<AppendAck[]>;
+  /** Sets the position of the group; the loop continues there. */
+  seek(from: From, options?: CallOptions): Promise<void>;
+  /** The offset after the last committed record. Undefined until this member is active. */
+  readonly committed: number | undefined;
+  /** The number of records from the committed position to the latest known end of the source. */
+  readonly lag: number;
+  /** The number of offsets that this member skipped because of `onTrimmed: "skip-to-start"`. */
+  readonly skipped: number;
+  /**
+   * A number that changes when the loop restarts at the committed position, because another member
+   * was active, or an append or a seek timed out. The program should then drop its uncommitted
+   * state, because those records are delivered again. It is 0 until this member is active.
+   */
+  readonly generation: number;
+  /** Commits according to `autoCommit`, and lets another member take over. */
+  close(): Promise<void>;
+}
+
+const COMMIT_EVERY_MS = 1000;
+/** The results of this many records fit into one entry if each has up to 4 KB. */
+const DEFAULT_MAX_RECORDS = 1000;
+
+export class LogGroup<V> implements GroupConsumer<V> {
+  readonly #context: ClientContext;
+  readonly #delayLimit: DelayLimit;
+  /** The log that the group reads, which may be the group's own log. */
+  readonly #source: ClientContext;
+  readonly #name: string;
+  readonly #options: GroupOptions<V>;
+  /** True if the loop receives only the records of some keys. */
+  readonly #selectsKeys: boolean;
+  readonly #onClosed: () => void;
+  readonly #member: GroupMember;
+  /** Ends when the signal aborts or `close` is called. The loop then receives no more records. */
+  readonly #reading = new Scope();
+  /** Runs commits and appends one at a time, because none may overtake another. */
+  readonly #commits = new Sequencer();
+  /**
+   * The current turn. It outlives a leader, because the next leader fences this member if another
+   * member was active meanwhile.
+   */
+  #turn: Turn<V> | undefined;
+  #generation = 0;
+  #committed: number | undefined;
+  #skipped = 0;
+  #iterating = false;
+  /** Set once the member has begun to leave the group. */
+  #left: Promise<void> | undefined;
+  #isClosed = false;
+  #cancelCommit: Cancel | undefined;
+
+  constructor(
+    context: ClientContext,
+    name: string,
+    options: GroupOptions<V>,
+    onClosed: () => void,
+  ) {
+    checkFrom(options.from);
+    checkReadOptions(options);
+    this.#context = context;
+    this.#delayLimit = new DelayLimit(context);
+    this.#source = sourceContext(context, options.source);
+    warnOfFurtherPartitions(this.#source, "reads");
+    this.#name = name;
+    this.#options = options;
+    this.#selectsKeys = keyFilter(options) !== undefined;
+    this.#onClosed = onClosed;
+    this.#member = new GroupMember(context, {
+      name,
+      source: this.#source,
+      from: options.from,
+      leaseMs: options.leaseMs,
+      activated: (opened) => this.#activated(opened),
+      lostTurn: (deleted) => this.#endTurn(deleted),
+    });
+    this.#reading.signal.addEventListener("abort", () => this.#leaveIfStopped());
+    this.#reading.follow(options.signal);
+  }
+
+  get skipped(): number {
+    return this.#skipped;
+  }
+
+  get committed(): number | undefined {
+    return this.#committed;
+  }
+
+  get generation(): number {
+    return this.#generation;
+  }
+
+  get lag(): number {
+    return Math.max(0, this.#source.seenEnd - (this.#committed ?? 0));
+  }
+
+  [Symbol.asyncIterator](): AsyncGenerator<LogRecord<V>, void, void> {
+    return this.#loop((tail) => tail);
+  }
+
+  batches(options: BatchesOptions = {}): AsyncGenerator<LogRecord<V>[], void, void> {
+    checkBatchesOptions(this.#context, options);
+    const { maxRecords = DEFAULT_MAX_RECORDS } = options;
+    return this.#loop((tail) => tail.batches({ maxRecords }));
+  }
+
+  async *#loop<Item extends Processed>(
+    itemsOf: (tail: TailIterator<V>) => AsyncIterable<Item>,
+  ): AsyncGenerator<Item, void, void> {
+    if (this.#iterating)
+      throw new LogError("INVALID_ARGUMENT", "the group is already being read", {
+        hint: "call client.group again for a second member",
+      });
+    this.#iterating = true;
+    const { signal } = this.#reading;
+    try {
+      while (!signal.aborted) {
+        const turn = (await this.#unfinishedTurn(signal)) ?? (await this.#nextTurn(signal));
+        for await (const item of itemsOf(turn.tail)) {
+          if (turn !== this.#turn || signal.aborted || turn.givenUp !== undefined) break;
+          const next = deliver(turn, item);
+          yield item;
+          if (turn.givenUp !== undefined) break;
+          turn.finished = next;
+        }
+      }
+    } catch (thrown) {
+      if (!signal.aborted) throw thrown;
+    } finally {
+      this.#iterating = false;
+      this.#leaveIfStopped();
+    }
+  }
+
+  /**
+   * Returns the turn to continue, if any. If an earlier loop ended in the middle of a record, for
+   * example with an exception, the turn is rewound to deliver that record again.
+   */
+  async #unfinishedTurn(signal: AbortSignal): Promise<Turn<V> | undefined> {
+    // Wait for pending appends, whose records must not be delivered again in another array.
+    if (this.#turn !== undefined)
+      await within(
+        signal,
+        this.#commits.run(() => Promise.resolve()),
+      );
+    if (this.#turn?.givenUp !== undefined) this.#askLogAgain();
+    if (this.#turn === undefined) return undefined;
+    const { finished, generation, tail } = this.#turn;
+    const done = Math.max(finished, this.#committed ?? 0);
+    if ((tail.position ?? 0) > done) this.#beginTurn(generation, done, this.#turn);
+    return this.#turn;
+  }
+
+  /**
+   * Leaves the group, so that the member joins again. Joining returns the position that the log
+   * has, and fences the requests that are still in flight.
+   */
+  #askLogAgain(): void {
+    this.#endTurn();
+    this.#member.leave(replaced());
+  }
+
+  async commit(upTo?: Processed<V>, options: CallOptions = {}): Promise<void> {
+    this.#context.mistakes?.checkOptions("group.commit()", options, CALL_OPTIONS);
+    const turn = this.#turn;
+    if (turn === undefined) throw replaced();
+    const next = upTo === undefined ? reached(turn) : spanOf(upTo, turn).next;
+    using scope = openScope(this.#context, options).follow(turn.scope.signal);
+    await this.#inOrder(async () => {
+      checkNoneIsMissing(turn, next);
+      await this.#commitUpTo(next, scope.signal);
+      if (next === turn.givenUp) turn.givenUp = undefined;
+    });
+  }
+
+  async append<W = V | string | Uint8Array>(
+    inputs: readonly AppendInput<NoInfer<W>>[],
+    given: GroupAppendOptions<W>,
+  ): Promise<AppendAck[]> {
+    // A caller in plain JavaScript may omit the options.
+    const { codec, commit: records, ...options } = { ...given };
+    const { clock, mistakes } = this.#context;
+    const runAtMs = runAtIn(options, clock);
+    mistakes?.checkOptions("group.append()", given, GROUP_APPEND_OPTIONS);
+    const batch = encodeResults(
+      inputs,
+      codec ?? plainOr(this.#options.codec),
+      records,
+      mistakes,
+      runAtMs,
+    );
+    const expect = conditionIn("group.append()", options, inputs, mistakes);
+    const turn = this.#turn;
+    if (turn === undefined) throw replaced();
+    const span = spanOf(records, turn);
+    // The program may reuse its array before the append is sent.
+    const { length } = inputs;
+    using scope = openScope(this.#context, options).follow(turn.scope.signal);
+    if (batch === undefined) {
+      await this.#inOrder(async () => {
+        checkAppendable(turn, span);
+        await this.#commitUpTo(span.next, scope.signal);
+        appended(turn, span.next);
+      });
+      return [];
+    }
+    const results = { batch, recordCount: length, expect };
+    const delay = { runAtMs, isRelative: options.delayMs !== undefined };
+    const append = () => this.#append(turn, span, results, delay, scope.signal);
+    const { duplicate, index, offset, term } = await this.#inOrder(append);
+    return Array.from({ length }, (_, at) => ({ offset: offset + at, term, index, duplicate }));
+  }
+
+  async seek(from: From, options: CallOptions = {}): Promise<void> {
+    this.#context.mistakes?.checkOptions("group.seek()", options, CALL_OPTIONS);
+    if (typeof from === "object")
+      this.#context.mistakes?.checkOptions("group.seek()", from, FROM_NAMES);
+    checkSeekIsGiven(from);
+    checkFrom(from);
+    using scope = openScope(this.#context, options);
+    const { signal } = scope;
+    const next = await startOffset(this.#source, from, { signal });
+    await this.#inOrder(async () => {
+      if (this.#isClosed) throw closed();
+      const turn = this.#turn ?? (await this.#nextTurn(signal));
+      try {
+        await this.#moveTo(next, scope.follow(turn.scope.signal).signal, true);
+      } catch (thrown) {
+        if (LogError.from(thrown).outcome === "unknown" && turn === this.#turn) this.#askLogAgain();
+        throw thrown;
+      }
+      this.#beginTurn(turn.generation, next);
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#reading.end(closed());
+    this.#reading[Symbol.dispose]();
+    await this.#leave();
+    await this.#commits.run(() => Promise.resolve());
+    this.#isClosed = true;
+    this.#endTurn();
+    this.#onClosed();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /**
+   * Leaves the group if reading has stopped. This is deferred, so that a commit directly after the
+   * loop runs first.
+   */
+  #leaveIfStopped(): void {
+    if (this.#reading.signal.aborted && !this.#iterating && this.#left === undefined)
+      this.#context.scheduler.defer(() => void this.#leave());
+  }
+
+  /** Commits according to `autoCommit`, and leaves the group. Never rejects. */
+  #leave(): Promise<void> {
+    this.#cancelCommit?.();
+    this.#left ??= this.#commitFinished().then(() => this.#leaveAfterCommits());
+    return this.#left;
+  }
+
+  #leaveAfterCommits(): Promise<void> {
+    return this.#commits.run(async () => this.#member.leave(closed()));
+  }
+
+  /**
+   * Runs `job` after all earlier commits. A member that has left joins again for this one job, and
+   * is fenced if another member has taken over.
+   */
+  #inOrder<T>(job: () => Promise<T>): Promise<T> {
+    const result = this.#commits.run(job);
+    if (this.#left !== undefined) void this.#leaveAfterCommits();
+    return result;
+  }
+
+  /** Waits until this member is active. */
+  async #nextTurn(signal: AbortSignal): Promise<Turn<V>> {
+    for (;;) {
+      await this.#member.active(signal);
+      if (this.#turn !== undefined) return this.#turn;
+    }
+  }
+
+  #activated(opened: GroupOpened): void {
+    this.#committed = opened.nextOffset;
+    if (this.#turn === undefined) this.#beginTurn(opened.producerEpoch, opened.nextOffset);
+    this.#commitLater();
+  }
+
+  /** @param before the turn that the new one continues */
+  #beginTurn(generation: number, offset: number, before?: Turn<V>): void {
+    this.#endTurn();
+    const { codec, key, keyPrefix, onSkipped, onTrimmed, onUndecodable } = this.#options;
+    const tail = new TailIterator<V>(this.#source, {
+      from: { offset },
+      codec,
+      key,
+      keyPrefix,
+      onTrimmed,
+      joinsMessages: true,
+      signal: this.#reading.signal,
+      onPassed: (position) => (turn.finished = position),
+      onSkipped: (offsets) => {
+        this.#skipped += offsets;
+        return onSkipped?.(offsets);
+      },
+      onUndecodable: (record, error) => {
+        if (onUndecodable === undefined)
+          throw undecodable(this.#context, this.#name, record, error);
+        deliver(turn, record);
+        return onUndecodable(record, error);
+      },
+    });
+    const scope = new Scope();
+    const offsets = { began: before?.began ?? offset, appended: before?.appended ?? 0 };
+    const turn = { generation, tail, scope, delivered: offset, finished: offset, ...offsets };
+    this.#generation = generation;
+    this.#turn = turn;
+  }
+
+  #endTurn(reason = replaced()): void {
+    const turn = this.#turn;
+    this.#turn = undefined;
+    void turn?.tail.close();
+    turn?.scope.end(reason);
+  }
+
+  #commitLater(): void {
+    const { autoCommit } = this.#options;
+    if (autoCommit === false && !this.#selectsKeys) return;
+    if (this.#cancelCommit !== undefined || this.#left !== undefined) return;
+    const everyMs =
+      (typeof autoCommit === "object" ? autoCommit?.everyMs : null) ?? COMMIT_EVERY_MS;
+    this.#cancelCommit = this.#context.scheduler.after(everyMs, () => {
+      void this.#commitFinished().then(() => {
+        this.#cancelCommit = undefined;
+        if (!this.#context.closing.aborted) this.#commitLater();
+      });
+    });
+  }
+
+  /**
+   * Commits the finished records. Never rejects: uncommitted records are simply delivered again.
+   */
+  async #commitFinished(): Promise<void> {
+    const turn = this.#turn;
+    if (turn === undefined) return;
+    const { autoCommit } = this.#options;
+    // The program cannot commit records of other keys itself, because it never receives them.
+    const onlyLeftOut = this.#selectsKeys && turn.delivered <= (this.#committed ?? 0);
+    if (autoCommit === false && !onlyLeftOut) return;
+    const { finished } = turn;
+    using scope = openScope(this.#context, {}).follow(turn.scope.signal);
+    await this.#inOrder(async () => {
+      if (finished < (turn.givenUp ?? Infinity)) await this.#commitUpTo(finished, scope.signal);
+    }).catch(() => undefined);
+  }
+
+  async #commitUpTo(next: number, signal: AbortSignal): Promise<void> {
+    if (next > (this.#committed ?? 0)) await this.#moveTo(next, signal);
+  }
+
+  /** Repeats the commit until a leader confirms it, because a leader can fail before it answers. */
+  async #moveTo(next: number, signal: AbortSignal, mayGoBack = false): Promise<void> {
+    let maybeMoved = false;
+    try {
+      await this.#untilAnswered(signal, async (stream) => {
+        try {
+          await within(signal, stream.commit(next, mayGoBack));
+        } catch (thrown) {
+          const error = LogError.from(thrown);
+          maybeMoved ||= !isFinal(error) && error.code !== "PRODUCER_FENCED";
+          throw error;
+        }
+        this.#committed = mayGoBack ? next : Math.max(next, this.#committed ?? 0);
+      });
+    } catch (thrown) {
+      const error = LogError.from(thrown);
+      const hint = error.hint ?? "the group may have moved: `balsa group list` shows where it is";
+      const reported = maybeMoved ? copyError(error, { outcome: "unknown", hint }) : error;
+      throw errorAbout(this.#context.binding.name, reported);
+    }
+  }
+
+  /** Repeats the append until it is answered. The leader recognizes a duplicate by its position. */
+  async #append(
+    turn: Turn<V>,
+    span: Span,
+    given: Results,
+    { isRelative, runAtMs }: { readonly runAtMs: number | undefined; readonly isRelative: boolean },
+    signal: AbortSignal,
+  ): Promise<AppendAck> {
+    checkAppendable(turn, span);
+    const { next } = span;
+    let maybeWritten = false;
+    try {
+      if (runAtMs !== undefined && !this.#delayLimit.allows(runAtMs))
+        await within(
+          signal,
+          this.#delayLimit.check(runAtMs, () => !signal.aborted),
+        );
+      const isCorrected = isRelative && runAtMs !== undefined;
+      const batch = isCorrected ? this.#delayLimit.corrected(given.batch, runAtMs) : given.batch;
+      const results = { ...given, batch };
+      return await this.#untilAnswered(signal, async (stream) => {
+        try {
+          const ack = await stream.append(results, next, signal);
+          appended(turn, next);
+          this.#committed = Math.max(next, this.#committed ?? 0);
+          sawEnd(this.#context, ack.offset + results.recordCount);
+          return ack;
+        } catch (thrown) {
+          maybeWritten ||= LogError.from(thrown).outcome === "unknown";
+          throw thrown;
+        }
+      });
+    } catch (thrown) {
+      const error = LogError.from(thrown);
+      if (!isFinal(error)) turn.givenUp ??= next;
+      const outcome = maybeWritten ? "unknown" : error.outcome;
+      throw errorAbout(this.#context.binding.name, copyError(error, { outcome }));
+    }
+  }
+
+  /**
+   * Sends a request on this group member's stream to the leader, and retries until it is answered.
+   * The loop never picks a node itself, because `GroupMember` reconnects after a change of leader.
+   */
+  async #untilAnswered<T>(
+    signal: AbortSignal,
+    request: (stream: MemberStream) => Promise<T>,
+  ): Promise<T> {
+    const retries = new Retries(this.#context, "leader");
+    for (;;) {
+      const stream = await this.#member.active(signal).catch((thrown: unknown) => {
+        throw gaveUp(LogError.from(thrown), this.#member.lastFailure ?? retries.last);
+      });
+      signal.throwIfAborted();
+      try {
+        return await request(stream);
+      } catch (thrown) {
+        await retries.after(undefined, thrown, signal);
+      }
+    }
+  }
+}
+
+/** Encodes the inputs as the payload of one entry. Returns undefined if there are no inputs. */
+function encodeResults<W>(
+  inputs: readonly AppendInput<W>[],
+  codec: Codec<W>,
+  records: Processed,
+  mistakes: Mistakes | undefined,
+  runAtMs: number | undefined,
+): Uint8Array | undefined {
+  if (Array.isArray(inputs) && inputs.length === 0) return undefined;
+  try {
+    return encodeInputs(inputs, codec, mistakes, runAtMs);
+  } catch (thrown) {
+    const error = LogError.from(thrown);
+    const isTooMuch = reasonOf(thrown) === "batchTooLarge" || inputs?.length > MAX_BATCH_RECORDS;
+    if (!isTooMuch || !Array.isArray(records) || records.length < 2) throw thrown;
+    throw copyError(error, {
+      message: `the results of ${records.length} records: ${error.message}`,
+      hint:
+        "nothing was written or committed; they must fit into one entry: " +
+        `take fewer records with batches({ maxRecords: ${Math.ceil(records.length / 10)} })`,
+    });
+  }
+}
+
+function undecodable(
+  { binding }: ClientContext,
+  group: string,
+  { offset }: LogRecord,
+  error: LogError,
+): LogError {
+  const seek = namingLog(
+    `\`balsa group seek ${nameInCommand(group)} --to ${offset + 1}\``,
+    binding.name,
+  );
+  return copyError(error, {
+    cause: error.cause,
+    hint:
+      `${seek} skips this record; in the program, ` +
+      "onUndecodable skips all such records, and keyPrefix those with other keys",
+  });
+}
+
+function closed(): LogError {
+  return new LogError("CLOSED", "the group is closed");
+}

@@ -1,0 +1,139 @@
+import { copyError, type LogError } from "../../common/errors.ts";
+import type { AppendRequest } from "../../wire/messages/log-messages.ts";
+import { hasOtherKeys } from "../../wire/records/key-condition.ts";
+import { invalid, kindOf } from "./append-arguments.ts";
+import type { Mistakes, Names } from "../mistakes.ts";
+import type { AppendInput } from "../record.ts";
+
+/** What must be true of the log for an append to be written. */
+export interface AppendExpectation {
+  /**
+   * The first record must get this offset, which proves that nobody else has appended meanwhile.
+   */
+  readonly nextOffset?: number | undefined;
+  /**
+   * The newest record of the key must have this offset, which proves that nobody else has changed
+   * the key meanwhile. In a batch, only the key of the first record is checked. `null` requires
+   * that the key does not exist or is deleted. The log needs `key.index`, or compaction.
+   */
+  readonly lastKeyOffset?: number | null | undefined;
+}
+
+/**
+ * Conditions that every writing call accepts. If a condition does not hold, the call writes nothing
+ * and fails with `EXPECTATION_FAILED`, and the error has the `actualOffset`.
+ */
+export interface ConditionOptions {
+  /**
+   * The condition for the append. It is checked after all earlier appends of the same producer,
+   * even those that are not yet acknowledged.
+   */
+  readonly expect?: AppendExpectation | undefined;
+  /**
+   * Compare and set. This is short for `expect: { lastKeyOffset }`, so `null` requires that the key
+   * does not exist. For a record without a key, it is short for `expect: { nextOffset }`.
+   */
+  readonly ifOffset?: number | null | undefined;
+}
+
+export const CONDITION_OPTIONS: Names<ConditionOptions> = { expect: "opaque", ifOffset: true };
+
+const EXAMPLE = "expect: { nextOffset } or expect: { lastKeyOffset }";
+
+/**
+ * Returns the condition in the options, if there is one. The result is a copy, because the caller
+ * may change its object before the append is sent.
+ * @param inputs the records of the append, which must be valid if there are several
+ * @throws LogError INVALID_ARGUMENT
+ */
+export function conditionIn(
+  call: string,
+  options: ConditionOptions,
+  inputs: readonly unknown[],
+  mistakes: Mistakes | undefined,
+): AppendExpectation | undefined {
+  const condition = givenCondition(call, options, inputs[0], mistakes);
+  if (condition?.lastKeyOffset === null && hasOtherKeys(inputs as readonly AppendInput[]))
+    mistakes?.report(call, "several keys", () => ONLY_FIRST_KEY);
+  return condition;
+}
+
+const ONLY_FIRST_KEY =
+  "checks only that the key of the first record does not exist, but the batch has other keys " +
+  "too. To check each key, append its records on their own.";
+
+function givenCondition(
+  call: string,
+  options: ConditionOptions,
+  first: unknown,
+  mistakes: Mistakes | undefined,
+): AppendExpectation | undefined {
+  const { expect, ifOffset } = options;
+  if ((expect === undefined || expect === null) && !("ifOffset" in options)) return undefined;
+  const condition = checkedExpectation(expect ?? {});
+  if (ifOffset !== undefined) {
+    const hasKey = ((first as { readonly key?: unknown } | undefined)?.key ?? null) !== null;
+    const name = hasKey || ifOffset === null ? "lastKeyOffset" : "nextOffset";
+    if (ifOffset !== null) checkOffset("ifOffset", ifOffset);
+    if (condition[name] !== undefined && condition[name] !== ifOffset)
+      throw invalid(`ifOffset and expect.${name} differ`, "they mean the same: give one of them");
+    return { ...condition, [name]: ifOffset };
+  }
+  if (condition.nextOffset !== undefined || condition.lastKeyOffset !== undefined) return condition;
+  const name = expect === undefined || expect === null ? "ifOffset" : "expect";
+  mistakes?.report(call, `empty ${name}`, () => withoutCondition(name));
+  return undefined;
+}
+
+function withoutCondition(name: "expect" | "ifOffset"): string {
+  const right = name === "expect" ? "expect: { lastKeyOffset: null }" : "ifOffset: null";
+  return (
+    `writes without a condition, because "${name}" has no offset. For a key that must not exist, ` +
+    `write ${right}, as in entry?.offset ?? null. To write in any case, leave "${name}" out.`
+  );
+}
+
+function checkedExpectation(expect: AppendExpectation): AppendExpectation {
+  if (typeof expect !== "object") throw invalid(`expect is ${kindOf(expect)}`, EXAMPLE);
+  for (const [name, offset] of Object.entries(expect) as [string, unknown][]) {
+    if (name !== "nextOffset" && name !== "lastKeyOffset")
+      throw invalid(`there is no condition "${name}"`, EXAMPLE);
+    if (offset === undefined || (offset === null && name === "lastKeyOffset")) continue;
+    checkOffset(`expect.${name}`, offset);
+  }
+  return { ...expect };
+}
+
+function checkOffset(name: string, offset: unknown): void {
+  if (Number.isSafeInteger(offset) && (offset as number) >= 0) return;
+  throw invalid(
+    `${name} is ${kindOf(offset)}`,
+    "give an offset: client.offsets() has the next one as highWatermark",
+  );
+}
+
+/** Adds a hint to the refusal of a conditional append. The append stream does not carry hints. */
+export function withConditionHint(
+  error: LogError,
+  expect: AppendExpectation | undefined,
+): LogError {
+  const isAboutKey = error.code === "INVALID_ARGUMENT" && expect?.lastKeyOffset !== undefined;
+  if (!isAboutKey || error.hint !== undefined) return error;
+  return copyError(error, {
+    hint:
+      "a condition on a key needs a record with a key, and a log with compaction or " +
+      "`balsa config set key.index=true`, which deletes nothing; expect: { nextOffset } works in " +
+      "every log",
+  });
+}
+
+/** Converts a condition to the fields of a request. */
+export function wireCondition(
+  expect: AppendExpectation | undefined,
+): Pick<AppendRequest, "expectNextOffset" | "expectLastKeyOffset" | "expectNoKey"> {
+  return {
+    expectNextOffset: expect?.nextOffset,
+    expectLastKeyOffset: expect?.lastKeyOffset ?? undefined,
+    expectNoKey: expect?.lastKeyOffset === null ? true : undefined,
+  };
+}

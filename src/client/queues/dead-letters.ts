@@ -1,0 +1,113 @@
+import { copyError, LogError } from "../../common/errors.ts";
+import { type ClientContext, logIdOf } from "../connection/calls.ts";
+import type { HeldJob } from "./job.ts";
+import { LogProducer } from "../producer/producer.ts";
+import type { AppendInput } from "../record.ts";
+import { isTransient, Retries } from "../connection/retries.ts";
+
+const AFTER_DELETION = "create it again, and retry the parked jobs";
+
+/** The log and the queue from which dead jobs come. */
+interface Origin {
+  readonly log: string;
+  readonly queue: string;
+}
+
+/**
+ * Writes to a queue's dead-letter log, which receives a copy of each job that has failed for good.
+ * This class keeps working if that log is deleted and created again.
+ */
+export class DeadLetters {
+  readonly #origin: Origin;
+  readonly #onNewLog: (id: string) => void;
+  #context: ClientContext;
+  #producer: LogProducer<string | Uint8Array> | undefined;
+
+  /**
+   * @param onNewLog called with the new id when the dead-letter log was deleted and created again
+   */
+  constructor(context: ClientContext, origin: Origin, onNewLog: (id: string) => void) {
+    this.#context = context;
+    this.#origin = origin;
+    this.#onNewLog = onNewLog;
+  }
+
+  /**
+   * Repeats the append until it succeeds or the job is taken away, so that an outage of the log
+   * parks no job. A repeat can write a letter twice. Resolves with the offset of the letter.
+   * @throws LogError if no repeat can succeed
+   */
+  async append(job: HeldJob): Promise<number> {
+    const { signal } = job;
+    const retries = new Retries(this.#context, "member");
+    for (;;) {
+      try {
+        const offset = await this.#attempt(job);
+        if (offset !== undefined) return offset;
+      } catch (cause) {
+        const error = LogError.from(cause);
+        const message = `the dead letter cannot be written: ${error.message}`;
+        // This error becomes the job's error, of which the queue stores only the message. The
+        // advice therefore goes into the message, and not into the error's `hint`.
+        if (error.code === "LOG_NOT_FOUND")
+          throw new LogError(error.code, `${message}; ${AFTER_DELETION}`);
+        if (!isTransient(error)) throw copyError(error, { message });
+        await retries.pause(error, signal);
+        signal.throwIfAborted();
+      }
+    }
+  }
+
+  [Symbol.dispose](): void {
+    void this.#producer?.close();
+  }
+
+  /**
+   * Appends one dead letter, and resolves with its offset. Resolves with undefined if the
+   * dead-letter log was deleted and created again meanwhile. The caller must then try again.
+   */
+  async #attempt(job: HeldJob): Promise<number | undefined> {
+    const { signal } = job;
+    const context = this.#context;
+    this.#producer ??= new LogProducer(context, {}, "work()", () => undefined);
+    try {
+      const { offset } = await this.#producer.append(letterOf(job, this.#origin), { signal });
+      return context === this.#context ? offset : undefined;
+    } catch (thrown) {
+      if (context !== this.#context) return undefined;
+      if (LogError.from(thrown).code !== "LOG_NOT_FOUND") throw thrown;
+      const newLog = context.forLog(context.binding.name);
+      const id = await logIdOf(newLog, { signal });
+      if (id === context.binding.id) throw thrown;
+      if (context === this.#context) this.#moveTo(newLog, id);
+      return undefined;
+    }
+  }
+
+  #moveTo(log: ClientContext, id: string): void {
+    void this.#producer?.close();
+    this.#producer = undefined;
+    this.#context = log;
+    this.#onNewLog(id);
+  }
+}
+
+/** The new headers come last, so that they win if the job was a dead letter itself. */
+function letterOf({ id, lastError, record }: HeldJob, { log, queue }: Origin): AppendInput {
+  const headers = [
+    ...record.headers.map(({ name, value }) => [name, value]),
+    ["balsa-log", log],
+    ["balsa-queue", queue],
+    ["balsa-offset", String(id.offset)],
+    ["balsa-attempts", String(id.attempt)],
+    ["balsa-error", lastError],
+  ];
+  // A producer takes any list of pairs. Unlike a Map, it keeps repeated names and raw bytes.
+  const pairs = headers as unknown as AppendInput["headers"];
+  return {
+    key: record.key,
+    value: record.value ?? null,
+    headers: pairs,
+    createTime: record.createTime,
+  };
+}

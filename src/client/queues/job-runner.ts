@@ -1,0 +1,122 @@
+import { copyError, LogError } from "../../common/errors.ts";
+import { joinedWithin } from "../../common/job-error.ts";
+import { messageAbout } from "../../common/log-hints.ts";
+import type { JobOutcome } from "../../wire/messages/log-messages.ts";
+import { invalid, kindOf } from "../producer/append-arguments.ts";
+import type { ClientContext } from "../connection/calls.ts";
+import type { DeadLetters } from "./dead-letters.ts";
+import { DecodedJob, type HeldJob, type Job } from "./job.ts";
+import { verdictOf } from "./job-verdicts.ts";
+import type { WorkOptions } from "./queue-options.ts";
+import { type Codec, codecs, encodeInputs, plainOr } from "../record.ts";
+import { thrownText } from "./thrown-text.ts";
+
+interface RunnerSettings<V> extends Pick<WorkOptions, "onFailure" | "onNotice"> {
+  readonly queue: string;
+  readonly handler: (job: Job<V>) => unknown;
+  readonly codec: Codec<V> | undefined;
+  /** False if the queue has no source. What the handler returns is then ignored. */
+  readonly hasResults: boolean;
+  readonly deadLetters: DeadLetters | undefined;
+}
+
+const NO_RESULTS = new Uint8Array(0);
+
+/** Runs the program's code for the jobs of one worker, and turns what it does into outcomes. */
+export class JobRunner<V> {
+  readonly #context: ClientContext;
+  readonly #settings: RunnerSettings<V>;
+  readonly #codec: Codec<V>;
+  readonly #resultCodec: Codec<unknown>;
+
+  constructor(context: ClientContext, settings: RunnerSettings<V>) {
+    this.#context = context;
+    this.#settings = settings;
+    this.#codec = settings.codec ?? (codecs.bytes as Codec<V>);
+    this.#resultCodec = plainOr(settings.codec);
+  }
+
+  /** Runs the handler, or writes the dead letter of a dead job. Never rejects. */
+  async run(job: HeldJob): Promise<JobOutcome> {
+    const { id } = job;
+    const { deadLetters, handler } = this.#settings;
+    try {
+      if (!id.dead)
+        return { id, results: this.#encode(await handler(new DecodedJob(job, this.#codec))) };
+      if (deadLetters === undefined)
+        throw new LogError("INVALID_ARGUMENT", "the worker has no log for dead letters");
+      return { id, results: NO_RESULTS, letterOffset: await deadLetters.append(job) };
+    } catch (thrown) {
+      const verdict = verdictOf(thrown);
+      if (!job.isTaken && verdict?.retryAfterMs === undefined) this.reportFailure(job, thrown);
+      const text = thrownText(thrown);
+      const error = id.dead ? joinedWithin([job.lastError, text], "; ") : text;
+      return { id, error, results: NO_RESULTS, ...verdict };
+    }
+  }
+
+  /** Passes a failure to `onFailure`, or else warns once for each distinct error. */
+  reportFailure({ id: { attempt, offset }, key }: HeldJob, error: unknown): void {
+    const { onFailure, queue } = this.#settings;
+    if (onFailure === undefined) {
+      const line = thrownText(error);
+      const job = `job ${offset} of the queue ${queue} in attempt ${attempt}`;
+      return this.#warn(line, `failed at ${job}: ${line}. onFailure receives every failure.`);
+    }
+    this.#callBack("onFailure", () => onFailure({ offset, key, attempt, error }));
+  }
+
+  /**
+   * Passes a message about the worker's state to `onNotice`, or else emits it as a warning.
+   * @param text the rest of a sentence that begins with "the worker of the queue NAME"
+   */
+  notify(text: string): void {
+    const { binding, mistakes } = this.#context;
+    const { onNotice, queue } = this.#settings;
+    const message = messageAbout(binding.name, `the worker of the queue ${queue} ${text}`);
+    if (onNotice === undefined) mistakes?.notify(message);
+    else this.#callBack("onNotice", () => onNotice(message));
+  }
+
+  #callBack(option: string, call: () => unknown): void {
+    new Promise((resolve) => resolve(call())).catch((thrown: unknown) => {
+      const line = thrownText(thrown);
+      this.#warn(line, `has an ${option} that failed: ${line}. Catch errors in ${option}.`);
+    });
+  }
+
+  /** @throws LogError INVALID_ARGUMENT | RECORD_TOO_LARGE */
+  #encode(returned: unknown): Uint8Array {
+    if (returned === undefined || returned === null) return NO_RESULTS;
+    // A handler should throw RetryLater or GiveUp. If it returns one, that is treated as a throw.
+    if (verdictOf(returned) !== undefined) throw returned as Error;
+    if (!this.#settings.hasResults) {
+      if (looksLikeResults(returned))
+        this.#warn("results", "ignores the returned records, because the queue has no source.");
+      return NO_RESULTS;
+    }
+    if (!Array.isArray(returned))
+      throw invalid(
+        `the handler returned ${kindOf(returned)}, not an array of records`,
+        "return [{ key, value }] to append results, or return nothing",
+      );
+    if (returned.length === 0) return NO_RESULTS;
+    try {
+      return encodeInputs(returned, this.#resultCodec, this.#context.mistakes);
+    } catch (cause) {
+      const error = LogError.from(cause);
+      throw copyError(error, { message: `the results cannot be stored: ${error.message}`, cause });
+    }
+  }
+
+  #warn(mistake: string, text: string): void {
+    const { binding, mistakes } = this.#context;
+    mistakes?.report(messageAbout(binding.name, "work()"), mistake, () => text);
+  }
+}
+
+/** The entries of `Promise.allSettled` also have a `value`, but they are not records. */
+function looksLikeResults(returned: unknown): boolean {
+  const first: object = Object(Array.isArray(returned) ? returned[0] : undefined);
+  return "value" in first && !("status" in first);
+}

@@ -1,0 +1,67 @@
+// This file has the errors that a job handler throws to postpone its job or to give it up.
+import { MAX_JOB_DELAY_MS } from "../../common/limits.ts";
+import type { JobOutcome } from "../../wire/messages/log-messages.ts";
+import { invalid, kindOf } from "../producer/append-arguments.ts";
+import { thrownText } from "./thrown-text.ts";
+
+type Verdict = Pick<JobOutcome, "giveUp" | "retryAfterMs">;
+
+/**
+ * Marks RetryLater and GiveUp. Unlike `instanceof`, a registered symbol also recognizes them if
+ * they come from another installed copy of Balsa.
+ */
+const VERDICT = Symbol.for("balsa.jobVerdict");
+
+/** A handler throws this to run its job again after a delay. That does not count as a failure. */
+export class RetryLater extends Error {
+  override name = "RetryLater";
+  readonly delayMs: number;
+
+  /**
+   * @param delayMs from 0 to a year
+   * @throws LogError INVALID_ARGUMENT if the delay is invalid; in a handler, this fails the job
+   */
+  constructor(delayMs: number, options?: { readonly cause?: unknown }) {
+    const retryAfterMs = checkedDelay(delayMs);
+    // The message omits the delay, because a queue stores only a limited number of distinct error
+    // messages.
+    super("put off by its handler", options);
+    this.delayMs = retryAfterMs;
+    mark(this, { retryAfterMs });
+  }
+}
+
+/** A handler throws this to fail its job for good, however many attempts the job has left. */
+export class GiveUp extends Error {
+  override name = "GiveUp";
+
+  /** @param reason a text, or the error that the handler has caught */
+  constructor(reason: unknown = "the handler gave up", options?: { readonly cause?: unknown }) {
+    super(typeof reason === "string" ? reason : thrownText(reason), options);
+    mark(this, { giveUp: true });
+  }
+}
+
+/** Returns what a RetryLater or a GiveUp asks for, and undefined for any other value. */
+export function verdictOf(value: unknown): Verdict | undefined {
+  if (typeof value !== "object" || value === null) return undefined;
+  try {
+    return Object.getOwnPropertyDescriptor(value, VERDICT)?.value as Verdict | undefined;
+  } catch {
+    // Reading a property throws if the value is a revoked `Proxy`.
+    return undefined;
+  }
+}
+
+function mark(error: Error, verdict: Verdict): void {
+  Object.defineProperty(error, VERDICT, { value: verdict });
+}
+
+function checkedDelay(delayMs: unknown): number {
+  if (typeof delayMs === "number" && delayMs >= 0 && delayMs <= MAX_JOB_DELAY_MS)
+    return Math.ceil(delayMs);
+  throw invalid(
+    `the delay of RetryLater is ${kindOf(delayMs)}, not a number of milliseconds from 0 to a year`,
+    "write new RetryLater(60_000), or new RetryLater(Math.max(0, time - Date.now()))",
+  );
+}

@@ -1,0 +1,307 @@
+// This file appends a queue's dead letters (the copies of jobs that were given up) to the log that
+// the queue reads, called the source log. No letter is sent twice, because a named producer sends
+// them with their offsets as sequence numbers, and the source log stores that producer's last
+// sequence number. A consumer group could track the progress too, but between two calls of
+// `redriveQueue` it would look like a lagging consumer.
+import { createHash } from "node:crypto";
+import { LogError } from "../../common/errors.ts";
+import { deletedSource } from "../../common/log-errors.ts";
+import { errorAbout, logSuffix, nameInCommand } from "../../common/log-hints.ts";
+import { DEFAULT_LOG_NAME, idIfNamed } from "../../common/log-id.ts";
+import { RUN_AT_HEADER } from "../../common/run-at.ts";
+import { Scope, sleep, within } from "../../common/scope.ts";
+import type { QueueInfo } from "../../wire/answers/queue-info.ts";
+import type { NamesResponse, WireName } from "../../wire/messages/log-messages.ts";
+import type { RecordHeader } from "../../wire/records/record-batch.ts";
+import { invalid, kindOf } from "../producer/append-arguments.ts";
+import {
+  CALL_OPTIONS,
+  callCluster,
+  type CallOptions,
+  checkCallOptions,
+  type ClientContext,
+  openScope,
+} from "../connection/calls.ts";
+import { type Names, refuseMistakes } from "../mistakes.ts";
+import { LogProducer } from "../producer/producer.ts";
+import { checkFrom, type From, FROM_NAMES, startOffset } from "../reading/read-options.ts";
+import { type AppendInput, type LogRecord, readHeaders } from "../record.ts";
+import { TailIterator } from "../reading/tail.ts";
+
+/** The options of `redriveQueue`. `timeoutMs` limits each request, and not the whole call. */
+export interface RedriveOptions extends CallOptions {
+  /** Skips the dead letters before this position in their log. Later calls skip them too. */
+  readonly from?: From | undefined;
+  /** Counts the dead letters, and appends nothing. */
+  readonly dryRun?: boolean | undefined;
+}
+
+const REDRIVE_OPTIONS: Names<RedriveOptions> = {
+  from: FROM_NAMES,
+  dryRun: "boolean",
+  ...CALL_OPTIONS,
+};
+
+export interface RedriveResult {
+  /** The number of jobs that were appended, or that would be without `dryRun`. */
+  readonly redriven: number;
+  /**
+   * The number of dead letters that were skipped, because an earlier call has handled them or
+   * because they come before `from`.
+   */
+  readonly skipped: number;
+  /** The number of dead-letter logs that have been deleted, or that the caller may not see. */
+  readonly missingLogs: number;
+}
+
+/** A log of dead letters. The letters from offset `first` up to `end` are still to be sent. */
+interface LetterLog {
+  readonly context: ClientContext;
+  readonly first: number;
+  readonly end: number;
+  readonly producerName: string;
+  /**
+   * What the queue's source log has stored about the producer `producerName`, such as its next
+   * sequence number. Undefined unless an earlier call of `redriveQueue` has used that producer.
+   */
+  readonly earlier: WireName | undefined;
+}
+
+/** Returns the named producers of a log, as confirmed by a majority. */
+export type AskNames = (log: ClientContext, options: CallOptions) => Promise<NamesResponse>;
+
+/** The largest clock skew that is assumed between the leaders of two logs. */
+const MAX_CLOCK_SKEW_MS = 120_000;
+/**
+ * Extra time that a redrive waits for the leader's clock to pass the dead letters' timestamps. It
+ * is needed because the client's and the leader's clocks run at slightly different rates.
+ */
+const MARGIN_MS = 1000;
+const LETTERS_AT_ONCE = 1000;
+
+/**
+ * Refuses unknown options. Otherwise a misspelt `dryRun` would be ignored, and the failed jobs
+ * would really be appended again.
+ */
+export function checkRedriveOptions(options: RedriveOptions): void {
+  refuseMistakes("redriveQueue()", options, REDRIVE_OPTIONS);
+  const { dryRun = false, from } = options;
+  if (typeof dryRun !== "boolean")
+    throw invalid(`dryRun is ${kindOf(dryRun)}`, "give true or false");
+  checkFrom(from);
+}
+
+/** One call of `redriveQueue`. */
+export class Redrive {
+  readonly #context: ClientContext;
+  readonly #source: ClientContext;
+  readonly #name: string;
+  readonly #logIds: readonly string[];
+  readonly #options: RedriveOptions;
+  readonly #call: CallOptions;
+  /**
+   * Hashes of the jobs whose dead letters were read. They detect duplicates, because a worker can
+   * write the same dead letter twice.
+   */
+  readonly #seen = new Set<string>();
+
+  constructor(context: ClientContext, name: string, queue: QueueInfo, options: RedriveOptions) {
+    const { source } = queue;
+    if (source === null || source === "")
+      throw errorAbout(
+        context.binding.name,
+        source === null ? deletedSource(name, "queue") : hiddenSource(),
+      );
+    this.#context = context;
+    this.#source = source === undefined ? context : context.forLog(source);
+    this.#name = name;
+    this.#logIds = queue.deadLetterLogIds;
+    this.#options = options;
+    this.#call = { signal: options.signal, timeoutMs: options.timeoutMs };
+  }
+
+  async run(askNames: AskNames): Promise<RedriveResult> {
+    const logs = await this.#findLogs(await askNames(this.#source, this.#call));
+    let skipped = 0;
+    for (const log of logs) skipped += await this.#skipOld(log);
+    let redriven = 0;
+    for (const log of logs) redriven += await this.#sendNew(log, askNames);
+    return { redriven, skipped, missingLogs: this.#logIds.length - logs.length };
+  }
+
+  /**
+   * Finds the queue's dead-letter logs, and the range to send from each. The ranges are fixed
+   * before the first append, so that a job which fails again is not sent twice in one call.
+   */
+  async #findLogs(names: NamesResponse): Promise<readonly LetterLog[]> {
+    const { forLog } = this.#context;
+    const request = { consistency: "CONSISTENCY_LINEARIZABLE", brief: true } as const;
+    const { logs } = await callCluster(
+      forLog(DEFAULT_LOG_NAME),
+      "read",
+      "ListLogs",
+      request,
+      this.#call,
+    );
+    const found: LetterLog[] = [];
+    for (const { id, name } of logs.filter((log) => this.#logIds.includes(log.id))) {
+      const context = forLog(name, idIfNamed(id));
+      const producerName = `redrive-${hashOf([id, this.#name])}`;
+      const earlier = producerIn(names, producerName);
+      const from = await startOffset(context, this.#options.from ?? "start", this.#call);
+      const end = await startOffset(context, "end", this.#call);
+      const first = Math.min(Math.max(from, earlier?.next ?? 0), end);
+      found.push({ context, first, end, producerName, earlier });
+    }
+    return found;
+  }
+
+  async #skipOld(log: LetterLog): Promise<number> {
+    const { next = 0, usedTimestamp = 0 } = log.earlier ?? {};
+    const reusesOffset = ({ offset, timestamp }: LogRecord): boolean =>
+      offset < next && timestamp > usedTimestamp;
+    if (next > log.end) throw this.#rewoundError(log, usedTimestamp);
+    let count = 0;
+    for await (const letters of this.#letters(log, 0, log.first)) {
+      if (letters.some(reusesOffset)) throw this.#rewoundError(log, usedTimestamp);
+      count += letters.length;
+    }
+    return count;
+  }
+
+  async #sendNew(log: LetterLog, askNames: AskNames): Promise<number> {
+    const options = { name: log.producerName };
+    await using producer = new LogProducer<Uint8Array>(
+      this.#source,
+      options,
+      "redriveQueue()",
+      () => undefined,
+    );
+    const send = async (letter: LogRecord): Promise<boolean> =>
+      !(await producer.append(jobOf(letter), { ...this.#call, sequence: letter.offset })).duplicate;
+    const askSourceMs = async (): Promise<number> => {
+      using scope = openScope(this.#source, this.#call);
+      // This finds out the time on the clock of the source log's leader. Awaiting `lastSequence`
+      // connects the producer, and the leader then stores its own time as `usedTimestamp`.
+      await within(scope.signal, producer.lastSequence);
+      const names = await askNames(this.#source, this.#call);
+      return producerIn(names, log.producerName)?.usedTimestamp ?? Number.POSITIVE_INFINITY;
+    };
+    let sourceMs: number | undefined;
+    let count = 0;
+    for await (const letters of this.#letters(log, log.first, log.end))
+      if (this.#options.dryRun === true) count += letters.length;
+      else if (letters.length > 0) {
+        sourceMs = await this.#waitUntilAfter(letters, sourceMs ?? (await askSourceMs()));
+        count += (await Promise.all(letters.map(send))).filter(Boolean).length;
+      }
+    return count;
+  }
+
+  /**
+   * Waits until the clock of the source log's leader has passed the timestamps of these dead
+   * letters. Returns a time that this clock has reached.
+   * When the letters are resent as jobs, that leader stores its current time as `usedTimestamp`.
+   * After this wait, `usedTimestamp` is later than every resent letter. So a later `redriveQueue`
+   * knows that a letter newer than `usedTimestamp` was never resent.
+   */
+  async #waitUntilAfter(letters: readonly LogRecord[], sourceMs: number): Promise<number> {
+    const { closing, scheduler } = this.#source;
+    const newestMs = Math.max(...letters.map(({ timestamp }) => timestamp));
+    if (newestMs <= sourceMs) return sourceMs;
+    using scope = new Scope().follow(closing).follow(this.#call.signal);
+    await sleep(
+      scheduler,
+      Math.min(newestMs - sourceMs + MARGIN_MS, MAX_CLOCK_SKEW_MS),
+      scope.signal,
+    );
+    return newestMs;
+  }
+
+  /** Yields this queue's dead letters in a range of offsets, without duplicates of the same job. */
+  async *#letters({ context }: LetterLog, first: number, to: number): AsyncGenerator<LogRecord[]> {
+    const { signal } = this.#call;
+    const offset = Math.max(first, await startOffset(context, "start", this.#call));
+    if (offset >= to) return;
+    await using tail = new TailIterator<Uint8Array>(context, {
+      from: { offset },
+      to,
+      signal,
+      headersOf: (stored) => new ExactHeaders(stored),
+    });
+    for await (const records of tail.batches({ maxRecords: LETTERS_AT_ONCE }))
+      yield records.filter((record) => this.#isFirstLetter(record));
+    // An aborted tail ends without an error, so this check throws the error of the abort.
+    checkCallOptions(this.#call);
+  }
+
+  #isFirstLetter({ headers, key, value }: LogRecord): boolean {
+    if (headers.get("balsa-queue") !== this.#name) return false;
+    if (headers.get("balsa-log") !== this.#source.binding.name) return false;
+    // A job is identified by its offset, key and value. The offset alone is not enough, because
+    // offsets are reused after a log is restored from a backup, or deleted and created again.
+    const job = hashOf([headers.get("balsa-offset") ?? "", key ?? "", value ?? ""]);
+    if (this.#seen.has(job)) return false;
+    this.#seen.add(job);
+    return true;
+  }
+
+  #rewoundError({ context, producerName }: LetterLog, usedTimestamp: number): LogError {
+    const message =
+      `the log ${context.binding.name} has lost dead letters that were sent back, ` +
+      "so new letters have their offsets";
+    const since = new Date(usedTimestamp).toISOString();
+    const hint =
+      `\`balsa producer delete ${producerName}${logSuffix(this.#source.binding.name)}\` ` +
+      "forgets which were sent; then " +
+      `\`balsa queue redrive ${nameInCommand(this.#name)} --from @${since}\` ` +
+      "sends those since the last time";
+    return errorAbout(
+      this.#context.binding.name,
+      new LogError("OFFSET_BEYOND_END", message, { hint }),
+    );
+  }
+}
+
+/**
+ * A map of a record's decoded headers. It also keeps the headers as they were stored, with their
+ * exact bytes and any repeated names.
+ */
+class ExactHeaders extends Map<string, string> {
+  readonly stored: readonly RecordHeader[];
+
+  constructor(stored: readonly RecordHeader[]) {
+    super(readHeaders(stored));
+    this.stored = stored;
+  }
+}
+
+/**
+ * Rebuilds the original job from its dead letter. The job's scheduled time is dropped, so that the
+ * job runs at once.
+ */
+function jobOf({ createTime, headers, key, value }: LogRecord): AppendInput<Uint8Array> {
+  const { stored } = headers as ExactHeaders;
+  // A dead letter has the job's original headers, followed by those that Balsa added. The first
+  // added header is named `balsa-log`. It and all later headers are dropped.
+  const own = stored.findLastIndex(({ name }) => name === "balsa-log");
+  const kept = stored.slice(0, own).filter(({ name }) => name !== RUN_AT_HEADER);
+  const pairs = kept.map((header) => [header.name, header.value]);
+  return { key, value, headers: pairs as unknown as AppendInput["headers"], createTime };
+}
+
+function producerIn({ names }: NamesResponse, name: string): WireName | undefined {
+  return names.find((one) => one.kind === "producer" && one.name === name);
+}
+
+function hashOf(parts: readonly (string | Uint8Array)[]): string {
+  const hash = createHash("sha256");
+  for (const part of parts) hash.update(`${part.length}:`).update(part);
+  return hash.digest("hex").slice(0, 24);
+}
+
+function hiddenSource(): LogError {
+  return new LogError("PERMISSION_DENIED", "you have no right to the queue's source", {
+    hint: "sending dead letters back needs the rights `inspect` and `append` for that log",
+  });
+}

@@ -1,0 +1,303 @@
+import { LogError } from "../../common/errors.ts";
+import { timeText } from "../../common/event-text.ts";
+import { MAX_BATCH_BYTES } from "../../common/limits.ts";
+import type { OffsetsResponse } from "../../wire/messages/log-messages.ts";
+import { classOf, invalid, kindOf, shownOption } from "../producer/append-arguments.ts";
+import {
+  CALL_OPTIONS,
+  callCluster,
+  type CallOptions,
+  type ClientContext,
+} from "../connection/calls.ts";
+import { looksLikeSeconds, type Names, onlyOneOf } from "../mistakes.ts";
+import { type Codec, type LogRecord, readKey } from "../record.ts";
+
+/**
+ * Where a tail begins. `last` is a number of records before the end, and `timestamp` is a Date or
+ * milliseconds since 1970.
+ */
+export type From =
+  | "start"
+  | "end"
+  | { readonly offset: number }
+  | { readonly timestamp: number | Date }
+  | { readonly last: number };
+
+/** Options that select the records of a tail or a group, and say how to handle unreadable ones. */
+export interface ReadOptions<V = Uint8Array> {
+  /** Decodes the values. By default, values are bytes. */
+  readonly codec?: Codec<V> | undefined;
+  /**
+   * Selects the records with this key. Other records are not decoded. In a log with `key.index`,
+   * the node does not read them either, and a tail from the start fails with `OFFSET_TRIMMED` if
+   * the key's history may have lost its beginning.
+   */
+  readonly key?: string | Uint8Array | undefined;
+  /** Selects the records whose key begins with this prefix. Other records are not decoded. */
+  readonly keyPrefix?: string | undefined;
+  /**
+   * Receives each record whose value the codec cannot decode. The loop then continues after that
+   * record, unless this function throws. If omitted, the loop ends with the error.
+   */
+  readonly onUndecodable?: ((record: LogRecord, error: LogError) => unknown) | undefined;
+  /** What to do if the next record was trimmed: fail (the default), or skip to the log start. */
+  readonly onTrimmed?: "error" | "skip-to-start" | undefined;
+  /** Receives the number of offsets that `skip-to-start` skips. If it throws, the loop ends. */
+  readonly onSkipped?: ((offsets: number) => unknown) | undefined;
+}
+
+export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions {
+  /**
+   * Where the tail begins. Default `start`. If it is a time in the future, the tail waits for the
+   * first record at or after that time. `{ lastOfKey: n }` begins with the newest n records that
+   * match the option `key` and come before the option `to`.
+   */
+  readonly from?: From | { readonly lastOfKey: number } | undefined;
+  /**
+   * The tail ends before this offset. `end` means the high watermark when the tail starts, as
+   * confirmed by a majority. With `timestamp`, the tail ends before the first record of that time
+   * or later, or when the time has come. If omitted, the tail follows the log until it is stopped.
+   */
+  readonly to?: number | "end" | { readonly timestamp: number | Date } | undefined;
+  /**
+   * With `linearizable` (the default), the tail sees everything that was acknowledged before it
+   * began, whichever node serves it. With `local`, it sees what its node has.
+   */
+  readonly consistency?: "linearizable" | "local" | undefined;
+  /**
+   * If true, a `local` tail also sees everything that this client appended or read before the tail
+   * began. Default false.
+   */
+  readonly session?: boolean | undefined;
+  /** The size limit of a message in bytes. Up to 16 messages are read ahead. Default 512 KiB. */
+  readonly maxBytes?: number | undefined;
+  /** Stops the tail. The loop receives no more records, and ends without an error. */
+  readonly signal?: AbortSignal | undefined;
+  /** The loop ends with `TIMEOUT` after this time. By default, there is no limit. */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface BatchesOptions {
+  /** The most records in one array. Default 1000 for a group, and one whole message for a tail. */
+  readonly maxRecords?: number | undefined;
+}
+
+export const FROM_NAMES: Names<Exclude<From, string>> = onlyOneOf({
+  offset: true,
+  last: true,
+  timestamp: "time",
+});
+
+export const CONSISTENCIES = { oneOf: { linearizable: true, local: true } } as const;
+
+export const READ_OPTIONS: Names<ReadOptions> = {
+  codec: "opaque",
+  key: true,
+  keyPrefix: true,
+  onUndecodable: true,
+  onTrimmed: { oneOf: { error: true, "skip-to-start": true } },
+  onSkipped: true,
+};
+
+export const TAIL_OPTIONS: Names<TailOptions> = {
+  from: onlyOneOf({ ...FROM_NAMES, lastOfKey: true }),
+  to: "opaque",
+  ...READ_OPTIONS,
+  consistency: CONSISTENCIES,
+  session: "boolean",
+  maxBytes: true,
+  ...CALL_OPTIONS,
+};
+
+const BATCHES_OPTIONS: Names<BatchesOptions> = { maxRecords: true };
+
+/** @throws LogError INVALID_ARGUMENT */
+export function checkBatchesOptions({ mistakes }: ClientContext, options: BatchesOptions): void {
+  const example = "batches({ maxRecords: 100 })";
+  if (typeof options !== "object" || options === null)
+    throw invalid(`the options of batches are ${kindOf(options)}`, example);
+  mistakes?.checkOptions("batches()", options, BATCHES_OPTIONS);
+  const { maxRecords = 1 } = options;
+  if (!Number.isSafeInteger(maxRecords) || maxRecords < 1)
+    throw invalid(`maxRecords is ${kindOf(maxRecords)}`, `give 1, 2, 3 …: ${example}`);
+}
+
+const TIME_HINT = "give a Date, or whole milliseconds since 1970";
+
+/** @throws LogError INVALID_ARGUMENT naming the option */
+export function checkTailOptions(options: Omit<TailOptions, "codec">): void {
+  const { from, key, to = "end", maxBytes = 1 } = options;
+  checkTo(to);
+  if (!(maxBytes >= 1 && maxBytes <= MAX_BATCH_BYTES))
+    throw new LogError("INVALID_ARGUMENT", `maxBytes is ${shownOption(maxBytes)}`, {
+      hint: `give 1 to ${MAX_BATCH_BYTES}`,
+    });
+  checkReadOptions(options);
+  if (!isLastOfKey(from)) return checkFrom(from);
+  count("from.lastOfKey", from.lastOfKey);
+  if (key === undefined || key === null)
+    throw invalid("from.lastOfKey needs a key", "give key too, or from: { last } for all keys");
+}
+
+function checkTo(to: NonNullable<TailOptions["to"]>): void {
+  if (to === "end") return;
+  if (typeof to === "number") return count("to", to);
+  if (typeof to !== "object" || to === null || !("timestamp" in to))
+    throw invalid(`to is ${shownOption(to)}`, 'give an offset as a number, "end" or { timestamp }');
+  const surplus = ["offset", "last"].find((name) => name in to);
+  if (surplus !== undefined)
+    throw invalid(`to has both timestamp and ${surplus}`, "give { timestamp } alone, or a number");
+  const { timestamp } = to;
+  checkTime("to.timestamp", timestamp);
+  // Null, "" and a timestamp in seconds are refused. They would be read as times in 1970, so the
+  // tail would end without a record.
+  if (typeof timestamp !== "number" && !isDate(timestamp))
+    throw invalid(`to.timestamp is ${shownOption(timestamp)}`, TIME_HINT);
+  if (looksLikeSeconds(timestamp))
+    throw invalid(`to.timestamp is ${Number(timestamp)}, which looks like seconds`, TIME_HINT);
+}
+
+function isDate(value: unknown): boolean {
+  return classOf(Object(value)) === "Date";
+}
+
+/**
+ * Whether `from` is `{ lastOfKey }`, without an `offset`, `timestamp` or `last` that overrides it.
+ */
+export function isLastOfKey(from: TailOptions["from"]): from is { readonly lastOfKey: number } {
+  if (typeof from !== "object" || from === null) return false;
+  return "lastOfKey" in from && !Object.keys(FROM_NAMES).some((name) => name in from);
+}
+
+/** Returns the time that `from` or `to` names, in milliseconds since 1970. */
+export function timeOf(place: TailOptions["from" | "to"]): number | undefined {
+  if (typeof place !== "object" || "offset" in place || "last" in place) return undefined;
+  return "timestamp" in place ? Number(place.timestamp) : undefined;
+}
+
+/** @throws LogError INVALID_ARGUMENT naming the option */
+export function checkReadOptions(options: Omit<ReadOptions, "codec">): void {
+  const key: unknown = options.key ?? "";
+  if (typeof key !== "string" && !(key instanceof Uint8Array))
+    throw invalid(`key is ${kindOf(key)}`, "give a string or bytes: convert it with String()");
+  const types = { keyPrefix: "string", onSkipped: "function", onUndecodable: "function" };
+  for (const [name, type] of Object.entries(types)) {
+    const given = typeof options[name as keyof typeof types];
+    if (given !== "undefined" && given !== type)
+      throw new LogError("INVALID_ARGUMENT", `${name} has the type ${given}`, {
+        hint: `give a ${type}`,
+      });
+  }
+}
+
+/** The filter that the options `key` and `keyPrefix` describe. */
+export interface KeyFilter {
+  /** The nodes may omit records whose key does not begin with this prefix. */
+  readonly prefix: Uint8Array;
+  /** The only key that is wanted, if there is one. It is the prefix, too, for older nodes. */
+  readonly key?: Uint8Array;
+  readonly has: (record: LogRecord) => boolean;
+}
+
+/** Builds the filter for the options. Returns undefined if they select all records. */
+export function keyFilter({
+  key,
+  keyPrefix,
+}: Pick<ReadOptions, "key" | "keyPrefix">): KeyFilter | undefined {
+  const hasItsPrefix = (record: LogRecord) =>
+    keyPrefix === undefined || hasPrefix(record, keyPrefix);
+  if (key === undefined || key === null)
+    return keyPrefix === undefined
+      ? undefined
+      : { prefix: Buffer.from(keyPrefix), has: hasItsPrefix };
+  const bytes = Buffer.from(key);
+  const wanted = readKey(bytes);
+  const isWanted = (found: LogRecord["key"]) =>
+    found instanceof Uint8Array ? Buffer.compare(found, bytes) === 0 : found === wanted;
+  return {
+    prefix: bytes,
+    key: bytes,
+    has: (record) => isWanted(record.key) && hasItsPrefix(record),
+  };
+}
+
+function hasPrefix({ key }: LogRecord, prefix: string): boolean {
+  if (key === null) return false;
+  if (typeof key === "string") return key.startsWith(prefix);
+  const bytes = Buffer.from(prefix);
+  return Buffer.compare(key.subarray(0, bytes.length), bytes) === 0;
+}
+
+/** @throws LogError INVALID_ARGUMENT */
+export function checkFrom(from: From = "start"): void {
+  if (from === "start" || from === "end") return;
+  const hint = 'give "start", "end", { offset }, { timestamp } or { last }';
+  if (typeof from !== "object" || from === null)
+    throw invalid(`from is ${shownOption(from)}`, hint);
+  if ("offset" in from) count("from.offset", from.offset);
+  else if ("last" in from) count("from.last", from.last);
+  else if ("timestamp" in from) checkTime("from.timestamp", from.timestamp);
+  else if ("lastOfKey" in from) throw invalid("only a tail can begin at lastOfKey", hint);
+  else throw invalid(`from is ${shownOption(from)} without offset, timestamp or last`, hint);
+}
+
+function count(name: string, value: number): void {
+  if (Number.isSafeInteger(value) && value >= 0) return;
+  throw invalid(`${name} is ${shownOption(value)}`, "give a number: 0, 1, 2 …");
+}
+
+function checkTime(name: string, time: number | Date): void {
+  if (Number.isSafeInteger(Number(time)) && Number(time) >= 0) return;
+  throw invalid(`${name} is ${shownOption(time)}`, TIME_HINT);
+}
+
+/** Asks a node for the start and end of the log, and optionally for the offset at a time. */
+type AskOffsets = (atTimestamp: number | undefined) => Promise<OffsetsResponse>;
+
+/**
+ * How far a start time may be ahead of the local clock before it is refused as being in the future.
+ * The tolerance is needed because the clocks of clients and nodes differ.
+ */
+const MAX_AHEAD_MS = 60_000;
+
+/**
+ * Converts `from`, such as `"end"` or a time, to the offset at which a new consumer group or queue
+ * begins. If the conversion needs the log's offsets, they are fetched with a linearizable read.
+ * @throws LogError INVALID_ARGUMENT for a time in the future, which has no offset yet
+ */
+export function startOffset(
+  context: ClientContext,
+  from: From,
+  options?: CallOptions,
+): Promise<number> {
+  return offsetOf(from, async (atTimestamp) => {
+    const request = { consistency: "CONSISTENCY_LINEARIZABLE", atTimestamp } as const;
+    const answer = await callCluster(context, "read", "Offsets", request, options);
+    const nowMs = context.clock.wallMs();
+    // If the log has a record at or after the requested time, that time is not in the future. It
+    // only seems so because the local clock is behind.
+    if (atTimestamp === undefined || atTimestamp <= nowMs + MAX_AHEAD_MS || hasRecordAt(answer))
+      return answer;
+    throw invalid(
+      `the time ${timeText(atTimestamp)} is in the future: it is now ${timeText(nowMs)}`,
+      "a group or a queue needs an offset, which that time does not have yet: " +
+        'give an earlier time, or "end"',
+    );
+  });
+}
+
+/** Whether the log has a record whose timestamp is at or after the requested time. */
+export function hasRecordAt({ highWatermark, offsetAtTimestamp }: OffsetsResponse): boolean {
+  return (offsetAtTimestamp ?? highWatermark) < highWatermark;
+}
+
+export async function offsetOf(from: From, ask: AskOffsets): Promise<number> {
+  if (typeof from === "object" && "offset" in from) return from.offset;
+  const answer = await ask(timeOf(from));
+  const { logStartOffset, highWatermark, offsetAtTimestamp = highWatermark } = answer;
+  if (from === "start") return logStartOffset;
+  if (from === "end") return highWatermark;
+  return "last" in from
+    ? Math.max(logStartOffset, highWatermark - from.last)
+    : Math.max(logStartOffset, offsetAtTimestamp);
+}

@@ -1,0 +1,572 @@
+import { copyError, LogError } from "../../common/errors.ts";
+import { errorAbout } from "../../common/log-hints.ts";
+import { Scope } from "../../common/scope.ts";
+import { iterateFrames } from "../../wire/records/frame-records.ts";
+import type {
+  OffsetsRequest,
+  OffsetsResponse,
+  TailRequest,
+  TailResponse,
+  WireConsistency,
+} from "../../wire/messages/log-messages.ts";
+import { endWaitMs, lostBeginning, startOfLast } from "../../wire/read-from.ts";
+import { arrivals } from "./arrivals.ts";
+import {
+  callCluster,
+  type CallOptions,
+  checkCallOptions,
+  type ClientContext,
+  sawEnd,
+} from "../connection/calls.ts";
+import {
+  type BatchesOptions,
+  checkBatchesOptions,
+  checkTailOptions,
+  hasRecordAt,
+  isLastOfKey,
+  type KeyFilter,
+  keyFilter,
+  offsetOf,
+  type TailOptions,
+  timeOf,
+} from "./read-options.ts";
+import type { ReadSlot } from "./read-window.ts";
+import {
+  addRecords,
+  type Codec,
+  codecs,
+  decode,
+  type LogRecord,
+  type readHeaders,
+} from "../record.ts";
+import { Retries } from "../connection/retries.ts";
+import { TimeSlice } from "../time-slice.ts";
+
+/** The public options of a tail, plus those that only the client library itself uses. */
+export interface InnerTailOptions<V> extends TailOptions<V> {
+  /** Called when the loop has asked for the next record, and there is none before `position`. */
+  readonly onPassed?: ((position: number) => void) | undefined;
+  /**
+   * Called for each message that advances the tail from `position`. If it throws, the loop ends.
+   */
+  readonly check?: ((message: TailResponse, position: number) => void) | undefined;
+  /**
+   * Selects only the newest record of each key, and no tombstones. The tail continues past `to` if
+   * a key has a newer record there.
+   */
+  readonly newestOnly?: boolean | undefined;
+  /** Skips records whose key is not a string, without decoding them. Requires a codec. */
+  readonly textKeysOnly?: boolean | undefined;
+  /**
+   * Joins the messages that arrived while the loop was busy into one array. Without this, a loop
+   * that waits for a round trip in each iteration falls behind a producer of small batches.
+   */
+  readonly joinsMessages?: boolean | undefined;
+  /** Decodes the headers of each record. */
+  readonly headersOf?: typeof readHeaders | undefined;
+}
+
+/**
+ * Reads records in order, without gaps or duplicates. When its node is lost, the tail continues at
+ * another node. Only one loop may run at a time, and a later loop continues where the previous one
+ * stopped.
+ */
+export interface Tail<V = Uint8Array> extends AsyncIterable<LogRecord<V>>, AsyncDisposable {
+  /** Yields the records in arrays, which is faster because many records share one `await`. */
+  batches(options?: BatchesOptions): AsyncIterable<LogRecord<V>[]>;
+  /** The offset of the next record. Undefined until the start is known. */
+  readonly position: number | undefined;
+  /** The number of records between the position and the latest known high watermark. */
+  readonly lag: number;
+  /**
+   * The number of offsets that `onTrimmed: "skip-to-start"` skipped. In a compacted log, compaction
+   * may already have removed the records at some of them.
+   */
+  readonly skipped: number;
+  /** Ends the running loop. */
+  close(): Promise<void>;
+}
+
+/** The state of one attempt to read the tail from one node. */
+interface Attempt {
+  /**
+   * The tail's permit under the client's limit on concurrent reads. It is released when the first
+   * message arrives.
+   */
+  readonly slot: ReadSlot;
+  /** True once the node has advanced the tail, or has reported that it has no more records. */
+  isServed: boolean;
+  /**
+   * True if the client's own checks have rejected an answer. The error is then thrown to the
+   * caller. A retry could hide the problem, because no node knows of it and so none would report
+   * it.
+   */
+  hasBadAnswer: boolean;
+}
+
+interface Unpacked {
+  readonly records: LogRecord[];
+  /** The offset at which to continue. There are no further records before it. */
+  readonly next: number;
+  /** An error to throw after the loop has received the records. */
+  readonly fault?: LogError;
+}
+
+/** This is twice the default size limit of a producer's batch, so that one read is enough. */
+const DEFAULT_MAX_BYTES = 512 * 1024;
+/** The client gives up on a node whose first message takes longer than this: it may be paused. */
+const BEGIN_TIMEOUT_MS = 5000;
+
+const SKIP_TO_START = 'onTrimmed: "skip-to-start", or the flag --on-trimmed skip-to-start,';
+
+export class TailIterator<V> implements Tail<V> {
+  readonly #context: ClientContext;
+  readonly #options: InnerTailOptions<V>;
+  readonly #slice: TimeSlice;
+  readonly #consistency: WireConsistency;
+  readonly #keys: KeyFilter | undefined;
+  readonly #closing = new AbortController();
+  #position: number | undefined;
+  #end: number | undefined;
+  /**
+   * The start time from the option `from`. It is cleared when a record at or after that time has
+   * arrived.
+   */
+  #startMs: number | undefined;
+  readonly #toMs: number | undefined;
+  #highWatermark = 0;
+  #skipped = 0;
+  /** True once a node has served the position. Records trimmed after that count as missed. */
+  #begun = false;
+  #iterating = false;
+
+  constructor(context: ClientContext, options: InnerTailOptions<V>) {
+    checkTailOptions(options);
+    checkCallOptions({ timeoutMs: options.timeoutMs });
+    this.#context = context;
+    this.#options = options;
+    this.#keys = keyFilter(options);
+    this.#startMs = timeOf(options.from);
+    this.#toMs = timeOf(options.to);
+    this.#slice = new TimeSlice(context);
+    this.#consistency =
+      options.consistency === "local" ? "CONSISTENCY_LOCAL" : "CONSISTENCY_LINEARIZABLE";
+  }
+
+  get position(): number | undefined {
+    return this.#position;
+  }
+
+  get lag(): number {
+    return Math.max(0, this.#highWatermark - (this.#position ?? 0));
+  }
+
+  get skipped(): number {
+    return this.#skipped;
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<LogRecord<V>, void, void> {
+    using scope = this.#openScope();
+    const { signal } = scope;
+    for await (const batch of this.#iterate(signal)) {
+      for (const record of batch) {
+        if (signal.aborted) return this.#throwUnlessStopped(signal.reason);
+        this.#position = record.offset + 1;
+        yield record;
+        if (this.#slice.isOver) await this.#slice.next();
+      }
+    }
+  }
+
+  async *batches(options: BatchesOptions = {}): AsyncGenerator<LogRecord<V>[], void, void> {
+    checkBatchesOptions(this.#context, options);
+    using scope = this.#openScope();
+    const { signal } = scope;
+    for await (const records of this.#iterate(signal)) {
+      for (const batch of inParts(records, options.maxRecords ?? Infinity)) {
+        if (signal.aborted) return this.#throwUnlessStopped(signal.reason);
+        this.#position = (batch.at(-1)?.offset ?? 0) + 1;
+        yield batch;
+        if (this.#slice.isOver) await this.#slice.next();
+      }
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** Opens the scope of one loop. */
+  #openScope(): Scope {
+    const { signal, timeoutMs } = this.#options;
+    const { closing, scheduler } = this.#context;
+    const scope = new Scope().follow(closing).follow(this.#closing.signal).follow(signal);
+    return timeoutMs === undefined ? scope : scope.limit(scheduler, timeoutMs);
+  }
+
+  /**
+   * Rethrows the error, unless the program stopped the loop. A timeout or a closed client is an
+   * error.
+   */
+  #throwUnlessStopped(thrown: unknown): void {
+    if (this.#closing.signal.aborted || this.#options.signal?.aborted === true) return;
+    throw thrown instanceof LogError ? errorAbout(this.#context.binding.name, thrown) : thrown;
+  }
+
+  async *#iterate(signal: AbortSignal): AsyncGenerator<LogRecord<V>[], void, void> {
+    if (this.#iterating)
+      throw new LogError("INVALID_ARGUMENT", "the tail is already being read", {
+        hint: "make another tail for a second loop",
+      });
+    this.#iterating = true;
+    const { codec } = this.#options;
+    try {
+      for await (const records of this.#resuming(signal)) {
+        if (codec === undefined) yield records as LogRecord<V>[];
+        else yield* this.#decoding(records, codec, signal);
+      }
+    } catch (thrown) {
+      this.#throwUnlessStopped(thrown);
+    } finally {
+      this.#iterating = false;
+    }
+  }
+
+  /**
+   * Decodes records. An undecodable one is reported after the loop has received all earlier ones.
+   */
+  async *#decoding(
+    records: readonly LogRecord[],
+    codec: Codec<V>,
+    signal: AbortSignal,
+  ): AsyncGenerator<LogRecord<V>[], void, void> {
+    const { onUndecodable = refuseUndecodable, textKeysOnly } = this.#options;
+    let decoded: LogRecord<V>[] = [];
+    for (const record of records) {
+      if (record !== records[0] && this.#slice.isOver) await this.#slice.next();
+      signal.throwIfAborted();
+      if (textKeysOnly === true && typeof record.key !== "string") continue;
+      try {
+        decoded.push(decodeInPlace(record, codec));
+      } catch (thrown) {
+        if (decoded.length > 0) yield decoded;
+        decoded = [];
+        signal.throwIfAborted();
+        await onUndecodable(record, LogError.from(thrown));
+        this.#pass(record.offset + 1);
+      }
+    }
+    if (decoded.length > 0) yield decoded;
+    if (this.#slice.isOver) await this.#slice.next();
+  }
+
+  /** Advances the position without delivering a record. */
+  #pass(position: number): void {
+    this.#position = position;
+    this.#options.onPassed?.(position);
+  }
+
+  /** Reads from one stream after another. Each begins where the previous one broke off. */
+  async *#resuming(signal: AbortSignal): AsyncGenerator<LogRecord[], void, void> {
+    const { clock, policy, readWindow } = this.#context;
+    const retries = new Retries(this.#context, "member", { patienceMs: policy.maxElapsedMs });
+    const sinceMs = clock.nowMs();
+    // Under overload, the client refuses reads that would time out while they wait, and it assumes
+    // that an abort signal is a timeout. `hasSignal: false` turns that assumption off, because a
+    // tail's signal usually only stops the tail.
+    const limit = { timeoutMs: this.#options.timeoutMs ?? Infinity, hasSignal: false };
+    await this.#lookUp({ signal });
+    while (!this.#done) {
+      const isRetry = this.#begun || retries.last !== undefined;
+      using slot = await readWindow.enter(signal, sinceMs, limit, isRetry);
+      const { address } = retries;
+      const from = this.#position;
+      const attempt: Attempt = { isServed: false, hasBadAnswer: false, slot };
+      using untilEnd = this.#untilEndTime(signal);
+      try {
+        for await (const batch of this.#stream(address, untilEnd?.signal ?? signal, attempt)) {
+          retries.accepted();
+          if (batch.length > 0) yield batch;
+          if (this.#done) return;
+        }
+        throw new LogError("UNAVAILABLE", "the node ended the stream");
+      } catch (thrown) {
+        const error = this.#naming(LogError.from(thrown));
+        slot.failed(error);
+        if (signal.aborted) {
+          // The node has not answered in time. Recording that failure makes the client's next tail
+          // avoid the node.
+          if (error.code === "TIMEOUT" && !attempt.isServed) retries.failed(address, error);
+          throw error;
+        }
+        if (untilEnd?.error !== undefined && !attempt.hasBadAnswer) {
+          if (attempt.isServed) retries.reset();
+          await this.#lookUp({ signal });
+          continue;
+        }
+        // If the node answered but then reported CORRUPT before the tail advanced, nothing was
+        // gained, so the backoff is not reset.
+        const isStuck = error.code === "CORRUPT" && this.#position === from;
+        if (attempt.isServed && !isStuck) retries.reset();
+        if (await this.#skip(error)) continue;
+        const reason = this.#context.binding.failed(address, error);
+        const end = retries.failed(address, reason);
+        if (end !== undefined || attempt.hasBadAnswer) throw end ?? reason;
+        await retries.pause(reason, signal);
+        signal.throwIfAborted();
+      }
+    }
+  }
+
+  /** The end time from the option `to`, until it has been resolved to an offset. */
+  get #endMs(): number | undefined {
+    return this.#end === undefined ? this.#toMs : undefined;
+  }
+
+  /**
+   * Returns a scope that is aborted when the end time from the option `to` has passed. Without it,
+   * the tail would keep waiting if no further record arrives.
+   */
+  #untilEndTime(signal: AbortSignal): Scope | undefined {
+    const { clock, scheduler } = this.#context;
+    if (this.#endMs === undefined) return undefined;
+    return new Scope().follow(signal).limit(scheduler, endWaitMs(this.#endMs, clock.wallMs()));
+  }
+
+  get #done(): boolean {
+    const position = this.#position ?? 0;
+    // Only a node's first message tells whether a history may skip deleted records.
+    if (this.#isHistory && !this.#begun && position > 0) return false;
+    return this.#end !== undefined && position >= this.#end;
+  }
+
+  /**
+   * Makes an OFFSET_TRIMMED error name the first offset that the loop is missing. The node names
+   * the offset that it was about to send.
+   */
+  #naming(error: LogError): LogError {
+    const { code, logStartOffset } = error;
+    if (code !== "OFFSET_TRIMMED" || (logStartOffset ?? 0) <= (this.#position ?? 0)) return error;
+    const message = `offset ${this.#position} is gone; the log starts at ${logStartOffset}`;
+    return copyError(error, { message });
+  }
+
+  /** Moves the position past trimmed records if that is allowed, and returns whether it did. */
+  async #skip({ code, logStartOffset }: LogError): Promise<boolean> {
+    const { from, onSkipped, onTrimmed } = this.#options;
+    const position = this.#position ?? 0;
+    if (code !== "OFFSET_TRIMMED" || logStartOffset === undefined || logStartOffset <= position)
+      return false;
+    // If the log was trimmed between looking up the start and the first read, nothing is missed.
+    const isNewStart = !this.#begun && !(typeof from === "object" && "offset" in from);
+    if (!isNewStart && onTrimmed !== "skip-to-start") return false;
+    if (!isNewStart) {
+      const skipped = Math.min(logStartOffset, this.#end ?? logStartOffset) - position;
+      this.#skipped += skipped;
+      await onSkipped?.(skipped);
+    }
+    this.#pass(logStartOffset);
+    return true;
+  }
+
+  /** Whether the tail reads all records of one key. */
+  get #isHistory(): boolean {
+    return this.#keys?.key !== undefined && (this.#options.from ?? "start") === "start";
+  }
+
+  /** Handles the first message that the tail receives, which has no records. */
+  async #begin({ highWatermark, keyIndexed }: TailResponse): Promise<void> {
+    const { onSkipped, onTrimmed, to } = this.#options;
+    if (to === "end") this.#end ??= highWatermark;
+    const start = this.#position ?? 0;
+    if (keyIndexed !== true || !this.#isHistory || start === 0) return;
+    if (onTrimmed !== "skip-to-start") throw lostBeginning(start, SKIP_TO_START);
+    this.#skipped = Math.min(start, this.#end ?? start);
+    await onSkipped?.(this.#skipped);
+  }
+
+  /** Reads from one node, and records the progress in `attempt`. */
+  async *#stream(
+    address: string,
+    signal: AbortSignal,
+    attempt: Attempt,
+  ): AsyncGenerator<LogRecord[], void, void> {
+    const { joinsMessages = false, maxBytes = DEFAULT_MAX_BYTES } = this.#options;
+    const from = this.#position ?? 0;
+    using stream = new Scope().follow(signal);
+    const open = (offset: number) => this.#messages(address, offset, stream.signal);
+    const { background } = this.#context;
+    const source = joinsMessages ? arrivals(open, from, maxBytes, background) : open(from);
+    try {
+      for await (const arrived of source) {
+        attempt.slot[Symbol.dispose]();
+        const messages = "frames" in arrived ? [arrived] : arrived;
+        // An empty first message does not count, because the node may then fail to read.
+        const isServed = ({ highWatermark, nextOffset }: TailResponse): boolean =>
+          nextOffset > from || nextOffset >= highWatermark;
+        attempt.isServed ||= messages.some(isServed);
+        if (!this.#begun) await this.#begin(messages[0] as TailResponse);
+        const { fault, next, records } = this.#unpack(messages);
+        // Filter here too, because an older node filters only by prefix, or not at all.
+        yield this.#keys === undefined ? records : records.filter(this.#keys.has);
+        attempt.hasBadAnswer = fault !== undefined;
+        if (fault !== undefined) throw fault;
+        if (next <= (this.#position ?? 0)) continue;
+        // There are no more records before `next`, which may be the end of the tail.
+        this.#pass(next);
+        yield [];
+      }
+    } finally {
+      if (joinsMessages) stream.end(new LogError("CLOSED", "the loop has ended"));
+    }
+  }
+
+  /** Yields the messages of one `Tail` call. */
+  async *#messages(
+    address: string,
+    fromOffset: number,
+    signal: AbortSignal,
+  ): AsyncGenerator<TailResponse, void, void> {
+    const { maxBytes = DEFAULT_MAX_BYTES, newestOnly } = this.#options;
+    const request: TailRequest = {
+      fromOffset,
+      consistency: this.#consistency,
+      rawFrames: true,
+      maxBytes,
+      minHighWatermark: this.#bound,
+      key: this.#keys?.key,
+      keyPrefix: this.#keys?.prefix,
+      newestOnly,
+      toOffset: this.#end,
+    };
+    const { binding, scheduler } = this.#context;
+    const channel = await binding.channel(address, signal, this.#options.consistency === "local");
+    // A paused node does not refuse a connection, and pings begin only once the connection is
+    // ready.
+    using beginning = new Scope().limit(scheduler, BEGIN_TIMEOUT_MS, binding.congestion(address));
+    using call = new Scope().follow(signal).follow(beginning.signal);
+    for await (const message of channel.serverStream("Tail", request, call.signal)) {
+      beginning[Symbol.dispose]();
+      yield message;
+    }
+  }
+
+  #unpack(messages: readonly TailResponse[]): Unpacked {
+    const records: LogRecord[] = [];
+    let next = this.#position ?? 0;
+    for (const message of messages) {
+      this.#heard(message.highWatermark);
+      if (this.#end !== undefined) this.#end = Math.max(this.#end, message.supersededTo ?? 0);
+      this.#begun = true;
+      try {
+        if (message.nextOffset > next) this.#options.check?.(message, next);
+        this.#addRecords(records, message, next);
+      } catch (thrown) {
+        return { records, next, fault: LogError.from(thrown) };
+      }
+      next = Math.max(next, Math.min(message.nextOffset, this.#end ?? Infinity));
+    }
+    return { records, next };
+  }
+
+  /** Adds the records of a message, starting at `from`. Throws at the first corrupt record. */
+  #addRecords(records: LogRecord[], { frames, compactedTo }: TailResponse, from: number): void {
+    let position = from;
+    for (const frame of iterateFrames(frames)) {
+      const { type, baseOffset, recordCount, timestamp } = frame.header;
+      if (type !== "data" || baseOffset + recordCount <= position) continue;
+      if (timestamp >= (this.#endMs ?? Infinity)) this.#end = baseOffset;
+      const to = this.#end ?? Infinity;
+      if (baseOffset >= to) return;
+      if (baseOffset > position && baseOffset > compactedTo)
+        throw new LogError("CORRUPT", `after offset ${position - 1} came ${baseOffset}`, {
+          hint: "a node served a log with a hole: run `balsa verify DIR` on its data directory",
+        });
+      if (timestamp >= (this.#startMs ?? 0)) this.#startMs = undefined;
+      if (this.#startMs === undefined)
+        addRecords(records, frame, { from: position, to }, codecs.bytes, this.#options.headersOf);
+      position = baseOffset + recordCount;
+    }
+  }
+
+  /**
+   * Resolves the options `from` and `to` to offsets, unless that was already done. A tail of one
+   * key saves these round trips: it tries offset 0, and its first message has the end.
+   */
+  async #lookUp(options: CallOptions): Promise<void> {
+    const { from = "start", to } = this.#options;
+    if (this.#isHistory) this.#position ??= 0;
+    if (!isLastOfKey(from))
+      this.#position ??= await offsetOf(from, (atTimestamp) =>
+        this.#offsets(options, { atTimestamp }),
+      );
+    if (typeof to === "number") this.#end ??= to;
+    else if (this.#endMs !== undefined) this.#end = await this.#endAt(this.#endMs, options);
+    else if (to === "end" && (this.#keys?.key === undefined || isLastOfKey(from)))
+      this.#end ??= (await this.#offsets(options)).highWatermark;
+    if (isLastOfKey(from)) this.#position ??= await this.#startOfLast(from.lastOfKey, options);
+  }
+
+  /**
+   * Resolves an end time to an offset. Returns undefined if records with an earlier timestamp may
+   * still be appended.
+   */
+  async #endAt(atTimestamp: number, options: CallOptions): Promise<number | undefined> {
+    const hasCome = atTimestamp <= this.#context.clock.wallMs();
+    const answer = await this.#offsets(options, { atTimestamp });
+    return hasCome || hasRecordAt(answer) ? answer.offsetAtTimestamp : undefined;
+  }
+
+  /** Finds the newest `wanted` records of the key, and returns the offset of the oldest of them. */
+  async #startOfLast(wanted: number, options: CallOptions): Promise<number> {
+    const key = this.#keys?.key as Uint8Array;
+    const isEndKnown = this.#end !== undefined && this.#end <= this.#highWatermark;
+    if (!isEndKnown) await this.#offsets(options);
+    const end = Math.min(this.#end ?? Infinity, this.#highWatermark);
+    return startOfLast(wanted, end, async (count, beforeOffset) => {
+      const request = { lastOfKey: { key, count, beforeOffset }, minHighWatermark: beforeOffset };
+      const { lastOfKey, logStartOffset } = await this.#offsets(options, request);
+      if (lastOfKey) return { ...lastOfKey, logStartOffset };
+      throw new LogError("INVALID_ARGUMENT", "the node is too old to find a key's last records", {
+        hint: "upgrade all nodes, or read the key from the start",
+      });
+    });
+  }
+
+  async #offsets(options: CallOptions, more?: Partial<OffsetsRequest>): Promise<OffsetsResponse> {
+    const request = { consistency: this.#consistency, minHighWatermark: this.#bound, ...more };
+    const answer = await callCluster(this.#context, "read", "Offsets", request, options);
+    this.#heard(answer.highWatermark);
+    return answer;
+  }
+
+  get #bound(): number | undefined {
+    return this.#options.session === true ? this.#context.seenEnd : undefined;
+  }
+
+  #heard(highWatermark: number): void {
+    this.#highWatermark = Math.max(this.#highWatermark, highWatermark);
+    sawEnd(this.#context, highWatermark);
+  }
+}
+
+function* inParts<T>(items: T[], maxLength: number): Generator<T[]> {
+  if (items.length <= maxLength) yield items;
+  else for (let at = 0; at < items.length; at += maxLength) yield items.slice(at, at + maxLength);
+}
+
+/** Decodes the value in place, because copying each record would cost more than most codecs do. */
+function decodeInPlace<V>(record: LogRecord, codec: Codec<V>): LogRecord<V> {
+  const changed: { value: unknown } = record;
+  if (record.value !== null) changed.value = decode(record.value, codec, record.offset);
+  return changed as LogRecord<V>;
+}
+
+function refuseUndecodable(_record: LogRecord, error: LogError): never {
+  const { cause, hint } = error;
+  throw copyError(error, { cause, hint: `${hint}; or skip it with onUndecodable` });
+}

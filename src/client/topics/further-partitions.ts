@@ -1,0 +1,91 @@
+// This file handles calls on a topic with several partitions. Each call either covers all
+// partitions, or warns that it uses only partition 0. "Further" partitions are those after 0.
+import { deletedLog } from "../../common/log-errors.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+import { partitionName, type PartitionUse, usesOnlyFirst } from "../../common/partition-name.ts";
+import {
+  callCluster,
+  type CallOptions,
+  type ClientContext,
+  openScope,
+} from "../connection/calls.ts";
+import type { Mistakes } from "../mistakes.ts";
+
+/** The result of a call on a topic. The top-level fields are the result for partition 0. */
+export type OfTopic<Result> = Result & {
+  /** The result in each partition that the call has changed, if the topic has several. */
+  readonly partitions?: readonly (Result & { readonly log: string })[];
+};
+
+/** Warns once that a call uses only partition 0, because its caller may expect the whole topic. */
+export function warnOfFurtherPartitions(
+  { binding, mistakes }: ClientContext,
+  use: PartitionUse,
+): void {
+  if (mistakes === undefined || !binding.meansTopic) return;
+  binding.whenResolved((partitions) => reportPartitions(mistakes, binding.name, partitions, use));
+}
+
+export function reportPartitions(
+  mistakes: Mistakes,
+  topic: string,
+  partitions: number,
+  use: PartitionUse,
+): void {
+  if (partitions > 1)
+    mistakes.report(`the log ${topic}`, "partitions", () => usesOnlyFirst(topic, partitions, use));
+}
+
+/**
+ * Returns the names of a topic's partitions after partition 0. They are fetched on every call,
+ * because partitions may have been added. The lookup needs a majority for the default log, which
+ * stores the list of logs, because a single node may not know the newest partitions.
+ */
+export async function furtherPartitions(
+  { binding, forLog }: ClientContext,
+  { signal, timeoutMs }: CallOptions = {},
+): Promise<readonly string[]> {
+  const { name } = binding;
+  const request = { name, consistency: "CONSISTENCY_LINEARIZABLE" } as const;
+  const cluster = forLog(DEFAULT_LOG_NAME);
+  const limit = { signal, timeoutMs };
+  const { id, partitions = 1 } = await callCluster(cluster, "read", "ResolveLog", request, limit);
+  if (id !== (binding.id ?? id)) throw deletedLog(name);
+  return Array.from({ length: partitions - 1 }, (_, at) => partitionName(name, at + 1));
+}
+
+/**
+ * Like `Promise.all`, but rejects only after all calls have ended, so that a failure in one
+ * partition does not cut the calls in the other partitions short.
+ */
+export async function allOrFirstError<Result>(
+  calls: readonly Promise<Result>[],
+): Promise<readonly Result[]> {
+  await Promise.allSettled(calls);
+  return Promise.all(calls);
+}
+
+/**
+ * Makes a call in all partitions of a topic at once, or in just one partition if the client's log
+ * name selects one, as `orders@0` does.
+ */
+export async function inAllPartitions<Result extends object>(
+  context: ClientContext,
+  options: CallOptions | undefined,
+  callWith: (partition: ClientContext, options: CallOptions | undefined) => Promise<Result>,
+): Promise<OfTopic<Result>> {
+  if (!context.binding.meansTopic) return callWith(context, options);
+  // The caller's timeout covers both steps together: looking up the partitions, and making the call
+  // in each partition.
+  using scope = openScope(context, options);
+  const within = { ...options, signal: scope.signal };
+  const call = (partition: ClientContext): Promise<Result> => callWith(partition, within);
+  const further = await furtherPartitions(context, within);
+  if (further.length === 0) return await call(context);
+  const first = call(context);
+  const partitions = await allOrFirstError([
+    first.then((result) => ({ log: context.binding.name, ...result })),
+    ...further.map(async (log) => ({ log, ...(await call(context.forLog(log))) })),
+  ]);
+  return { ...(await first), partitions };
+}

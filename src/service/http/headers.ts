@@ -1,0 +1,125 @@
+import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
+import { type ErrorCode, LogError } from "../../common/errors.ts";
+import { CONDITIONS_HINT } from "./query.ts";
+
+/* What the method and the headers of a request for records ask for, as RFC 9110 defines them. */
+
+/** An error that has a more specific HTTP status than the one that its code maps to. */
+export class HttpError extends LogError {
+  readonly status: number;
+  /** The headers that belong to this status. */
+  readonly headers: Readonly<Record<string, string>>;
+
+  constructor(
+    status: number,
+    { code, message, hint }: { code: ErrorCode; message: string; hint?: string | undefined },
+    headers: Readonly<Record<string, string>> = {},
+  ) {
+    super(code, message, { hint });
+    this.status = status;
+    this.headers = headers;
+  }
+}
+
+const METHODS = ["GET", "HEAD", "POST", "OPTIONS"];
+export const ALLOW = { allow: METHODS.join(", ") } as const;
+
+/** @throws HttpError 405 if the method is not supported */
+export function checkMethod({ method = "" }: IncomingMessage): void {
+  if (METHODS.includes(method)) return;
+  const hint =
+    method === "PUT"
+      ? "POST appends; `curl -T FILE` sends PUT unless you add -X POST"
+      : "GET reads, POST appends";
+  const message = `${method} is not served here`;
+  throw new HttpError(405, { code: "INVALID_ARGUMENT", message, hint }, ALLOW);
+}
+
+/**
+ * Evaluates `If-Match` and `If-None-Match`. The records exist and have no entity tag, so only `*`
+ * matches them.
+ * @returns false if a read gets the answer 304
+ * @throws LogError EXPECTATION_FAILED
+ */
+export function meetsConditions({ headers, method }: IncomingMessage): boolean {
+  const failed = (message: string) =>
+    new LogError("EXPECTATION_FAILED", message, {
+      hint: `?producer=NAME writes each line once; ${CONDITIONS_HINT}`,
+    });
+  if ((headers["if-match"] ?? "*") !== "*")
+    throw failed("If-Match cannot hold, because records have no entity tags");
+  if (headers["if-none-match"] !== "*") return true;
+  if (method !== "POST") return false;
+  throw failed("If-None-Match: * does not hold, because the log exists");
+}
+
+/**
+ * The ignored headers that make a client expect a safer append than it gets, with advice for each.
+ */
+const IGNORED_HEADERS: Readonly<Record<string, string>> = {
+  "Idempotency-Key": "?producer=NAME writes each line once",
+  "Content-Range": "to continue an upload, send all of it again with ?producer=NAME",
+  "If-Unmodified-Since": CONDITIONS_HINT,
+  "Content-MD5": "the body was not checked",
+  "Content-Digest": "the body was not checked",
+};
+
+/** Returns a warning for each header of an append that has no effect here. */
+export function ignoredHeaders(headers: IncomingHttpHeaders): readonly string[] {
+  return Object.entries(IGNORED_HEADERS)
+    .filter(([name]) => headers[name.toLowerCase()] !== undefined)
+    .map(([name, advice]) => `ignored the header ${name}: ${advice}`);
+}
+
+/** Returns a warning if a read has a body, such as `curl -X GET -d from=3` sends. */
+export function ignoredBody(headers: IncomingHttpHeaders): string | undefined {
+  const hasBody = Number(headers["content-length"]) > 0 || "transfer-encoding" in headers;
+  return hasBody ? "ignored the body; a read takes its parameters in the URL: ?from=3" : undefined;
+}
+
+interface MediaType {
+  /** The media type in lower case, such as `text/plain`. */
+  readonly type: string;
+  /** The parameters. Their names and values are in lower case and without quotes. */
+  readonly parameters: ReadonlyMap<string, string>;
+}
+
+/** Parses a `Content-Type`, or one range of `Accept`. */
+export function mediaTypeIn(text = ""): MediaType {
+  const [type = "", ...rest] = text.toLowerCase().split(";");
+  const parameters = rest.map((parameter) => {
+    const [name = "", value = ""] = parameter.split("=", 2);
+    return [name.trim(), value.trim().replaceAll('"', "")] as const;
+  });
+  return { type: type.trim(), parameters: new Map(parameters) };
+}
+
+export const LINES_TYPE = "application/x-ndjson";
+export const EVENTS_TYPE = "text/event-stream";
+
+/**
+ * Returns whether a read lists event streams in `Accept` and does not prefer JSON lines. Every
+ * other read gets JSON lines and never 406, because many clients ask for `application/json` by
+ * default.
+ */
+export function acceptsEvents({ accept = "" }: IncomingHttpHeaders): boolean {
+  const ranges = accept.split(",").map((range) => mediaTypeIn(range));
+  const weightOf = (wanted: string) => {
+    const range = ranges.find(({ type }) => type === wanted);
+    return range === undefined ? 0 : Number.parseFloat(range.parameters.get("q") ?? "1");
+  };
+  return weightOf(EVENTS_TYPE) > 0 && weightOf(EVENTS_TYPE) >= weightOf(LINES_TYPE);
+}
+
+/** The kinds of request. Each kind has its own share of the port's capacity. */
+export type RequestKind = "appends" | "reads" | "event streams";
+
+export function kindOf({ headers, method }: IncomingMessage): RequestKind {
+  if (method === "POST") return "appends";
+  return method === "GET" && acceptsEvents(headers) ? "event streams" : "reads";
+}
+
+/** Returns whether the client waits for `100 Continue`, which does not exist in HTTP/1.0. */
+export function awaitsContinue({ headers, httpVersion }: IncomingMessage): boolean {
+  return headers.expect !== undefined && httpVersion !== "1.0";
+}

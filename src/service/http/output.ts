@@ -1,0 +1,143 @@
+import { once } from "node:events";
+import type { ServerResponse } from "node:http";
+import { DEFAULT_LOG } from "../../common/log-id.ts";
+import type { Cancel, Scheduler } from "../../common/ports.ts";
+import type { LogRecord } from "../../wire/messages/log-messages.ts";
+import { recordJson } from "../../wire/records/record-lines.ts";
+import { EVENTS_TYPE, LINES_TYPE } from "./headers.ts";
+
+/**
+ * How often an event stream sends a comment, so that a reader can tell a quiet log from a lost
+ * node.
+ */
+export const HEARTBEAT_MS = 10_000;
+/** How long an `EventSource` waits before it reconnects. */
+const RECONNECT_MS = 1_000;
+
+/** The headers of every response. They stop other sites from reading or embedding it. */
+export const SAFE_HEADERS = {
+  "cache-control": "no-store",
+  "cross-origin-resource-policy": "same-origin",
+  "x-content-type-options": "nosniff",
+  connection: "close",
+} as const;
+
+/** Writes records as lines of JSON or as events, at the pace of the reader. */
+export class RecordOutput {
+  readonly #response: ServerResponse;
+  readonly #signal: AbortSignal;
+  /** The scheduler for heartbeats. If it is set, the output is events, and otherwise JSON lines. */
+  readonly #scheduler: Scheduler | undefined;
+  /**
+   * The suffix of each event id. It names the log, so that a reader cannot resume in a later log of
+   * the same name.
+   */
+  readonly #ofLog: string;
+  /** The offset of a record of another key that the reader has passed since its last event. */
+  #passed: number | undefined;
+
+  constructor(
+    response: ServerResponse,
+    signal: AbortSignal,
+    scheduler: Scheduler | undefined,
+    logId = DEFAULT_LOG.id,
+  ) {
+    this.#ofLog = logId === DEFAULT_LOG.id ? "" : `@${logId}`;
+    this.#response = response;
+    this.#signal = signal;
+    this.#scheduler = scheduler;
+  }
+
+  begin(from: number): void {
+    const type = this.#scheduler === undefined ? LINES_TYPE : EVENTS_TYPE;
+    writeHead(this.#response, type);
+    this.#response.flushHeaders();
+    if (this.#scheduler === undefined) return;
+    // This id lets a reader resume here even if it loses the node before the first record.
+    this.#response.write(`id: ${from - 1}${this.#ofLog}\n\n`);
+    this.#beat(this.#scheduler);
+  }
+
+  /**
+   * Writes the records, and resolves when the response has room for more.
+   * @param next the offset at which the read continues
+   */
+  async write(records: readonly LogRecord[], next?: number): Promise<void> {
+    this.#passed = next === undefined || records.at(-1)?.offset === next - 1 ? undefined : next - 1;
+    if (records.length === 0) return;
+    const lines = records.map((record) => {
+      const json = JSON.stringify(recordJson(printed(record)));
+      return this.#scheduler === undefined
+        ? `${json}\n`
+        : `id: ${record.offset}${this.#ofLog}\ndata: ${json}\n\n`;
+    });
+    if (this.#response.write(lines.join(""))) return;
+    await once(this.#response, "drain", { signal: this.#signal });
+  }
+
+  /**
+   * If the event stream has skipped records since its last event, sends the offset of the last
+   * skipped record as an event id. A client that reconnects then resumes after that offset.
+   */
+  writePosition(): void {
+    if (this.#scheduler !== undefined && this.#passed !== undefined)
+      this.#response.write(this.#heartbeat());
+  }
+
+  /** An id moves the reader of a quiet key on, so that retention does not overtake its position. */
+  #heartbeat(): string {
+    const passed = this.#passed;
+    this.#passed = undefined;
+    return passed === undefined ? ":\n\n" : `id: ${passed}${this.#ofLog}\n\n`;
+  }
+
+  #beat(scheduler: Scheduler): void {
+    if (this.#signal.aborted) return;
+    let cancel: Cancel;
+    const beatLater = (): void => {
+      cancel = scheduler.after(HEARTBEAT_MS, () => {
+        // A response that has ended stays open until a slow reader has received all of it.
+        const { writableEnded, writableNeedDrain } = this.#response;
+        if (!writableEnded && !writableNeedDrain) this.#response.write(this.#heartbeat());
+        beatLater();
+      });
+    };
+    beatLater();
+    this.#signal.addEventListener("abort", () => cancel(), { once: true });
+  }
+}
+
+/**
+ * Answers with an event stream that closes at once, with `cause` as a comment. An `EventSource`
+ * then reconnects, whereas any status other than 200 stops it permanently. The text has no empty
+ * line, because that would end an event without an id, which may reset the reader's position.
+ */
+export function postponeEvents(response: ServerResponse, cause: object): void {
+  writeHead(response, EVENTS_TYPE);
+  const text = `retry: ${RECONNECT_MS}\n: ${JSON.stringify(cause)}\n`;
+  response.write(text, () => response.socket?.destroySoon());
+}
+
+function writeHead(response: ServerResponse, type: string): void {
+  response.writeHead(200, { ...SAFE_HEADERS, "content-type": `${type}; charset=utf-8` });
+}
+
+/**
+ * Aborts a response so that the reader sees an error. It sends an invalid chunk, because Node's
+ * `fetch` would take a closed connection for the normal end of the response.
+ */
+export function breakOff({ chunkedEncoding, socket }: ServerResponse): void {
+  if (chunkedEncoding) socket?.write("!CORRUPT\r\n");
+  socket?.destroySoon();
+}
+
+function printed(record: LogRecord) {
+  const { key, value, headers, producerId: id, producerEpoch, producerSequence } = record;
+  return {
+    ...record,
+    key: key === undefined ? null : key,
+    value: value === undefined ? null : value,
+    headers: new Map(headers.map((header) => [header.name, Buffer.from(header.value).toString()])),
+    producer: id === 0 ? undefined : { id, epoch: producerEpoch, sequence: producerSequence },
+  };
+}

@@ -1,0 +1,209 @@
+import { isUtf8 } from "node:buffer";
+import type { IncomingMessage } from "node:http";
+import { LogError } from "../../common/errors.ts";
+import { timeText } from "../../common/event-text.ts";
+import { nearest } from "../../common/nearest.ts";
+import type { Consistency } from "../../runtime/replica/reads/read-api.ts";
+import type { AppendRequest } from "../../wire/messages/log-messages.ts";
+import { type ReadFrom, readFromIn, type ReadUntil } from "../../wire/read-from.ts";
+
+/** The parameters of a read over HTTP. */
+export interface Query {
+  /** `newest` is the newest record of `key`. */
+  readonly from: ReadFrom | "newest";
+  /**
+   * The value of the query parameter `from`, if it gives a time and not an offset. Records before
+   * this time are skipped, even when the client resumes an event stream.
+   */
+  readonly startMs: number | undefined;
+  readonly to: ReadUntil | undefined;
+  /** Whether the client resumes an event stream after the last event that it has received. */
+  readonly isResumed: boolean;
+  /** A warning for the client if `from` or `to` was interpreted in this node's time zone. */
+  readonly warning: string | undefined;
+  readonly key: Buffer | undefined;
+  readonly limit: number;
+  readonly consistency: Consistency;
+  /** The id of the named log from which the reader received its last event. */
+  readonly logId: string | undefined;
+}
+
+/** @throws LogError INVALID_ARGUMENT */
+export function queryOf(request: IncomingMessage): Query {
+  const { headers } = request;
+  const query = parametersOf(request, ["from", "to", "key", "limit", "consistency"]);
+  const [last, logId] = headers["last-event-id"]?.toString().split("@") ?? [];
+  const key = keyIn(query);
+  const from = positionIn(query.get("from") ?? "start", last, key !== undefined);
+  const limit = Number(query.get("limit") ?? Number.POSITIVE_INFINITY);
+  if (!(limit > 0) || (query.has("limit") && !Number.isSafeInteger(limit)))
+    throw invalid(`limit: "${query.get("limit")}" is not a number of records`, "limit=100");
+  const consistency = query.get("consistency") ?? "linearizable";
+  if (consistency !== "linearizable" && consistency !== "local")
+    throw invalid(`consistency: "${consistency}" is not known`, "linearizable, or local");
+  const to = endIn(query.get("to"));
+  const startMs = timeIn(query.get("from"));
+  const warning = zoneWarning(query);
+  return {
+    from,
+    startMs,
+    to,
+    isResumed: last !== undefined,
+    warning,
+    key,
+    limit,
+    consistency,
+    logId,
+  };
+}
+
+function timeIn(text: string | null): number | undefined {
+  const place = readFromIn(text ?? "");
+  return typeof place === "object" && "timestamp" in place ? place.timestamp : undefined;
+}
+
+function endIn(text: string | null): ReadUntil | undefined {
+  if (text === null) return undefined;
+  const to = readFromIn(text);
+  if (typeof to === "object" && !("last" in to)) return to;
+  throw invalid(`to: "${text}" is neither an offset nor a time`, `to=1000, or ${TIME_HINT}`);
+}
+
+/** Matches a date with a time of day, but without a zone. */
+const LOCAL_TIME = /^@\d{4}-[\d-]+[T ][\d:.]+$/i;
+
+function zoneWarning(query: URLSearchParams): string | undefined {
+  const understood = ["from", "to"].flatMap((name) => {
+    const timeMs = LOCAL_TIME.test(query.get(name) ?? "") ? timeIn(query.get(name)) : undefined;
+    return timeMs === undefined ? [] : `${name} is ${timeText(timeMs)}`;
+  });
+  if (understood.length === 0) return undefined;
+  return `${understood.join(" and ")}: a time without Z is in the node's time zone`;
+}
+
+const TIME_HINT = "@time: @2026-01-31T12:00:00Z; a + in a zone is written %2B";
+
+const NEWEST_HINT = "?key=KEY&from=newest reads the newest record of a key";
+
+function positionIn(wanted: string, lastEvent: string | undefined, hasKey: boolean): Query["from"] {
+  if (wanted === "newest" && !hasKey) throw invalid("from=newest needs a key", NEWEST_HINT);
+  if (wanted === "newest" && lastEvent === undefined) return wanted;
+  const from = lastEvent === undefined ? readFromIn(wanted) : afterEvent(lastEvent);
+  if (from === undefined) {
+    const hint = `start, end, an offset, -N for the last N, or ${TIME_HINT}`;
+    throw invalid(`"${lastEvent ?? wanted}" is not a position`, hint);
+  }
+  return from;
+}
+
+/** The condition of an append, as fields of its request. */
+export type Condition = Pick<
+  AppendRequest,
+  "expectNextOffset" | "expectLastKeyOffset" | "expectNoKey"
+>;
+
+/** The parameters of an append over HTTP. */
+export interface AppendQuery {
+  readonly producer: string | undefined;
+  /** The key of every line of text. */
+  readonly key: Buffer | undefined;
+  readonly condition: Condition | undefined;
+  /** Set if each JSON object of the body is stored whole, as shippers need it. */
+  readonly objects: { readonly keyField: string | undefined } | undefined;
+}
+
+export const OBJECTS_PARAMETER = "?format=objects";
+const KEY_FIELD = "key-field";
+
+const NEXT_OFFSET = "expect-next-offset";
+const LAST_KEY_OFFSET = "expect-last-key-offset";
+export const CONDITIONS_HINT = `a condition is ?${NEXT_OFFSET}=N or ?${LAST_KEY_OFFSET}=N`;
+/** Matches a condition that was sent as a header. */
+const CONDITION_HEADER = /^(x-)?(balsa-)?expect(ed)?[-_](next|last|no)[-_]/;
+
+/** @throws LogError INVALID_ARGUMENT */
+export function appendQueryOf(request: IncomingMessage): AppendQuery {
+  const known = ["producer", "key", NEXT_OFFSET, LAST_KEY_OFFSET, "format", KEY_FIELD];
+  const query = parametersOf(request, known);
+  const header = Object.keys(request.headers).find((name) => CONDITION_HEADER.test(name));
+  if (header !== undefined)
+    throw invalid(`the header ${header} is not a condition`, CONDITIONS_HINT);
+  const producer = query.get("producer") ?? undefined;
+  return { producer, key: keyIn(query), condition: conditionIn(query), objects: objectsIn(query) };
+}
+
+function objectsIn(query: URLSearchParams): AppendQuery["objects"] {
+  const format = query.get("format");
+  const keyField = query.get(KEY_FIELD) ?? undefined;
+  if (format === null && keyField === undefined) return undefined;
+  if (format !== null && format !== "objects")
+    throw invalid(
+      `format: "${format}" is not known`,
+      `${OBJECTS_PARAMETER} stores each JSON object whole, from lines or from an array`,
+    );
+  if (query.has("key"))
+    throw invalid(
+      "the parameter key is for lines of text, and the body is JSON",
+      `${KEY_FIELD}=NAME takes the key of each object from its field NAME`,
+    );
+  return { keyField };
+}
+
+function keyIn(query: URLSearchParams): Buffer | undefined {
+  const key = query.get("key");
+  return key === null ? undefined : Buffer.from(key);
+}
+
+function conditionIn(query: URLSearchParams): Condition | undefined {
+  if (!query.has(NEXT_OFFSET) && !query.has(LAST_KEY_OFFSET)) return undefined;
+  const offsetIn = (name: string, hint: string): number | undefined => {
+    const text = query.get(name);
+    if (text === null) return undefined;
+    if (/^\d{1,15}$/.test(text)) return Number(text);
+    throw invalid(`${name}: "${text}" is not an offset`, hint);
+  };
+  const expectNextOffset = offsetIn(NEXT_OFFSET, "give the offset that the first record must get");
+  if (query.get(LAST_KEY_OFFSET) === "none") return { expectNextOffset, expectNoKey: true };
+  const hint = "give the offset of the key's newest record, or none for a key without records";
+  return { expectNextOffset, expectLastKeyOffset: offsetIn(LAST_KEY_OFFSET, hint) };
+}
+
+/**
+ * Returns the query parameters of a request.
+ * @throws LogError INVALID_ARGUMENT if a parameter is not in `known`, has several values or is not
+ *   UTF-8
+ */
+export function parametersOf(
+  { url = "" }: IncomingMessage,
+  known: readonly string[],
+): URLSearchParams {
+  const query = url.replace(/^[^?]*/, "");
+  // The parser would replace invalid UTF-8, so two different names could become the same.
+  for (const [escaped] of query.matchAll(/(?:%[\da-f]{2})+/gi))
+    if (!isUtf8(Buffer.from(escaped.replaceAll("%", ""), "hex")))
+      throw invalid(`${escaped} in the address is not UTF-8`, "ü is %C3%BC, and % is %25");
+  const given = new URLSearchParams(query);
+  for (const name of new Set(given.keys())) {
+    if (name === "log")
+      throw invalid('there is no parameter "log"', "the path names the log: /logs/NAME/records");
+    if (!known.includes(name)) {
+      const meant = nearest(name, known);
+      const guess = meant === undefined ? "" : `did you mean ${meant}? There are `;
+      throw invalid(`there is no parameter "${name}" here`, guess + known.join(", "));
+    }
+    if (new Set(given.getAll(name)).size > 1)
+      throw invalid(`the parameter "${name}" has several values`, "give one");
+  }
+  return given;
+}
+
+/**
+ * Returns the position after an event. An event's id is its record's offset, or -1 before offset 0.
+ */
+function afterEvent(id: string): ReadFrom | undefined {
+  return /^(-1|\d{1,15})$/.test(id) ? { offset: Number(id) + 1 } : undefined;
+}
+
+export function invalid(message: string, hint: string): LogError {
+  return new LogError("INVALID_ARGUMENT", message, { hint });
+}

@@ -1,0 +1,407 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { isIP } from "node:net";
+import { foreignSite, hostOf } from "../../common/address.ts";
+import { type ErrorCode, LogError, type Outcome, withoutHint } from "../../common/errors.ts";
+import { deletedLog } from "../../common/log-errors.ts";
+import { errorAbout, namingLog } from "../../common/log-hints.ts";
+import {
+  checkLogName,
+  DEFAULT_LOG,
+  DEFAULT_LOG_NAME,
+  idIfNamed,
+  isLogName,
+} from "../../common/log-id.ts";
+import type { Scheduler } from "../../common/ports.ts";
+import { leaderIn } from "../../runtime/node-api.ts";
+import { clusterMismatch, visibleError } from "../../wire/call-network.ts";
+import { CLUSTER_ID_KEY } from "../../wire/grpc/grpc-channel.ts";
+import type { GuardedCall } from "../../wire/grpc/grpc-port.ts";
+import type { Connection } from "../../wire/ports/connections.ts";
+import { LOG_ID_KEY } from "../../wire/log-routing.ts";
+import { logService } from "../../wire/protos.ts";
+import type { TlsCredentials } from "../../wire/tls/tls.ts";
+import type { AccessControl } from "../access.ts";
+import type { ServiceContext } from "../context.ts";
+import { bodyDecoder } from "./body.ts";
+import {
+  ALLOW,
+  awaitsContinue,
+  checkMethod,
+  HttpError,
+  kindOf,
+  meetsConditions,
+  type RequestKind,
+} from "./headers.ts";
+import { breakOff, HEARTBEAT_MS, postponeEvents, SAFE_HEADERS } from "./output.ts";
+import { appendQueryOf, queryOf } from "./query.ts";
+import { serveRead } from "./read.ts";
+import { Relay, RELAYED } from "./relay.ts";
+import { type AppendHandlers, Upload } from "./upload.ts";
+import { otherPartitions } from "./url.ts";
+import { idOfLog } from "../logs.ts";
+import type { ServedLogs } from "../served-logs.ts";
+
+/** The handlers that the HTTP records endpoint shares with the gRPC service. */
+export interface LogHandlers extends AppendHandlers {
+  readonly logs: ServedLogs;
+  readonly access: AccessControl | undefined;
+}
+
+interface RecordsOptions extends LogHandlers {
+  readonly scheduler: Scheduler;
+  readonly tls: TlsCredentials | undefined;
+  /** `http` or `https`. Redirects to other nodes use the same scheme. */
+  readonly scheme: string;
+  /** The limit on concurrent requests of one kind. */
+  readonly maxRequests: number;
+  /** Marks the connection of an accepted request as in use, so that it stays open until the end. */
+  readonly keep: (connection: Connection) => void;
+  /**
+   * Resolves when a request may be served. It first lets the server accept any new connections that
+   * are waiting.
+   */
+  readonly takeTurn: () => Promise<void>;
+  readonly refused: { busy: number };
+}
+
+/** A request, its response, and the state that serving it has built so far. */
+interface Exchange {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  /** The name of the log in the URL. */
+  readonly log: string;
+  readonly context?: ServiceContext;
+  readonly upload?: Upload | undefined;
+  /** Whether a follower passes the append on to the leader, instead of redirecting it. */
+  readonly isRelayable?: boolean;
+}
+
+interface HttpCall extends GuardedCall {
+  readonly log: string;
+  readonly kind: RequestKind;
+}
+
+/** How long a client may send nothing in the middle of a request. */
+const MAX_SILENCE_MS = 60_000;
+/** How long a refused client may take to read the response. */
+const REFUSED_GRACE_MS = 5_000;
+
+/**
+ * The HTTP status of each error code. `curl --retry` repeats a request after 408, 429, 500, 502,
+ * 503 and 504. So if a repeat could write records twice, the node answers with {@link CONFLICT}
+ * instead.
+ */
+const STATUS_OF_CODE: Readonly<Record<ErrorCode, number>> = {
+  NOT_LEADER: 503,
+  NO_QUORUM: 503,
+  TIMEOUT: 408,
+  EXPECTATION_FAILED: 412,
+  OFFSET_TRIMMED: 410,
+  OFFSET_BEYOND_END: 416,
+  PRODUCER_FENCED: 409,
+  SEQUENCE_CONFLICT: 409,
+  RECORD_TOO_LARGE: 413,
+  BACKPRESSURE: 429,
+  STORAGE_FULL: 507,
+  CORRUPT: 500,
+  INVALID_ARGUMENT: 400,
+  PERMISSION_DENIED: 403,
+  UNAVAILABLE: 503,
+  CLOSED: 503,
+  ABORTED: 503,
+  CLUSTER_MISMATCH: 421,
+  LOG_NOT_FOUND: 404,
+  LOG_EXISTS: 409,
+};
+
+/** The statuses after which a repeated read can succeed. */
+const TEMPORARY: ReadonlySet<number> = new Set([408, 429, 503]);
+
+/** The status of a failed append whose repetition could write records twice. */
+const CONFLICT = 409;
+/**
+ * The status that replaces {@link CONFLICT} for a shipper if the cause is temporary. Shippers drop
+ * their records after a 4xx status and repeat them after a 5xx, and `curl --retry` does not repeat
+ * this one.
+ */
+const INTERRUPTED = 520;
+
+/** The default hints for errors that carry none. */
+const HINTS: Partial<Readonly<Record<ErrorCode, string>>> = {
+  PERMISSION_DENIED: "-H 'Authorization: Bearer TOKEN', or --cert and --key, say who you are",
+  NOT_LEADER: "`balsa status` shows the leader: send it there",
+  NO_QUORUM: "a majority of the nodes must be up: `balsa status`",
+};
+
+/** Serves `/records` and `/logs/NAME/records`: appends with POST, reads and tails with GET. */
+export class HttpRecords {
+  readonly #options: RecordsOptions;
+  /** The requests that are being served. */
+  readonly #open = new Map<ServerResponse, HttpCall>();
+
+  constructor(options: RecordsOptions) {
+    this.#options = options;
+  }
+
+  /** Ends the requests whose callers have lost their right. */
+  endRefused(): void {
+    for (const [response, call] of this.#open)
+      if (this.#options.access?.refusal(call, call.log) !== undefined) response.destroy();
+  }
+
+  /** Serves one request. It never rejects. */
+  async serve(
+    request: IncomingMessage,
+    response: ServerResponse,
+    connection: Connection,
+    log: string,
+  ): Promise<void> {
+    const { method, headers } = request;
+    const { pending } = this.#options;
+    let exchange: Exchange = { request, response, log };
+    try {
+      checkMethod(request);
+      if (method === "OPTIONS")
+        return void response.writeHead(204, { ...SAFE_HEADERS, ...ALLOW }).end();
+      const call = this.#admit(exchange, connection);
+      await this.#options.takeTurn();
+      const context = await this.#contextOf(exchange, call);
+      const query = method === "POST" ? appendQueryOf(request) : undefined;
+      const upload = query && new Upload({ context, pending }, headers, query);
+      // A follower can pass a token on, but not a certificate.
+      const isByCertificate = connection.caller?.name !== undefined && !headers.authorization;
+      const isRelayable = upload?.isOfShipper === true && !isByCertificate;
+      exchange = { ...exchange, context, upload, isRelayable };
+      if (upload === undefined)
+        await serveRead({ ...context, scheduler: this.#options.scheduler }, request, response);
+      else await this.#append(exchange, context, upload);
+    } catch (thrown) {
+      (exchange.context ?? this.#options.context).log.unexpected(LogError.from(thrown));
+      await this.#refuse(exchange, visibleError(thrown));
+    }
+  }
+
+  /**
+   * Finds the log of a request. The name is resolved again for each request, with the consistency
+   * that the request asks for.
+   */
+  async #contextOf(
+    { log, request, response }: Exchange,
+    call: GuardedCall,
+  ): Promise<ServiceContext> {
+    const { access, context, logs } = this.#options;
+    const query = request.method === "POST" ? undefined : queryOf(request);
+    const cluster = request.headers[CLUSTER_ID_KEY]?.toString();
+    const mismatch = cluster && clusterMismatch(context.log.status().clusterId, cluster);
+    if (mismatch) throw mismatch;
+    const rights = access?.rightsOf(call);
+    const consistency = query?.consistency ?? "linearizable";
+    const expected = [query?.logId, request.headers[LOG_ID_KEY]];
+    let id = await idOfLog(context.node, log, consistency, { rights });
+    const isOther = () => expected.some((given) => given !== undefined && given !== idIfNamed(id));
+    // A node that is behind may still have an earlier log of this name.
+    if (isOther() && consistency === "local")
+      id = await idOfLog(context.node, log, "linearizable", { rights });
+    if (isOther() && id === DEFAULT_LOG.id)
+      throw new LogError("LOG_NOT_FOUND", "the request has the id of a named log", {
+        hint: "/records is the default log; a named one is at /logs/NAME/records",
+      });
+    if (isOther()) {
+      const { hint, message } = deletedLog(log);
+      throw new LogError("LOG_NOT_FOUND", `${message}, or the id is another log's`, { hint });
+    }
+    if (id !== DEFAULT_LOG.id) response.setHeader(LOG_ID_KEY, id);
+    return logs.of(id);
+  }
+
+  /** @throws LogError if the request may not be served */
+  #admit({ log, request, response }: Exchange, connection: Connection): HttpCall {
+    const { headers, method } = request;
+    const { access, keep, maxRequests, scheme } = this.#options;
+    const foreign = foreignSite(headers, scheme, (name) => this.#isOwnName(name));
+    if (foreign !== undefined)
+      throw new LogError("PERMISSION_DENIED", foreign.message, {
+        hint: "records are not for pages of other sites; ask the node by its address",
+      });
+    const { Append, Tail } = logService();
+    const call = {
+      path: (method === "POST" ? Append : Tail).path,
+      headers,
+      connection,
+      log: checkLogName(log),
+      kind: kindOf(request),
+    };
+    const refusal = access?.refusal(call, log);
+    if (refusal !== undefined) throw this.#withChallenge(refusal, call);
+    if ([...this.#open.values()].filter(({ kind }) => kind === call.kind).length >= maxRequests) {
+      this.#options.refused.busy++;
+      throw new LogError("BACKPRESSURE", `this node serves ${maxRequests} ${call.kind} already`, {
+        hint: "send again a little later, or to another node",
+      });
+    }
+    this.#open.set(response, call);
+    response.once("close", () => this.#open.delete(response));
+    connection.socket.setNoDelay(true);
+    // TCP keepalive detects clients that have disappeared.
+    connection.socket.setKeepAlive(true, HEARTBEAT_MS);
+    keep(connection);
+    return call;
+  }
+
+  /** A caller without a valid token or certificate gets 401, which tells it to identify itself. */
+  #withChallenge(refusal: LogError, call: HttpCall): LogError {
+    const hasToken = call.headers.authorization !== undefined;
+    const isKnown = hasToken
+      ? this.#options.access?.rightsOf(call).length !== 0
+      : call.connection.caller?.name !== undefined;
+    if (isKnown) return refusal;
+    const challenge = `Bearer realm="balsa"${hasToken ? ', error="invalid_token"' : ""}`;
+    return new HttpError(401, refusal, { "www-authenticate": challenge });
+  }
+
+  /**
+   * Returns whether a host name means this node. With TLS, the caller has already verified the
+   * name. An IP address is accepted because it cannot be the name of another site.
+   */
+  #isOwnName(name: string): boolean {
+    const { context, scheme } = this.#options;
+    if (scheme === "https" || name === "localhost" || isIP(name) > 0) return true;
+    const own = context.log.status().clientAddresses.get(context.log.nodeId);
+    return own !== undefined && hostOf(own).toLowerCase() === name;
+  }
+
+  async #append(exchange: Exchange, context: ServiceContext, upload: Upload): Promise<void> {
+    const { request, response } = exchange;
+    const warning = await otherPartitions(context, request.url, "writes to");
+    if (warning !== undefined) response.setHeader("balsa-warning", warning);
+    const leaderId = leaderIn(context.log.status());
+    if (leaderId !== undefined && leaderId !== context.log.nodeId) {
+      const mayRelay = exchange.isRelayable === true && !(RELAYED in request.headers);
+      const leader = mayRelay ? await this.#leaderUrl(exchange) : undefined;
+      if (leader !== undefined) return this.#relay(exchange, context, leader);
+      // A follower refuses early, before the client sends megabytes to the wrong node.
+      throw new LogError("NOT_LEADER", `the leader is ${leaderId}`);
+    }
+    const decode = bodyDecoder(request.headers["content-encoding"]);
+    // For an append, this throws if the conditions are not met.
+    meetsConditions(request);
+    await upload.open();
+    if (awaitsContinue(request)) response.writeContinue();
+    await upload.append(decode(this.#chunksOf(exchange)));
+    this.#answer(request, response, 200, upload.written);
+  }
+
+  /** Passes the request on to the leader, and the leader's answer back. */
+  async #relay(exchange: Exchange, { log }: ServiceContext, leader: string): Promise<void> {
+    const { request, response } = exchange;
+    const headers = { ...request.headers, [CLUSTER_ID_KEY]: log.status().clusterId ?? "" };
+    if (log.id !== DEFAULT_LOG.id) Object.assign(headers, { [LOG_ID_KEY]: log.id });
+    using relay = new Relay(leader, headers, this.#options);
+    await relay.connect();
+    if (awaitsContinue(request)) response.writeContinue();
+    const { status, retryAfter, body } = await relay.send(this.#chunksOf(exchange, "unknown"));
+    if (retryAfter !== undefined) response.setHeader("retry-after", retryAfter);
+    this.#answer(request, response, status, body);
+  }
+
+  /**
+   * Yields the body as it arrives. If the client stops sending, it answers with a timeout.
+   * @param outcome the outcome of that timeout for the records that are not counted as written
+   */
+  async *#chunksOf(exchange: Exchange, outcome: Outcome = "failed"): AsyncGenerator<Buffer> {
+    const { request, response } = exchange;
+    const { scheduler } = this.#options;
+    const silent = new LogError("TIMEOUT", "the rest of the request did not come", { outcome });
+    const end = () => void this.#refuse(exchange, silent);
+    const watch = () => scheduler.after(MAX_SILENCE_MS, end);
+    let cancel = watch();
+    try {
+      for await (const chunk of request.iterator({ destroyOnReturn: false })) {
+        cancel();
+        if (response.headersSent) break;
+        yield chunk as Buffer;
+        cancel = watch();
+      }
+    } catch (cause) {
+      throw new LogError("ABORTED", "the request broke off", { outcome: "unknown", cause });
+    } finally {
+      cancel();
+    }
+    // Data that arrives after the response was sent must not be appended.
+    if (response.headersSent) throw silent;
+  }
+
+  /**
+   * Answers with an error. An append that only the leader can serve is redirected to the leader,
+   * and so is a read of a log that this node has closed.
+   */
+  async #refuse(exchange: Exchange, error: LogError): Promise<void> {
+    const { log, request, response, upload } = exchange;
+    // The client receives the records before the corrupt one, and the cause on its next request.
+    if (response.headersSent && error.code === "CORRUPT") return breakOff(response);
+    // If the response has begun, destroying it shows the client that it is incomplete.
+    if (response.headersSent || response.destroyed) return void response.destroy();
+    const named = log !== DEFAULT_LOG_NAME && isLogName(log) ? log : undefined;
+    const shown = errorAbout(named, error);
+    const { code, outcome, retryable, hint = HINTS[code] } = shown;
+    const message = withoutHint(shown);
+    const written = upload?.written ?? (request.method === "POST" ? { records: 0 } : {});
+    const facts = { outcome, actualOffset: error.actualOffset, ...written };
+    const answer = { code, message, hint: hint && namingLog(hint, named), ...facts };
+    if (upload !== undefined && !upload.mayRepeat(outcome)) {
+      const next = outcome === "unknown" ? "the next may be: read the log first" : "send the rest";
+      const done = `${upload.written.records} records are appended; ${next}`;
+      const isTemporary = retryable || TEMPORARY.has(STATUS_OF_CODE[code]);
+      const status = upload.isOfShipper && isTemporary ? INTERRUPTED : CONFLICT;
+      return this.#answer(request, response, status, { ...answer, hint: done });
+    }
+    const isClosed =
+      code === "UNAVAILABLE" &&
+      exchange.request.method !== "POST" &&
+      exchange.context?.log.status().closed !== undefined;
+    const redirects = (code === "NOT_LEADER" || isClosed) && exchange.isRelayable !== true;
+    const leader = redirects ? await this.#leaderUrl(exchange) : undefined;
+    if (leader !== undefined) {
+      response.setHeader("location", leader);
+      const follow = `send it to ${leader}; curl -L does so`;
+      return this.#answer(request, response, 307, { ...answer, hint: follow });
+    }
+    const { status, headers } =
+      error instanceof HttpError ? error : { status: STATUS_OF_CODE[code], headers: {} };
+    for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
+    if (retryable || TEMPORARY.has(status)) response.setHeader("retry-after", "1");
+    if (kindOf(request) === "event streams" && TEMPORARY.has(status))
+      return postponeEvents(response, answer);
+    this.#answer(request, response, status, answer);
+  }
+
+  /**
+   * Returns the URL of the same request on the leader, or undefined if this node does not know it.
+   */
+  async #leaderUrl({ context, request }: Exchange): Promise<string | undefined> {
+    if (context === undefined) return undefined;
+    const { scheme } = this.#options;
+    const status = context.log.status();
+    const { clientAddresses, clusterId } = status;
+    const leaderId = leaderIn(status);
+    if (leaderId === undefined || leaderId === context.log.nodeId) return undefined;
+    const address = clientAddresses.get(leaderId);
+    const { httpAddress } = await context.members.ask(leaderId, address, clusterId);
+    return httpAddress === "" ? undefined : `${scheme}://${httpAddress}${request.url}`;
+  }
+
+  #answer(request: IncomingMessage, response: ServerResponse, status: number, body: object): void {
+    const text = `${JSON.stringify(body)}\n`;
+    response.writeHead(status, {
+      ...SAFE_HEADERS,
+      "content-type": "application/json; charset=utf-8",
+      "content-length": Buffer.byteLength(text),
+    });
+    if (request.complete) return void response.end(text);
+    // The client is still sending. Closing the connection now could lose the response.
+    response.write(text);
+    request.once("end", () => response.end()).resume();
+    const cancel = this.#options.scheduler.after(REFUSED_GRACE_MS, () => response.destroy());
+    response.once("close", cancel);
+  }
+}

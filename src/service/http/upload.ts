@@ -1,0 +1,304 @@
+import { isAscii } from "node:buffer";
+import type { IncomingHttpHeaders } from "node:http";
+import { copyError, LogError, type Outcome } from "../../common/errors.ts";
+import { MAX_RECORD_BYTES } from "../../common/limits.ts";
+import { beyondRetention, RUN_AT_HEADER, runAtOf } from "../../common/run-at.ts";
+import type { CursorOpened } from "../../runtime/replica/cursors/cursors-api.ts";
+import { JsonObjects } from "../../wire/records/json-objects.ts";
+import { JsonRecords } from "../../wire/records/json-records.ts";
+import { asUtf8, TextMarks } from "../../wire/records/input-encoding.ts";
+import { checkKeyCondition } from "../../wire/records/key-condition.ts";
+import {
+  type BatchRecord,
+  encodeRecordBatch,
+  recordSize,
+  withRunAt,
+} from "../../wire/records/record-batch.ts";
+import { batchRecordOf } from "../../wire/records/record-lines.ts";
+import { LineSplitter } from "../../wire/records/line-splitter.ts";
+import { beginsArrayOfObjects, ObjectSplitter } from "../../wire/records/object-splitter.ts";
+import { append } from "../append.ts";
+import type { ServiceContext } from "../context.ts";
+import { HttpError, ignoredHeaders, mediaTypeIn } from "./headers.ts";
+import { type AppendQuery, type Condition, invalid, OBJECTS_PARAMETER } from "./query.ts";
+import type { PendingAppends } from "../pending-appends.ts";
+
+/** A request within these limits is one batch, so it is written completely or not at all. */
+const BATCH_RECORDS = 10_000;
+const BATCH_BYTES = 1 << 20;
+/**
+ * The limit on a JSON line. It exceeds that on a record, because a byte may need several
+ * characters.
+ */
+const MAX_JSON_LINE_BYTES = 2 * MAX_RECORD_BYTES;
+
+/** The content type that `curl` sends with `-d` or `--data-binary`. */
+const FORM_TYPE = "application/x-www-form-urlencoded";
+const JOINED_LINES = "`curl -d @FILE` removes the line ends of a file: use --data-binary @FILE";
+
+/** The state that an upload shares with appends over gRPC. */
+export interface AppendHandlers {
+  readonly context: ServiceContext;
+  readonly pending: PendingAppends;
+}
+
+/** The report of what a request has appended so far. */
+interface Written {
+  readonly records: number;
+  /** The number of those records that an earlier request had already appended. */
+  readonly duplicates?: number;
+  /** How many more lines the log has under the producer name than the whole request contains. */
+  readonly beyondInput?: number;
+  readonly warning?: string;
+  /** The JSON fields in the lines that are not part of a record. */
+  readonly ignoredFields?: readonly string[];
+  readonly firstOffset?: number;
+  readonly lastOffset?: number;
+}
+
+/**
+ * Appends the lines of a request, one batch after the other. A request with a condition must be one
+ * batch, because the condition would not hold back other writers between two batches.
+ */
+export class Upload {
+  readonly #handlers: AppendHandlers;
+  /** The parser for JSON. Undefined if the lines are plain text. */
+  readonly #json: JsonRecords | JsonObjects | undefined;
+  /** Cuts the body into lines, or into the objects that take their place. */
+  readonly #splitter: LineSplitter | ObjectSplitter;
+  readonly #isForm: boolean;
+  readonly #key: Buffer | undefined;
+  readonly #condition: Condition | undefined;
+  /** The character set that the request names, unless it is UTF-8. */
+  readonly #otherCharset: string | undefined;
+  /**
+   * The earliest time at which queues may run the records as jobs, if a request header gives one.
+   */
+  readonly #runAtMs: number | undefined;
+  readonly #marks = new TextMarks();
+  readonly #warnings: Set<string>;
+  #lines = 0;
+  /** The number of records so far. Blank lines in JSON input are not counted. */
+  #records = 0;
+  #batch: BatchRecord[] = [];
+  #batchBytes = 0;
+  readonly #name: string | undefined;
+  #producer: CursorOpened | undefined;
+  #written: Written = { records: 0 };
+
+  /** @throws LogError INVALID_ARGUMENT, with the status 415 if the body is multipart */
+  constructor(handlers: AppendHandlers, headers: IncomingHttpHeaders, query: AppendQuery) {
+    const { "content-type": contentType = "" } = headers;
+    const { type, parameters } = mediaTypeIn(contentType);
+    // `curl -F` adds its boundary to any type that the user gives.
+    if (type.startsWith("multipart/") || parameters.has("boundary"))
+      throw new HttpError(415, {
+        code: "INVALID_ARGUMENT",
+        message: "the body is multipart, whose boundaries and headers would become records",
+        hint: "send the file itself as the body: curl --data-binary @FILE, not -F",
+      });
+    const charset = parameters.get("charset") ?? "utf-8";
+    this.#handlers = handlers;
+    this.#isForm = type === FORM_TYPE;
+    this.#otherCharset = /^utf-?8$/.test(charset) ? undefined : charset;
+    this.#warnings = new Set(ignoredHeaders(headers));
+    if (query.objects !== undefined) this.#json = new JsonObjects(query.objects.keyField);
+    else if (/json/i.test(contentType)) this.#json = new JsonRecords(OBJECTS_PARAMETER);
+    if (this.#json !== undefined && query.key !== undefined)
+      throw invalid(
+        "the parameter key is for lines of text, and the body is JSON",
+        'write {"key":…,"value":…} in each line, or send the values with Content-Type: text/plain',
+      );
+    this.#name = query.producer;
+    this.#key = query.key;
+    this.#runAtMs = runAtIn(headers, handlers.context.clock.wallMs());
+    this.#condition = query.condition;
+    const maxBytes = this.#json === undefined ? MAX_RECORD_BYTES : MAX_JSON_LINE_BYTES;
+    const refuse = (lineNumber: number, beginning: Buffer): never => {
+      const message = `line ${lineNumber} has more than ${maxBytes} bytes`;
+      if (lineNumber > 1) throw tooLarge(message);
+      const ofArray = `${OBJECTS_PARAMETER} stores each object of an array, however long; or `;
+      const mayBeArray = this.#json !== undefined || beginsArrayOfObjects(beginning);
+      throw withJoinedLinesHint(tooLarge(message, mayBeArray ? ofArray : ""));
+    };
+    this.#splitter = query.objects ? new ObjectSplitter() : new LineSplitter(maxBytes, refuse);
+  }
+
+  /** Whether the request has the format for shippers, which stores each object whole. */
+  get isOfShipper(): boolean {
+    return this.#json instanceof JsonObjects;
+  }
+
+  get written(): Written {
+    const ignoredFields = this.#json instanceof JsonRecords ? this.#json.ignoredFields : [];
+    const ofFields = this.#json?.warning;
+    // The warnings describe stored records. If there are none, they would only distract from the
+    // error.
+    if (this.#written.records === 0) return this.#written;
+    const warnings = [this.#written.warning, ofFields, this.#marks.warning, ...this.#warnings];
+    const warning = warnings.filter((text) => text !== undefined).join(". Also: ");
+    return {
+      ...this.#written,
+      ...(warning !== "" && { warning }),
+      ...(ignoredFields.length > 0 && { ignoredFields }),
+    };
+  }
+
+  /** Opens the named producer, if there is one, to skip the lines that it has appended before. */
+  async open(): Promise<void> {
+    const name = this.#name;
+    if (name === undefined) return;
+    this.#producer = await this.#handlers.context.log.replica().cursors.open("producer", name);
+  }
+
+  /** Returns whether the client can repeat the request without writing any record twice. */
+  mayRepeat(outcome: Outcome): boolean {
+    return this.#name !== undefined || (outcome === "failed" && this.#written.records === 0);
+  }
+
+  /** Appends the whole body. */
+  async append(body: AsyncIterable<Buffer>): Promise<void> {
+    if (this.#runAtMs !== undefined) await this.#checkDelay(this.#runAtMs);
+    for await (const chunk of this.#json === undefined ? body : asUtf8(body))
+      for (const line of this.#splitter.split(chunk)) if (this.#take(line)) await this.#send();
+    await this.#end();
+  }
+
+  async #checkDelay(runAtMs: number): Promise<void> {
+    const { clock, log } = this.#handlers.context;
+    const delayMs = runAtMs - clock.wallMs();
+    if (delayMs <= 0) return;
+    const keptMs = await log.replica().proposals.delayLimitMs();
+    if (keptMs !== undefined && delayMs >= keptMs) throw beyondRetention(delayMs, keptMs);
+  }
+
+  async #end(): Promise<void> {
+    const last = this.#splitter.rest();
+    if (last !== undefined && this.#lines === 0) this.#takeWhole(last);
+    else if (last !== undefined) this.#take(last);
+    if (this.#batch.length > 0) await this.#send();
+    const beyondInput = (this.#producer?.next ?? 0) - this.#records;
+    const warning =
+      "the log knows more lines under this name, so nothing was appended; " +
+      "if this is another input, give it another name";
+    if (this.#records > 0 && beyondInput > 0)
+      this.#written = { ...this.#written, beyondInput, warning };
+    // A shipper that has nothing to send may send an empty array.
+    if (this.#records > 0 || (this.#splitter instanceof ObjectSplitter && this.#splitter.hasArray))
+      return;
+    throw new LogError("INVALID_ARGUMENT", "the request has no records", {
+      hint: "each line of its body is one: curl --data-binary @FILE",
+    });
+  }
+
+  /** Adds a body that has no line end. The request does not show whether `curl -d` removed them. */
+  #takeWhole(body: Buffer): void {
+    if (this.#isForm)
+      this.#warnings.add(
+        `the body has no line end, so it is one record, stored as it came. ${JOINED_LINES}. ` +
+          "Content-Type: text/plain ends this warning; application/json reads a key and a value",
+      );
+    try {
+      this.#take(body);
+    } catch (thrown) {
+      throw thrown instanceof LogError && body.includes("}{")
+        ? withJoinedLinesHint(thrown)
+        : thrown;
+    }
+  }
+
+  /** Adds a line to the batch, and returns whether the batch must be sent. */
+  #take(line: Buffer): boolean {
+    this.#lines++;
+    const place =
+      this.#splitter instanceof ObjectSplitter ? this.#splitter.place : `line ${this.#lines}`;
+    const record = this.#recordIn(line, place);
+    if (record === undefined) return false;
+    if (this.#records++ < (this.#producer?.next ?? 0)) {
+      this.#written = { records: this.#records, duplicates: this.#records };
+      return false;
+    }
+    const size = recordSize(record);
+    if (size > MAX_RECORD_BYTES)
+      throw tooLarge(`${place} makes a record of ${size} bytes; the limit is ${MAX_RECORD_BYTES}`);
+    if (this.#condition !== undefined) this.#checkOneBatch();
+    this.#batch.push(record);
+    this.#batchBytes += size;
+    return this.#isFull && this.#condition === undefined;
+  }
+
+  get #isFull(): boolean {
+    return this.#batch.length >= BATCH_RECORDS || this.#batchBytes >= BATCH_BYTES;
+  }
+
+  /** @throws LogError unless the next record is written together with all earlier ones */
+  #checkOneBatch(): void {
+    if (this.#written.records > 0)
+      throw invalid(
+        "the producer has appended a part of the lines before, so they cannot be one batch",
+        "give each request with a condition its own producer name, or none",
+      );
+    if (this.#isFull)
+      throw new LogError(
+        "RECORD_TOO_LARGE",
+        `a request with a condition is one batch of at most ${BATCH_RECORDS} lines and 1 MiB`,
+        { hint: "send smaller requests, each with its own condition" },
+      );
+  }
+
+  #recordIn(line: Buffer, place: string): BatchRecord | undefined {
+    if (this.#json !== undefined) {
+      const input = this.#json.read(line, place);
+      return input && withRunAt(batchRecordOf(input), this.#runAtMs);
+    }
+    this.#marks.note(line);
+    const charset = this.#otherCharset;
+    // Some clients declare Latin-1 for all text, which makes no difference if the text is ASCII.
+    if (charset !== undefined && (!isAscii(line) || line.includes(0)))
+      this.#warnings.add(
+        `the body is stored byte for byte in ${charset}, and readers expect UTF-8: ` +
+          `convert it first with iconv -f ${charset} -t UTF-8`,
+      );
+    return withRunAt({ key: this.#key, value: line, headers: [] }, this.#runAtMs);
+  }
+
+  async #send(): Promise<void> {
+    const { context, pending } = this.#handlers;
+    const recordCount = this.#batch.length;
+    const { expectLastKeyOffset, expectNoKey } = this.#condition ?? {};
+    if ((expectLastKeyOffset ?? expectNoKey) !== undefined)
+      checkKeyCondition(this.#batch, expectLastKeyOffset ?? null);
+    const batch = encodeRecordBatch(this.#batch);
+    this.#batch = [];
+    this.#batchBytes = 0;
+    const { offset } = await append(context, pending, {
+      ...this.#condition,
+      batch,
+      recordCount,
+      producerId: this.#producer?.id ?? 0,
+      producerEpoch: this.#producer?.epoch ?? 0,
+      producerSequence: this.#producer === undefined ? 0 : this.#records - recordCount,
+    });
+    const { firstOffset = offset } = this.#written;
+    const lastOffset = offset + recordCount - 1;
+    this.#written = { ...this.#written, records: this.#records, firstOffset, lastOffset };
+  }
+}
+
+/** @throws LogError INVALID_ARGUMENT */
+function runAtIn(headers: IncomingHttpHeaders, nowMs: number): number | undefined {
+  const text = headers[RUN_AT_HEADER]?.toString();
+  const timeMs = text === undefined ? undefined : runAtOf(text, nowMs);
+  if (typeof timeMs === "string") throw invalid(timeMs, `the time is now ${Math.floor(nowMs)}`);
+  return timeMs;
+}
+
+function withJoinedLinesHint(error: LogError): LogError {
+  return copyError(error, { hint: `${JOINED_LINES}; otherwise, ${error.hint}` });
+}
+
+function tooLarge(message: string, firstHint = ""): LogError {
+  return new LogError("RECORD_TOO_LARGE", message, {
+    hint: `${firstHint}store the large value elsewhere and append its name`,
+  });
+}

@@ -1,0 +1,744 @@
+// oxlint-disable-next-line import/no-unassigned-import -- It must run before any class is defined.
+import "../../common/dispose-symbols.ts";
+import { processMistakes } from "../../client/client-warnings.ts";
+import type { ConditionOptions } from "../../client/producer/conditions.ts";
+import { refuseOtherLog } from "../../client/log-option.ts";
+import type { Names } from "../../client/mistakes.ts";
+import { CONSISTENCIES, type ReadOptions } from "../../client/reading/read-options.ts";
+import type { NodeId } from "../../common/brand.ts";
+import { LogError } from "../../common/errors.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+import type { MomentName } from "../../common/moments.ts";
+import type { Cancel, Random } from "../../common/ports.ts";
+import type { LogSettings } from "../../client/admin/admin.ts";
+import { type Client, CLIENT_SETTINGS, type ClientSettings } from "../../client/log-client.ts";
+import type { Producer } from "../../client/producer/producer.ts";
+import { type AppendInput, codecs, type LogRecord } from "../../client/record.ts";
+import type { EmbeddedState } from "../../runtime/replica/embedded-state.ts";
+import { ClientProcess } from "../../sim/calls/client-process.ts";
+import type { SimHost } from "../../sim/cluster/host.ts";
+import { Simulation } from "../../sim/cluster/simulation.ts";
+import { shownOption } from "../../client/producer/append-arguments.ts";
+import {
+  type Failpoint,
+  type FailpointOptions,
+  failpointRule,
+  needingAwait,
+} from "../failpoints.ts";
+import {
+  ReplicatedState,
+  STATE_CALL_OPTIONS,
+  type StateCallOptions,
+  type StateMachine,
+  type StateNode,
+} from "../../embedding/replicated-state.ts";
+import {
+  checkFaultsStopped,
+  checkCondition,
+  checkDown,
+  checkDuration,
+  checkSize,
+  DEFAULT_TIMEOUT_MS,
+  type TestLogOptions,
+  withLog,
+} from "../arguments.ts";
+import { withTime } from "../observed-client.ts";
+import {
+  type CrashCoverage,
+  type CrashesAt,
+  type CrashOptions,
+  explore,
+} from "./explore-crashes.ts";
+import { faultKinds, injectInRounds, type TestFault } from "./random-faults.ts";
+import { TestNodes } from "./nodes.ts";
+import { connectWhenUp, Program, type ProgramCode, type TestProgram } from "./program.ts";
+import type { TestRecorder } from "../recorder.ts";
+import { recorderOfSimulation } from "./run.ts";
+import { TestTime } from "./time.ts";
+import {
+  killOptionsOf,
+  checkVerbOptions,
+  type DiskFaultKind,
+  diskFaultOf,
+  type DiskFaultOptions,
+  type KillOptions,
+  type NodeOptions,
+} from "../fault-arguments.ts";
+
+export type { AppendInput, LogRecord } from "../../client/record.ts";
+export { LogError } from "../../common/errors.ts";
+export type { FailpointAction, MomentName } from "../../common/moments.ts";
+export type { Failpoint, FailpointOptions, Reached } from "../failpoints.ts";
+export type { StateMachine, StateNode } from "../../embedding/replicated-state.ts";
+export type { NodeAddresses, RealCluster, RealDiskFault } from "../real/cluster.ts";
+export type { RealFault } from "../real/random-faults.ts";
+export { type RealClusterOptions, startCluster } from "../real/start-cluster.ts";
+export type { TestLogOptions } from "../arguments.ts";
+export type { CrashCoverage } from "./explore-crashes.ts";
+export type { TestFault } from "./random-faults.ts";
+export type {
+  DiskFaultKind,
+  DiskFaultOptions,
+  KillOptions,
+  NodeOptions,
+} from "../fault-arguments.ts";
+export type { TestProgram } from "./program.ts";
+
+/** The acknowledgement that a record is synced to disk on a majority of the nodes. */
+export interface AppendAck {
+  readonly offset: number;
+  readonly term: number;
+}
+
+export interface TestClusterOptions<Machine extends StateMachine = StateMachine> {
+  /** The seed of all randomness. The same seed and the same calls always produce the same run. */
+  readonly seed: number;
+  /**
+   * Creates the state machine of a node whenever its process starts. If omitted, nodes have none.
+   */
+  readonly stateMachine?: ((nodeId: string) => Machine) | undefined;
+  /** The state is saved in the log after this many bytes of records. Default 16 KiB. */
+  readonly snapshotEveryBytes?: number | undefined;
+  /**
+   * The log's settings, as for `admin.changeSettings`. Views and conditions on keys need
+   * `keyIndex: true` or `cleanupPolicy: "compact"`.
+   */
+  readonly settings?: Partial<LogSettings> | undefined;
+  /**
+   * The test fails after this much simulated time, because it probably waits for something that
+   * never happens. The time counts from the first `connect`, `start` or `startFaults`, or from the
+   * beginning if the test has `settings`. Default 300 000.
+   */
+  readonly maxSimulatedMs?: number | undefined;
+}
+
+/** A running node of the cluster, with the state machine that was created at its last start. */
+export interface TestNode<Machine extends StateMachine> extends StateNode<ResultOf<Machine>> {
+  readonly stateMachine: Machine;
+}
+
+type ResultOf<Machine extends StateMachine> = Awaited<ReturnType<Machine["apply"]>>;
+
+export interface TestReadOptions extends TestLogOptions, Pick<ReadOptions, "key" | "keyPrefix"> {
+  /** The first offset to read. The default is the start of the log. */
+  readonly from?: number | undefined;
+  /** The node to ask. By default, any node that answers is used. */
+  readonly node?: string | undefined;
+  /**
+   * With `linearizable` (the default), the result has all records that were acknowledged before the
+   * call, whichever node is asked. With `local`, it has the records that the node has.
+   */
+  readonly consistency?: "linearizable" | "local" | undefined;
+}
+
+const CLUSTER_OPTIONS: Names<TestClusterOptions> = {
+  seed: true,
+  stateMachine: true,
+  snapshotEveryBytes: true,
+  settings: "opaque",
+  maxSimulatedMs: true,
+};
+
+const LOG_OPTIONS: Names<TestLogOptions> = { log: true, ...STATE_CALL_OPTIONS };
+
+const READ_OPTIONS: Names<TestReadOptions> = {
+  from: true,
+  key: true,
+  keyPrefix: true,
+  node: true,
+  consistency: CONSISTENCIES,
+  ...LOG_OPTIONS,
+};
+
+const MAX_SIMULATED_MS = 300_000;
+const ONE_ATTEMPT = { timeoutMs: 1500 };
+const PAUSE_MS = 20;
+const SNAPSHOT_EVERY_BYTES = 16 << 10;
+/** Pieces are small, so that most snapshots have several. */
+const PIECE_BYTES = 1024;
+
+/** The sizes are small, so that a test with a few hundred records fills segments. */
+const SIZES = {
+  segmentBytes: 32_768,
+  maxInflightMessages: 16,
+  maxAppendEntriesBytes: 16_384,
+  maxUncommittedBytes: 8 << 20,
+};
+
+/**
+ * Starts a simulated cluster of production nodes, named `n1`, `n2` …, for a test. Resolves when it
+ * has a leader.
+ * @throws LogError INVALID_ARGUMENT
+ */
+export async function createTestCluster<Machine extends StateMachine>(
+  nodes: number,
+  options: TestClusterOptions<Machine>,
+): Promise<TestCluster<Machine>> {
+  processMistakes.checkOptions("createTestCluster()", options, CLUSTER_OPTIONS);
+  return startTestCluster(nodes, options);
+}
+
+/**
+ * The options of `exploreCrashes`, including those for the cluster that it creates for each run.
+ */
+export interface ExploreOptions<Machine extends StateMachine = StateMachine>
+  extends CrashOptions,
+    Omit<TestClusterOptions<Machine>, "seed"> {}
+
+/**
+ * Runs a test on a simulated cluster, and then reruns it once for each point at which a crash was
+ * possible, with a crash at that point. The points are the failpoint locations in the nodes, and
+ * the start and end of each client call in the test's programs. A crashed process is restarted.
+ * Rejects at the first failure, with an error that says how to repeat that run.
+ */
+export function exploreCrashes<Machine extends StateMachine>(
+  options: ExploreOptions<Machine>,
+  test: (cluster: TestCluster<Machine>) => unknown,
+): Promise<CrashCoverage> {
+  return explore({
+    options,
+    clusterOptions: CLUSTER_OPTIONS,
+    create: (nodes, seed, crashesAt) => startTestCluster(nodes, { ...options, seed }, crashesAt),
+    test,
+  });
+}
+
+async function startTestCluster<Machine extends StateMachine>(
+  nodes: number,
+  options: TestClusterOptions<Machine>,
+  crashesAt?: CrashesAt,
+): Promise<TestCluster<Machine>> {
+  const { maxSimulatedMs, seed, settings } = { ...options };
+  checkSize(nodes);
+  if (!Number.isSafeInteger(seed))
+    throw new LogError("INVALID_ARGUMENT", `the seed is ${shownOption(seed)}`, {
+      hint: "give an integer, as in createTestCluster(3, { seed: 1 })",
+    });
+  if (maxSimulatedMs !== undefined) checkDuration("maxSimulatedMs", maxSimulatedMs);
+  const cluster = new TestCluster(nodes, options, crashesAt);
+  await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
+  await cluster.leader();
+  if (settings !== undefined) {
+    await using client = await cluster.connect();
+    await client.admin.changeSettings(settings);
+  }
+  return cluster;
+}
+
+/**
+ * A simulated cluster. Time passes only while the test awaits a call of this object, or of a client
+ * from `connect`. Between such calls, the cluster and its programs do not run.
+ */
+export class TestCluster<Machine extends StateMachine = StateMachine> implements AsyncDisposable {
+  readonly #simulation: Simulation;
+  readonly #time: TestTime;
+  readonly #recorder: TestRecorder;
+  readonly #nodes: TestNodes;
+  /** The simulated process of the test itself. */
+  readonly #own: ClientProcess;
+  readonly #random: Random;
+  readonly #options: TestClusterOptions<Machine>;
+  readonly #states = new Map<SimHost, TestNode<Machine>>();
+  /** What the current process of each node knows about its state machine. */
+  readonly #embedded = new Map<NodeId, EmbeddedState>();
+  readonly #programs: Program[] = [];
+  /** The nodes that have not started since their disk was empty. */
+  readonly #empty: Set<SimHost>;
+  /** The client that `append` uses. `#producers` has its producer for each log. */
+  #client: Client | undefined;
+  readonly #producers = new Map<string, Producer>();
+  #stopFaults: Cancel | undefined;
+
+  constructor(nodes: number, options: TestClusterOptions<Machine>, crashesAt?: CrashesAt) {
+    this.#options = options;
+    const simulation = new Simulation(options.seed, {
+      nodes,
+      ...SIZES,
+      ports: (nodeId, ports) => ({ ...ports, embedded: this.#embedded.get(nodeId) }),
+    });
+    // Clock skew is turned off, so that no record's timestamp is later than `cluster.wallMs`.
+    for (const host of simulation.hosts) host.wallSkewMs = 0;
+    this.#simulation = simulation;
+    this.#empty = new Set(simulation.hosts);
+    this.#own = new ClientProcess(simulation, simulation.fork());
+    this.#random = simulation.fork();
+    this.#recorder = recorderOfSimulation(simulation);
+    this.#time = new TestTime({
+      time: simulation.time,
+      check: () => this.#nodes.checkHalts(),
+      describe: () => this.#describe(),
+      threw: (call, thrown) => this.#recorder.threw(call, thrown),
+    });
+    this.#nodes = new TestNodes(simulation, this.#time, this.#recorder, crashesAt);
+    if (options.stateMachine !== undefined) this.#nodes.ignoreStateSnapshots();
+    if (crashesAt !== undefined)
+      this.#time.atCall = (caller, when) => {
+        const program = this.#programs.find(({ current }) => current === caller);
+        if (program && crashesAt({ process: program.name, isNode: false, when }))
+          program.crashAndRestart();
+      };
+    simulation.watchers.push({
+      started: (host) => void this.#addState(host).catch((thrown) => this.#time.fail(thrown)),
+    });
+  }
+
+  /** The names of the nodes: `n1`, `n2` … */
+  get nodes(): readonly string[] {
+    return this.#nodes.nodes;
+  }
+
+  get seed(): number {
+    return this.#simulation.seed;
+  }
+
+  /**
+   * Returns a short timeline of the run, with the command that replays the run on the web page.
+   * This call writes the files for the replay to a temporary directory. It also works after
+   * `close`.
+   */
+  explain(): string {
+    return this.#recorder.explain();
+  }
+
+  /** The simulated milliseconds since the start. */
+  get nowMs(): number {
+    return this.#simulation.time.nowMs;
+  }
+
+  /** The simulated `Date.now()`. It is the clock from which records get their timestamps. */
+  get wallMs(): number {
+    return this.#own.clock.wallMs();
+  }
+
+  /** The events of the run, one on each line. Two runs with the same seed have the same lines. */
+  get trace(): readonly string[] {
+    return this.#simulation.events.map((event) => {
+      const { time, node = "-", facts = {} } = event;
+      const what = "world" in event ? event.world : event.event;
+      return `${time.toFixed(3)} ${node} ${what} ${JSON.stringify(facts)}`;
+    });
+  }
+
+  /** Works like `Math.random`, but the seed determines the results. */
+  random(): number {
+    return this.#random.next();
+  }
+
+  /** Connects to this cluster like `connect` of `balsa` does. Waits until a node answers. */
+  async connect(settings?: ClientSettings): Promise<Client> {
+    this.#limitTime();
+    refuseOtherLog(settings);
+    processMistakes.checkOptions("cluster.connect()", settings, CLIENT_SETTINGS);
+    const { clusterId, retry } = settings ?? {};
+    const connecting = connectWhenUp(this.#caller, { clusterId, retry });
+    return withTime(this.#time, "client", await this.#time.wait("cluster.connect()", connecting));
+  }
+
+  /**
+   * Starts a program in its own simulated process, which can crash. The program runs while the test
+   * waits. If it throws, the test's calls fail.
+   */
+  start<Result>(name: string, code: ProgramCode<Result>): TestProgram<Result> {
+    if (typeof name !== "string" || typeof code !== "function")
+      throw new LogError("INVALID_ARGUMENT", "start needs a name and a function", {
+        hint: 'write cluster.start("billing", async (client) => { … })',
+      });
+    this.#limitTime();
+    const program = new Program(this.#simulation, this.#time, name, code);
+    this.#programs.push(program as Program);
+    if (!this.#time.hasEnded) this.#time.realIo.watchStandstill(name);
+    return program;
+  }
+
+  /** Starts injecting random faults of the given kinds. The default is all kinds but `throttle`. */
+  startFaults(faults?: readonly TestFault[]): void {
+    const kinds = faultKinds(faults, this.#programs);
+    checkFaultsStopped(this.#stopFaults !== undefined);
+    this.#limitTime();
+    this.#stopFaults = injectInRounds(this.#simulation, kinds, this.#recorder);
+  }
+
+  /**
+   * Stops the random faults. It restores all links, and restarts the nodes and programs that a
+   * fault has crashed. Resolves when the nodes have a leader.
+   */
+  async stopFaults(): Promise<void> {
+    if (this.#stopFaults !== undefined) this.#nodes.heal();
+    this.#stopFaults?.();
+    this.#stopFaults = undefined;
+    const free = this.#simulation.hosts.filter(({ isHeld }) => isHeld !== true);
+    await Promise.all(free.map((host) => this.#started(host)));
+    await this.leader();
+  }
+
+  /** Appends a record once, whatever happens to the leader. Rejects as a producer does. */
+  async append(
+    input: AppendInput,
+    options?: TestLogOptions & ConditionOptions,
+  ): Promise<AppendAck> {
+    const { log, ...call } = withLog(options);
+    const isKnown = this.#producers.has(log);
+    const producer = this.#producerOf(log, options?.log);
+    try {
+      const { offset, term } = await producer.append(input, call);
+      return { offset, term };
+    } catch (thrown) {
+      const { code, outcome } = LogError.from(thrown);
+      if (code !== "LOG_NOT_FOUND") throw thrown;
+      // The name may belong to a newer log by now, which needs a new producer.
+      if (this.#producers.get(log) === producer) this.#producers.delete(log);
+      if (isKnown && outcome === "failed") return await this.append(input, options);
+      throw thrown;
+    }
+  }
+
+  /** Returns the committed records, with their values as text. */
+  async read(options: TestReadOptions = {}): Promise<LogRecord<string>[]> {
+    const { node, timeoutMs } = withLog(options);
+    processMistakes.checkOptions("cluster.read()", options, READ_OPTIONS);
+    const hosts =
+      node === undefined ? this.#simulation.hosts : [this.#nodes.resolve(node, options.log)];
+    return this.#time.wait(
+      "cluster.read()",
+      this.#askAny(hosts, timeoutMs, (host) =>
+        this.#at(host, (client) => readAll(client, options)),
+      ),
+    );
+  }
+
+  /** Waits until a majority confirms a leader, and returns its name. */
+  leader(options?: TestLogOptions): Promise<string> {
+    const { log, timeoutMs } = withLog(options);
+    processMistakes.checkOptions("cluster.leader()", options, LOG_OPTIONS);
+    const { hosts } = this.#simulation;
+    const leads = (host: SimHost): boolean => {
+      const logs = host.process.alive ? (host.node?.logs() ?? []) : [];
+      const found = logs.find(({ name }) => name === log);
+      return found?.status().raft?.role === "leader";
+    };
+    return this.#time.wait(
+      "cluster.leader()",
+      this.#askAny(hosts, timeoutMs, async (host) => {
+        // For a named log, ask followers too: any node can report that the log does not exist.
+        if (leads(host) || log !== DEFAULT_LOG_NAME)
+          await this.#at(host, (client) => client.log(log).offsets(ONE_ATTEMPT));
+        if (leads(host)) return host.nodeId;
+        throw new LogError("NOT_LEADER", `${host.nodeId} does not lead`);
+      }),
+    );
+  }
+
+  /** Returns a running node with its state machine. */
+  node(node: string): TestNode<Machine> {
+    const found = this.#states.get(this.#nodes.resolve(node));
+    if (found !== undefined) return found;
+    const isPlain = this.#options.stateMachine === undefined;
+    throw new LogError("INVALID_ARGUMENT", `${node} has no state machine`, {
+      hint: isPlain
+        ? "give createTestCluster the option stateMachine"
+        : `it is down: await cluster.restart("${node}") starts it with a new one`,
+    });
+  }
+
+  /** Lets simulated time pass. A program must use this instead of a real timer. */
+  async sleep(ms: number): Promise<void> {
+    checkDuration("the time to sleep", ms);
+    await this.#time.wait("cluster.sleep()", this.#caller.sleep(ms));
+  }
+
+  /** Lets time pass until the condition is true. @throws LogError TIMEOUT */
+  async until(condition: () => unknown, options: StateCallOptions = {}): Promise<void> {
+    processMistakes.checkOptions("cluster.until()", options, STATE_CALL_OPTIONS);
+    const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+    checkDuration("timeoutMs", timeoutMs);
+    checkCondition(condition);
+    const endMs = this.nowMs + timeoutMs;
+    while (!(await condition())) {
+      if (this.nowMs >= endMs) {
+        const message = `${String(condition)} is not true within ${timeoutMs} ms`;
+        throw new LogError(
+          "TIMEOUT",
+          `${message}; ${this.#describe()}; ${this.#time.realIo.advice}`,
+          {
+            hint: "if it needs longer, give the option timeoutMs",
+          },
+        );
+      }
+      await this.#time.wait("cluster.until()", this.#caller.sleep(PAUSE_MS));
+    }
+  }
+
+  /**
+   * Sets a failpoint: a fault that hits a node when it reaches a named point in its code, such as
+   * between the commit of an append and its acknowledgement. It fires once.
+   */
+  failAt<Name extends MomentName>(
+    moment: Name,
+    options?: FailpointOptions,
+  ): Promise<Failpoint<Name>> {
+    const arm = async (): Promise<Failpoint<Name>> => {
+      const { timeoutMs, ...rule } = failpointRule(moment, options);
+      if (this.#time.hasEnded) await this.sleep(0);
+      return this.#nodes.failAt(rule, timeoutMs);
+    };
+    return needingAwait(arm());
+  }
+
+  /**
+   * Ends the node's process like a power failure, so its disk loses all unsynced writes. Returns
+   * the node's name. With the signal SIGTERM, it does what `stop` does.
+   */
+  kill(node: string, options?: KillOptions & { readonly signal?: "SIGKILL" | undefined }): string;
+  kill(node: string, options: KillOptions): string | Promise<string>;
+  kill(node: string, options: KillOptions = {}): string | Promise<string> {
+    const { log, signal } = killOptionsOf(options);
+    return signal === "SIGTERM" ? this.#nodes.stop(node, log) : this.#nodes.kill(node, log);
+  }
+
+  /**
+   * Stops the node gracefully, as SIGTERM does: a leader first transfers its leadership. Resolves
+   * with the node's name.
+   */
+  stop(node: string, options: NodeOptions = {}): Promise<string> {
+    checkVerbOptions("stop", options);
+    return this.#nodes.stop(node, options.log);
+  }
+
+  /** Freezes the node as SIGSTOP does, and returns its name. Its connections stay open. */
+  pause(node: string, options: NodeOptions = {}): string {
+    checkVerbOptions("pause", options);
+    return this.#nodes.pause(node, options.log);
+  }
+
+  resume(node: string): void {
+    this.#nodes.resume(node);
+  }
+
+  /**
+   * Returns whether the node's process is running. The process may end without being killed, for
+   * example when a write or sync fails.
+   */
+  isRunning(node: string): boolean {
+    return this.#nodes.resolve(node).process.alive;
+  }
+
+  /** Gives the node's disk a fault, which replaces any earlier one. */
+  failDisk(node: string, kind: DiskFaultKind, options: DiskFaultOptions = {}): void {
+    this.#nodes.failDisk(node, diskFaultOf(node, kind, options), options.log);
+  }
+
+  /** Ends the fault of the node's disk. A node that has halted because of it stays down. */
+  healDisk(node: string): void {
+    this.#nodes.healDisk(node);
+  }
+
+  /**
+   * Empties the disk of a node that is down. After a restart the node receives the log again, but
+   * does not vote, because it has forgotten its earlier votes and acknowledgements.
+   */
+  wipe(node: string): void {
+    const host = this.#nodes.host(node);
+    checkDown(node, host.process.alive);
+    this.#recorder.did({ verb: "wipe", node });
+    host.disk.wipe();
+    this.#empty.add(host);
+  }
+
+  /** Starts a node that is down. Resolves when it is listening for the other nodes. */
+  async restart(node: string): Promise<void> {
+    const host = this.#nodes.host(node);
+    const isNewCluster = this.#empty.size === this.nodes.length;
+    this.#nodes.start(host);
+    // This method also does the first start of each node, before there is a client. That start is
+    // left out of the test's timeline.
+    if (this.#client !== undefined) this.#recorder.did({ verb: "restart", node });
+    this.#empty.delete(host);
+    await this.#started(host);
+    // A client is bound to the first cluster that it reached, so a new cluster needs a new client.
+    if (isNewCluster) await this.#openClient();
+  }
+
+  /**
+   * Limits the node to this share of a core, above 0 and at most 1. Like a container's CPU limit,
+   * the throttle lasts through restarts. A share of 1 removes it.
+   */
+  throttle(node: string, share: number): void {
+    this.#nodes.throttle(node, share);
+  }
+
+  /**
+   * Cuts all links between nodes of different groups. The nodes that are not listed form one more
+   * group, so `partition(["n1"])` isolates n1. The test itself can still reach all nodes.
+   */
+  partition(...groups: readonly (readonly string[])[]): void {
+    this.#nodes.partition(groups);
+  }
+
+  /** Loses all messages from one node to another. The other direction still works. */
+  cut(from: string, to: string): void {
+    this.#nodes.cut(from, to);
+  }
+
+  /** Makes all messages from one node to another arrive `ms` later. 0 ends the delay. */
+  delay(from: string, to: string, ms: number): void {
+    this.#nodes.delay(from, to, ms);
+  }
+
+  /** Ends all cuts and delays. */
+  heal(): void {
+    this.#recorder.did({ verb: "heal" });
+    this.#nodes.heal();
+  }
+
+  /**
+   * Stops simulated time permanently. A test needs to call this only if it has started a loop that
+   * would otherwise keep running.
+   */
+  async close(): Promise<void> {
+    this.#nodes.close();
+    this.#recorder.close();
+    this.#time.stop(new LogError("CLOSED", "the cluster is closed"));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** The process of the calling program, or of the test if no program is calling. */
+  get #caller(): ClientProcess {
+    return this.#time.program ?? this.#own;
+  }
+
+  async #openClient(): Promise<void> {
+    const connected = await this.#time.wait("cluster.append()", connectWhenUp(this.#own));
+    this.#client = withTime(this.#time, "cluster", connected);
+    this.#producers.clear();
+  }
+
+  /**
+   * Returns the producer for a log, and creates it on first use.
+   * @param given the log's name as the test wrote it. The client needs that form for a warning: it
+   *   warns that `orders` reaches only partition 0, but accepts `orders@0` silently.
+   */
+  #producerOf(log: string, given = log): Producer {
+    // A name lets the leader recognize duplicates even after the log is trimmed or compacted.
+    const options = { name: "test-cluster", maxInFlight: 1 };
+    const producer =
+      this.#producers.get(log) ?? (this.#client as Client).log(given).producer(options);
+    this.#producers.set(log, producer);
+    return producer;
+  }
+
+  #limitTime(): void {
+    this.#time.limit(this.#options.maxSimulatedMs ?? MAX_SIMULATED_MS);
+  }
+
+  /**
+   * Resolves when the node is listening and has its state machine, or when its process has ended.
+   */
+  async #started(host: SimHost): Promise<void> {
+    const { process } = host;
+    const isPlain = this.#options.stateMachine === undefined;
+    while (process.alive && !(isPlain ? host.node : this.#states.get(host)))
+      await this.#time.wait(`the start of ${host.nodeId}`, this.#own.sleep(1));
+  }
+
+  /** Creates the state machine for a process that has just started, as `createNode` does. */
+  async #addState(host: SimHost): Promise<void> {
+    const { nodeId, process } = host;
+    const { snapshotEveryBytes = SNAPSHOT_EVERY_BYTES, stateMachine } = this.#options;
+    if (stateMachine === undefined) return;
+    const embedded = { savedTo: 0, isLost: false };
+    this.#embedded.set(nodeId, embedded);
+    const inside = new ClientProcess(this.#simulation, this.#simulation.fork(), process);
+    inside.link.isCut = (other) => this.#simulation.isCut(nodeId, other);
+    const client = await connectWhenUp(inside, { endpoints: [nodeId] });
+    const { node } = host;
+    if (node === undefined) return;
+    const machine = stateMachine(nodeId);
+    const state = new ReplicatedState<ResultOf<Machine>>({
+      node,
+      embedded,
+      machine: machine as StateMachine<ResultOf<Machine>>,
+      producer: client.producer(),
+      clock: this.#simulation.time.clock(() => 0),
+      scheduler: this.#simulation.time.schedulerOf(process),
+      random: this.#simulation.fork(),
+      snapshotEveryBytes,
+      pieceBytes: PIECE_BYTES,
+      fail: (error) => this.#time.fail(error),
+    });
+    this.#states.set(host, {
+      nodeId,
+      stateMachine: machine,
+      append: (input, options) =>
+        this.#time.wait(`append() of ${nodeId}`, state.append(input, options)),
+      readable: (options) => this.#time.wait(`readable() of ${nodeId}`, state.readable(options)),
+    });
+    process.onEnd.add(() => {
+      this.#states.delete(host);
+      state.stop();
+    });
+  }
+
+  /** Asks one host after the other until one answers. */
+  async #askAny<T>(
+    hosts: readonly SimHost[],
+    timeoutMs = DEFAULT_TIMEOUT_MS,
+    ask: (host: SimHost) => Promise<T>,
+  ): Promise<T> {
+    const endMs = this.nowMs + timeoutMs;
+    for (let last: LogError | undefined; ; ) {
+      for (const host of hosts) {
+        try {
+          return await ask(host);
+        } catch (thrown) {
+          last = LogError.from(thrown);
+          if (last.code === "LOG_NOT_FOUND") throw last;
+        }
+      }
+      if (this.nowMs >= endMs)
+        throw new LogError(last?.code ?? "TIMEOUT", `${last?.message}; ${this.#describe()}`, {
+          cause: last,
+          hint: last?.hint,
+        });
+      await this.#own.sleep(PAUSE_MS);
+    }
+  }
+
+  /** Runs `use` with a client that has only this node as its endpoint and does not retry. */
+  async #at<T>({ nodeId }: SimHost, use: (client: Client) => Promise<T>): Promise<T> {
+    const caller = new ClientProcess(this.#simulation, this.#simulation.fork(), this.#own.process);
+    await using client = await caller.connect({ endpoints: [nodeId], retry: false }, ONE_ATTEMPT);
+    return await use(client);
+  }
+
+  /** Describes the run and its state, for error messages. */
+  #describe(): string {
+    const { seed, hosts } = this.#simulation;
+    const states = hosts.map(({ nodeId, node, process }) => {
+      const { role = "starting", currentTerm = 0 } = node?.defaultLog.status().raft ?? {};
+      return process.alive ? `${nodeId} ${role} in term ${currentTerm}` : `${nodeId} down`;
+    });
+    for (const { name, state } of this.#programs) states.push(`${name} ${state}`);
+    return `seed ${seed}, after ${Math.round(this.nowMs)} ms: ${states.join(", ")}`;
+  }
+}
+
+async function readAll(
+  client: Client,
+  { from, consistency, key, keyPrefix, log = DEFAULT_LOG_NAME }: TestReadOptions,
+): Promise<LogRecord<string>[]> {
+  const start = from === undefined ? "start" : { offset: from };
+  const records: LogRecord<string>[] = [];
+  for await (const record of client.log(log).tail({
+    from: start,
+    to: "end",
+    consistency,
+    key,
+    keyPrefix,
+    codec: codecs.text,
+  }))
+    records.push(record);
+  return records;
+}

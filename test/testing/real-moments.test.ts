@@ -1,0 +1,20 @@
+import { afterAll, beforeAll, describe, it } from "vitest";
+import { type RealCluster, startCluster } from "../../src/testing/simulated/cluster.ts";
+import type { Client } from "../../src/index.ts";
+import { PATIENT } from "../support/until.ts";
+import { MOMENT_PROOFS } from "./support/moments.ts";
+
+describe("the moments of real nodes", () => {
+  let cluster: RealCluster;
+  let client: Client;
+
+  beforeAll(async () => {
+    cluster = await startCluster(3);
+    client = await cluster.connect({ retry: PATIENT });
+  });
+
+  afterAll(() => cluster?.close());
+
+  for (const [moment, proof] of Object.entries(MOMENT_PROOFS))
+    it(`at ${moment}, ${proof.title}`, () => proof.run(cluster, client));
+});

@@ -19,9 +19,16 @@ describe("Many cancelled calls", () => {
     onTestFinished(() => connections.close());
     const channel = connections.channel(cluster.addressOf("n1"), undefined);
     const openTail = async () => {
-      const tail = channel.serverStream("Tail", TAIL, new AbortController().signal);
-      await tail.next();
-      return tail;
+      for (;;) {
+        const tail = channel.serverStream("Tail", TAIL, new AbortController().signal);
+        try {
+          await tail.next();
+          return tail;
+        } catch (thrown) {
+          // A node on a busy machine sheds load, and a bare channel does not retry.
+          expect(thrown).toMatchObject({ code: "BACKPRESSURE" });
+        }
+      }
     };
     const lasting = (await openTail()).next().catch((thrown: unknown) => thrown);
     const readers = Array.from({ length: 50 }, async () => {

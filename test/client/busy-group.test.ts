@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { createTestCluster } from "../../src/testing/simulated/cluster.ts";
+import { createTestCluster } from "../../src/testing/index.ts";
 import { codecs, type LogRecord } from "../../src/index.ts";
 import { SimCallNetwork } from "../../src/sim/calls/network.ts";
 

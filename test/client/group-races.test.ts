@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { createTestCluster } from "../../src/testing/simulated/cluster.ts";
+import { createTestCluster } from "../../src/testing/index.ts";
 import type { Program } from "../../src/testing/simulated/program.ts";
 import { codecs, type GroupOptions, type LogRecord } from "../../src/index.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { createTestCluster } from "../../src/testing/simulated/cluster.ts";
+import { createTestCluster } from "../../src/testing/index.ts";
 import { codecs, type GroupConsumer, type GroupOptions } from "../../src/index.ts";
 
 const ORDERS = ["0", "1", "2", "3", "4", "5"];

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
-import { createTestCluster, type TestCluster } from "../../src/testing/simulated/cluster.ts";
+import { createTestCluster, type TestCluster } from "../../src/testing/index.ts";
 import { type Client, codecs, type Log, type TailOptions } from "../../src/index.ts";
 
 const codec = codecs.text;

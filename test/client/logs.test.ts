@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { MAX_LOGS } from "../../src/common/limits.ts";
 import { createNode } from "../../src/embedding/create-node.ts";
-import { createTestCluster, type LogError } from "../../src/testing/simulated/cluster.ts";
+import { createTestCluster, type LogError } from "../../src/testing/index.ts";
 import { codecs, connect } from "../../src/index.ts";
 
 async function started(seed = 1, nodes = 3) {

@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from "vitest";
 import { processMistakes } from "../../src/client/client-warnings.ts";
 import { Mistakes, type Names } from "../../src/client/mistakes.ts";
 import { createNode } from "../../src/embedding/create-node.ts";
-import { createTestCluster, type TestCluster } from "../../src/testing/simulated/cluster.ts";
+import { createTestCluster, type TestCluster } from "../../src/testing/index.ts";
 import { type Client, codecs, connect } from "../../src/index.ts";
 
 /** Plain JavaScript has no compiler that would refuse the options. */

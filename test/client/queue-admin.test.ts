@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { reasonOf } from "../../src/common/error-reasons.ts";
-import { createTestCluster } from "../../src/testing/simulated/cluster.ts";
+import { createTestCluster } from "../../src/testing/index.ts";
 import { nodeTooOld } from "../../src/wire/log-routing.ts";
 
 /** Returns a queue with order by key, whose job 0 is parked and holds back job 2. */

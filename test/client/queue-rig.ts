@@ -1,5 +1,5 @@
 import { onTestFinished } from "vitest";
-import { createTestCluster, type TestClusterOptions } from "../../src/testing/simulated/cluster.ts";
+import { createTestCluster, type TestClusterOptions } from "../../src/testing/index.ts";
 import type { Program } from "../../src/testing/simulated/program.ts";
 import {
   type Appendable,

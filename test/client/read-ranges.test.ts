@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { createTestCluster } from "../../src/testing/simulated/cluster.ts";
+import { createTestCluster } from "../../src/testing/index.ts";
 import { codecs, type LogSettings, type TailOptions } from "../../src/index.ts";
 import { startFaultRig } from "./fault-rig.ts";
 

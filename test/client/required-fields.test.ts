@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { createTestCluster } from "../../src/testing/simulated/cluster.ts";
+import { createTestCluster } from "../../src/testing/index.ts";
 import { codecs, requireKey, requireValue } from "../../src/index.ts";
 
 describe("requireKey and requireValue", () => {

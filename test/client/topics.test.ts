@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 import { processMistakes } from "../../src/client/client-warnings.ts";
 import type { Log } from "../../src/client/index.ts";
-import { createTestCluster } from "../../src/testing/simulated/cluster.ts";
+import { createTestCluster } from "../../src/testing/index.ts";
 import { codecs } from "../../src/index.ts";
 
 const ALL = ["people@0", "people@1", "people@2"];

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
 import { errorAbout, messageAbout } from "../../src/common/log-hints.ts";
-import { createTestCluster } from "../../src/testing/simulated/cluster.ts";
+import { createTestCluster } from "../../src/testing/index.ts";
 
 describe("a message about a named log", () => {
   it.each([

@@ -5,7 +5,7 @@ import {
   LogError,
   type LogRecord,
   type StateMachine,
-} from "../../src/testing/simulated/cluster.ts";
+} from "../../src/testing/index.ts";
 
 const text = new TextDecoder();
 

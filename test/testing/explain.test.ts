@@ -8,7 +8,7 @@ import { openRecording } from "../../src/cli/page/recording.ts";
 import { failpointText } from "../../src/common/moment-text.ts";
 import type { SceneHead, SceneRecord } from "../../src/common/scene/scene.ts";
 import type { RunEvent } from "../../src/common/scene/test-recording.ts";
-import { createTestCluster, startCluster } from "../../src/testing/simulated/cluster.ts";
+import { createTestCluster, startCluster } from "../../src/testing/index.ts";
 import { timelineOf } from "../../src/testing/timeline.ts";
 import { connect } from "../../src/index.ts";
 import { SceneHistory } from "../../src/view/history.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { rmSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import { exploreCrashes, type TestCluster } from "../../src/testing/simulated/cluster.ts";
+import { exploreCrashes, type TestCluster } from "../../src/testing/index.ts";
 import { codecs } from "../../src/index.ts";
 import { blocksOf } from "../manual/pages.ts";
 

@@ -3,7 +3,7 @@ import { readFile } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { createTestCluster, type TestFault } from "../../src/testing/simulated/cluster.ts";
+import { createTestCluster, type TestFault } from "../../src/testing/index.ts";
 import { type Client, codecs, LogError } from "../../src/index.ts";
 
 const text = { codec: codecs.text };

@@ -14,7 +14,7 @@ import {
   type RealCluster,
   startCluster,
   TestCluster,
-} from "../../src/testing/simulated/cluster.ts";
+} from "../../src/testing/index.ts";
 import { type Client, codecs } from "../../src/index.ts";
 import { eventually, PATIENT } from "../support/until.ts";
 

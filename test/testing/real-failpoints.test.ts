@@ -4,7 +4,7 @@ import { connect as connectSocket } from "node:net";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { BALSA } from "../../src/chaos/own-cluster.ts";
 import { portOf } from "../../src/common/address.ts";
-import { type RealCluster, startCluster } from "../../src/testing/simulated/cluster.ts";
+import { type RealCluster, startCluster } from "../../src/testing/index.ts";
 import type { Client } from "../../src/index.ts";
 import { eventually, PATIENT } from "../support/until.ts";
 

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, it } from "vitest";
-import { type RealCluster, startCluster } from "../../src/testing/simulated/cluster.ts";
+import { type RealCluster, startCluster } from "../../src/testing/index.ts";
 import type { Client } from "../../src/index.ts";
 import { PATIENT } from "../support/until.ts";
 import { MOMENT_PROOFS } from "./support/moments.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { createTestCluster, type TestCluster } from "../../src/testing/simulated/cluster.ts";
+import { createTestCluster, type TestCluster } from "../../src/testing/index.ts";
 
 async function valuesOf(cluster: TestCluster, node?: string): Promise<(string | null)[]> {
   const records = await cluster.read({ node });

@@ -35,6 +35,7 @@ import {
   type TestLogOptions,
   withLog,
 } from "../arguments.ts";
+import type { Cluster } from "../cluster.ts";
 import type { TestRecorder } from "../recorder.ts";
 import {
   checkDelay,
@@ -80,7 +81,7 @@ const SIMULATED_ONLY: Readonly<Record<string, string>> = {
 };
 
 /** A cluster of real processes for a test. `startCluster` creates it. */
-export class RealCluster implements AsyncDisposable {
+export class RealCluster implements Cluster {
   readonly #own: OwnCluster;
   readonly #seed: number;
   readonly #recorder: TestRecorder;
@@ -135,7 +136,6 @@ export class RealCluster implements AsyncDisposable {
     return this.#recorder.explain();
   }
 
-  /** The names of the nodes: `n1`, `n2` … */
   get nodes(): readonly string[] {
     return this.#own.nodeIds;
   }
@@ -172,7 +172,6 @@ export class RealCluster implements AsyncDisposable {
     return this.#lastOutputs.get(node) ?? this.#own.output(node);
   }
 
-  /** Connects a client to this cluster, and waits until a node answers. */
   async connect(settings: Omit<ClientOptions, "endpoints"> = {}): Promise<Client> {
     refuseOtherLog(settings);
     refuseMistakes("cluster.connect()", settings, { ...CLIENT_SETTINGS, ...IDENTITY });
@@ -194,7 +193,6 @@ export class RealCluster implements AsyncDisposable {
     }
   }
 
-  /** Waits until a majority confirms a leader, and returns its name. */
   leader(options: TestLogOptions = {}): Promise<string> {
     const { log, timeoutMs = DEFAULT_TIMEOUT_MS } = withLog(options);
     refuseMistakes("cluster.leader()", options, { log: true, timeoutMs: true });
@@ -209,7 +207,6 @@ export class RealCluster implements AsyncDisposable {
     await sleep(ms);
   }
 
-  /** Waits until the condition is true. @throws LogError TIMEOUT */
   async until(condition: () => unknown, options: StateCallOptions = {}): Promise<void> {
     checkCondition(condition);
     refuseMistakes("cluster.until()", options, { timeoutMs: true });
@@ -225,11 +222,6 @@ export class RealCluster implements AsyncDisposable {
     }
   }
 
-  /**
-   * Sets a failpoint: a fault that hits a node when it reaches a named point in its code, such as
-   * `append.committed`. Resolves when the failpoint is set. It also applies to nodes that start
-   * later.
-   */
   failAt<Name extends MomentName>(
     moment: Name,
     options?: FailpointOptions,
@@ -256,10 +248,6 @@ export class RealCluster implements AsyncDisposable {
     return this.#own.kill(node).then(() => node);
   }
 
-  /**
-   * Sends SIGTERM to the node, which hands over its leaderships and closes its files. Resolves with
-   * its name when its process is gone.
-   */
   stop(name: string, options: NodeOptions = {}): Promise<string> {
     checkVerbOptions("stop", options);
     const node = this.#hold("stop", name, options);
@@ -284,10 +272,6 @@ export class RealCluster implements AsyncDisposable {
     });
   }
 
-  /**
-   * Empties the disk of a node that is down. After a restart, the node does not vote, because it
-   * has forgotten its earlier votes and its log.
-   */
   wipe(node: string): Promise<void> {
     return this.#down(node).then(() => {
       this.#recorder.did({ verb: "wipe", node });
@@ -295,10 +279,6 @@ export class RealCluster implements AsyncDisposable {
     });
   }
 
-  /**
-   * Freezes the node with SIGSTOP, and returns its name. Its connections stay open, but it answers
-   * nothing.
-   */
   pause(name: string, options: NodeOptions = {}): string {
     checkVerbOptions("pause", options);
     const node = this.#hold("pause", name, options);
@@ -313,10 +293,6 @@ export class RealCluster implements AsyncDisposable {
     this.#own.process(node).setPaused(false);
   }
 
-  /**
-   * Limits the node to this share of a core, above 0 and at most 1. Like a container's CPU limit,
-   * the throttle lasts through pauses and restarts. A share of 1 removes it.
-   */
   throttle(name: string, share: number): void {
     const node = this.#node(name);
     checkShare(share);
@@ -326,11 +302,6 @@ export class RealCluster implements AsyncDisposable {
     this.#own.throttle(node, share);
   }
 
-  /**
-   * Cuts all links between nodes of different groups, and restores the others. The nodes that are
-   * not listed form one more group, so `partition(["n1"])` isolates n1. The test itself can still
-   * reach all nodes.
-   */
   partition(...groups: readonly (readonly string[])[]): void {
     this.#checkOpen();
     const groupOf = groupNumbers(groups, this.nodes, (name) => this.#node(name));
@@ -340,7 +311,6 @@ export class RealCluster implements AsyncDisposable {
         this.#links.ofTest.setCut(from, to, groupOf.get(from) !== groupOf.get(to));
   }
 
-  /** Drops the traffic from `sender` to `receiver`. The opposite direction still works. */
   cut(sender: string, receiver: string): void {
     this.#checkOpen();
     const [from, to] = linkNamed(this.#names(), sender, receiver);
@@ -348,7 +318,6 @@ export class RealCluster implements AsyncDisposable {
     this.#links.ofTest.setCut(from, to, true);
   }
 
-  /** Delays the traffic from `sender` to `receiver` by `ms`. A value of 0 removes the delay. */
   delay(sender: string, receiver: string, ms: number): void {
     this.#checkOpen();
     const [from, to] = linkNamed(this.#names(), sender, receiver);
@@ -357,17 +326,12 @@ export class RealCluster implements AsyncDisposable {
     this.#links.ofTest.setDelay(from, to, ms);
   }
 
-  /** Ends the partition, the cuts and the delays. */
   heal(): void {
     this.#checkOpen();
     this.#recorder.did({ verb: "heal" });
     this.#links.heal(this.nodes);
   }
 
-  /**
-   * Gives the node's disk a fault, which replaces any earlier one. `byMs` is the delay for the
-   * fault `slow-sync`.
-   */
   failDisk(name: string, kind: RealDiskFault, options: DiskFaultOptions = {}): void {
     const fault = diskFaultOf(name, kind, options);
     const node = this.#running(name, options);
@@ -375,22 +339,16 @@ export class RealCluster implements AsyncDisposable {
     this.#own.disks?.set(node, fault);
   }
 
-  /** Ends the fault of the node's disk. A node that has halted because of it stays down. */
   healDisk(name: string): void {
     const node = this.#node(name);
     this.#recorder.did({ verb: "healDisk", node });
     this.#own.disks?.set(node, undefined);
   }
 
-  /**
-   * Returns whether the node's process exists. A node may stop without being killed: it exits if a
-   * write or sync fails.
-   */
   isRunning(name: string): boolean {
     return this.#own.process(this.#node(name)).isUp;
   }
 
-  /** Starts injecting random faults of the given kinds. The default is all kinds but `throttle`. */
   startFaults(kinds: readonly RealFault[] = DEFAULT_FAULTS): void {
     this.#checkOpen();
     checkFaults(kinds, REAL_FAULTS);

@@ -1,11 +1,8 @@
-// oxlint-disable-next-line import/no-unassigned-import -- It must run before any class is defined.
-import "../../common/dispose-symbols.ts";
 import { processMistakes } from "../../client/client-warnings.ts";
 import type { ConditionOptions } from "../../client/producer/conditions.ts";
 import { refuseOtherLog } from "../../client/log-option.ts";
 import type { Names } from "../../client/mistakes.ts";
 import { CONSISTENCIES, type ReadOptions } from "../../client/reading/read-options.ts";
-import type { NodeId } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { MomentName } from "../../common/moments.ts";
@@ -14,11 +11,9 @@ import type { LogSettings } from "../../client/admin/admin.ts";
 import { type Client, CLIENT_SETTINGS, type ClientSettings } from "../../client/log-client.ts";
 import type { Producer } from "../../client/producer/producer.ts";
 import { type AppendInput, codecs, type LogRecord } from "../../client/record.ts";
-import type { EmbeddedState } from "../../runtime/replica/embedded-state.ts";
 import { ClientProcess } from "../../sim/calls/client-process.ts";
 import type { SimHost } from "../../sim/cluster/host.ts";
 import { Simulation } from "../../sim/cluster/simulation.ts";
-import { shownOption } from "../../client/producer/append-arguments.ts";
 import {
   type Failpoint,
   type FailpointOptions,
@@ -26,34 +21,28 @@ import {
   needingAwait,
 } from "../failpoints.ts";
 import {
-  ReplicatedState,
   STATE_CALL_OPTIONS,
   type StateCallOptions,
   type StateMachine,
-  type StateNode,
 } from "../../embedding/replicated-state.ts";
 import {
   checkFaultsStopped,
   checkCondition,
   checkDown,
   checkDuration,
-  checkSize,
   DEFAULT_TIMEOUT_MS,
   type TestLogOptions,
   withLog,
 } from "../arguments.ts";
 import { withTime } from "../observed-client.ts";
-import {
-  type CrashCoverage,
-  type CrashesAt,
-  type CrashOptions,
-  explore,
-} from "./explore-crashes.ts";
+import type { CrashesAt } from "./explore-crashes.ts";
 import { faultKinds, injectInRounds, type TestFault } from "./random-faults.ts";
 import { TestNodes } from "./nodes.ts";
 import { connectWhenUp, Program, type ProgramCode, type TestProgram } from "./program.ts";
+import type { Cluster } from "../cluster.ts";
 import type { TestRecorder } from "../recorder.ts";
 import { recorderOfSimulation } from "./run.ts";
+import { type StateMachineOptions, type TestNode, TestStateMachines } from "./state-machines.ts";
 import { TestTime } from "./time.ts";
 import {
   killOptionsOf,
@@ -65,40 +54,16 @@ import {
   type NodeOptions,
 } from "../fault-arguments.ts";
 
-export type { AppendInput, LogRecord } from "../../client/record.ts";
-export { LogError } from "../../common/errors.ts";
-export type { FailpointAction, MomentName } from "../../common/moments.ts";
-export type { Failpoint, FailpointOptions, Reached } from "../failpoints.ts";
-export type { StateMachine, StateNode } from "../../embedding/replicated-state.ts";
-export type { NodeAddresses, RealCluster, RealDiskFault } from "../real/cluster.ts";
-export type { RealFault } from "../real/random-faults.ts";
-export { type RealClusterOptions, startCluster } from "../real/start-cluster.ts";
-export type { TestLogOptions } from "../arguments.ts";
-export type { CrashCoverage } from "./explore-crashes.ts";
-export type { TestFault } from "./random-faults.ts";
-export type {
-  DiskFaultKind,
-  DiskFaultOptions,
-  KillOptions,
-  NodeOptions,
-} from "../fault-arguments.ts";
-export type { TestProgram } from "./program.ts";
-
 /** The acknowledgement that a record is synced to disk on a majority of the nodes. */
 export interface AppendAck {
   readonly offset: number;
   readonly term: number;
 }
 
-export interface TestClusterOptions<Machine extends StateMachine = StateMachine> {
+export interface TestClusterOptions<Machine extends StateMachine = StateMachine>
+  extends StateMachineOptions<Machine> {
   /** The seed of all randomness. The same seed and the same calls always produce the same run. */
   readonly seed: number;
-  /**
-   * Creates the state machine of a node whenever its process starts. If omitted, nodes have none.
-   */
-  readonly stateMachine?: ((nodeId: string) => Machine) | undefined;
-  /** The state is saved in the log after this many bytes of records. Default 16 KiB. */
-  readonly snapshotEveryBytes?: number | undefined;
   /**
    * The log's settings, as for `admin.changeSettings`. Views and conditions on keys need
    * `keyIndex: true` or `cleanupPolicy: "compact"`.
@@ -112,13 +77,6 @@ export interface TestClusterOptions<Machine extends StateMachine = StateMachine>
   readonly maxSimulatedMs?: number | undefined;
 }
 
-/** A running node of the cluster, with the state machine that was created at its last start. */
-export interface TestNode<Machine extends StateMachine> extends StateNode<ResultOf<Machine>> {
-  readonly stateMachine: Machine;
-}
-
-type ResultOf<Machine extends StateMachine> = Awaited<ReturnType<Machine["apply"]>>;
-
 export interface TestReadOptions extends TestLogOptions, Pick<ReadOptions, "key" | "keyPrefix"> {
   /** The first offset to read. The default is the start of the log. */
   readonly from?: number | undefined;
@@ -130,14 +88,6 @@ export interface TestReadOptions extends TestLogOptions, Pick<ReadOptions, "key"
    */
   readonly consistency?: "linearizable" | "local" | undefined;
 }
-
-const CLUSTER_OPTIONS: Names<TestClusterOptions> = {
-  seed: true,
-  stateMachine: true,
-  snapshotEveryBytes: true,
-  settings: "opaque",
-  maxSimulatedMs: true,
-};
 
 const LOG_OPTIONS: Names<TestLogOptions> = { log: true, ...STATE_CALL_OPTIONS };
 
@@ -153,9 +103,6 @@ const READ_OPTIONS: Names<TestReadOptions> = {
 const MAX_SIMULATED_MS = 300_000;
 const ONE_ATTEMPT = { timeoutMs: 1500 };
 const PAUSE_MS = 20;
-const SNAPSHOT_EVERY_BYTES = 16 << 10;
-/** Pieces are small, so that most snapshots have several. */
-const PIECE_BYTES = 1024;
 
 /** The sizes are small, so that a test with a few hundred records fills segments. */
 const SIZES = {
@@ -166,70 +113,10 @@ const SIZES = {
 };
 
 /**
- * Starts a simulated cluster of production nodes, named `n1`, `n2` …, for a test. Resolves when it
- * has a leader.
- * @throws LogError INVALID_ARGUMENT
- */
-export async function createTestCluster<Machine extends StateMachine>(
-  nodes: number,
-  options: TestClusterOptions<Machine>,
-): Promise<TestCluster<Machine>> {
-  processMistakes.checkOptions("createTestCluster()", options, CLUSTER_OPTIONS);
-  return startTestCluster(nodes, options);
-}
-
-/**
- * The options of `exploreCrashes`, including those for the cluster that it creates for each run.
- */
-export interface ExploreOptions<Machine extends StateMachine = StateMachine>
-  extends CrashOptions,
-    Omit<TestClusterOptions<Machine>, "seed"> {}
-
-/**
- * Runs a test on a simulated cluster, and then reruns it once for each point at which a crash was
- * possible, with a crash at that point. The points are the failpoint locations in the nodes, and
- * the start and end of each client call in the test's programs. A crashed process is restarted.
- * Rejects at the first failure, with an error that says how to repeat that run.
- */
-export function exploreCrashes<Machine extends StateMachine>(
-  options: ExploreOptions<Machine>,
-  test: (cluster: TestCluster<Machine>) => unknown,
-): Promise<CrashCoverage> {
-  return explore({
-    options,
-    clusterOptions: CLUSTER_OPTIONS,
-    create: (nodes, seed, crashesAt) => startTestCluster(nodes, { ...options, seed }, crashesAt),
-    test,
-  });
-}
-
-async function startTestCluster<Machine extends StateMachine>(
-  nodes: number,
-  options: TestClusterOptions<Machine>,
-  crashesAt?: CrashesAt,
-): Promise<TestCluster<Machine>> {
-  const { maxSimulatedMs, seed, settings } = { ...options };
-  checkSize(nodes);
-  if (!Number.isSafeInteger(seed))
-    throw new LogError("INVALID_ARGUMENT", `the seed is ${shownOption(seed)}`, {
-      hint: "give an integer, as in createTestCluster(3, { seed: 1 })",
-    });
-  if (maxSimulatedMs !== undefined) checkDuration("maxSimulatedMs", maxSimulatedMs);
-  const cluster = new TestCluster(nodes, options, crashesAt);
-  await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
-  await cluster.leader();
-  if (settings !== undefined) {
-    await using client = await cluster.connect();
-    await client.admin.changeSettings(settings);
-  }
-  return cluster;
-}
-
-/**
  * A simulated cluster. Time passes only while the test awaits a call of this object, or of a client
  * from `connect`. Between such calls, the cluster and its programs do not run.
  */
-export class TestCluster<Machine extends StateMachine = StateMachine> implements AsyncDisposable {
+export class TestCluster<Machine extends StateMachine = StateMachine> implements Cluster {
   readonly #simulation: Simulation;
   readonly #time: TestTime;
   readonly #recorder: TestRecorder;
@@ -238,9 +125,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   readonly #own: ClientProcess;
   readonly #random: Random;
   readonly #options: TestClusterOptions<Machine>;
-  readonly #states = new Map<SimHost, TestNode<Machine>>();
-  /** What the current process of each node knows about its state machine. */
-  readonly #embedded = new Map<NodeId, EmbeddedState>();
+  readonly #machines: TestStateMachines<Machine>;
   readonly #programs: Program[] = [];
   /** The nodes that have not started since their disk was empty. */
   readonly #empty: Set<SimHost>;
@@ -254,7 +139,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     const simulation = new Simulation(options.seed, {
       nodes,
       ...SIZES,
-      ports: (nodeId, ports) => ({ ...ports, embedded: this.#embedded.get(nodeId) }),
+      ports: (nodeId, ports) => ({ ...ports, embedded: this.#machines.embeddedIn(nodeId) }),
     });
     // Clock skew is turned off, so that no record's timestamp is later than `cluster.wallMs`.
     for (const host of simulation.hosts) host.wallSkewMs = 0;
@@ -277,12 +162,9 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
         if (program && crashesAt({ process: program.name, isNode: false, when }))
           program.crashAndRestart();
       };
-    simulation.watchers.push({
-      started: (host) => void this.#addState(host).catch((thrown) => this.#time.fail(thrown)),
-    });
+    this.#machines = new TestStateMachines(simulation, this.#time, options);
   }
 
-  /** The names of the nodes: `n1`, `n2` … */
   get nodes(): readonly string[] {
     return this.#nodes.nodes;
   }
@@ -324,7 +206,6 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     return this.#random.next();
   }
 
-  /** Connects to this cluster like `connect` of `balsa` does. Waits until a node answers. */
   async connect(settings?: ClientSettings): Promise<Client> {
     this.#limitTime();
     refuseOtherLog(settings);
@@ -350,7 +231,6 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     return program;
   }
 
-  /** Starts injecting random faults of the given kinds. The default is all kinds but `throttle`. */
   startFaults(faults?: readonly TestFault[]): void {
     const kinds = faultKinds(faults, this.#programs);
     checkFaultsStopped(this.#stopFaults !== undefined);
@@ -406,7 +286,6 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     );
   }
 
-  /** Waits until a majority confirms a leader, and returns its name. */
   leader(options?: TestLogOptions): Promise<string> {
     const { log, timeoutMs } = withLog(options);
     processMistakes.checkOptions("cluster.leader()", options, LOG_OPTIONS);
@@ -430,7 +309,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
 
   /** Returns a running node with its state machine. */
   node(node: string): TestNode<Machine> {
-    const found = this.#states.get(this.#nodes.resolve(node));
+    const found = this.#machines.nodeOn(this.#nodes.resolve(node));
     if (found !== undefined) return found;
     const isPlain = this.#options.stateMachine === undefined;
     throw new LogError("INVALID_ARGUMENT", `${node} has no state machine`, {
@@ -446,7 +325,6 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     await this.#time.wait("cluster.sleep()", this.#caller.sleep(ms));
   }
 
-  /** Lets time pass until the condition is true. @throws LogError TIMEOUT */
   async until(condition: () => unknown, options: StateCallOptions = {}): Promise<void> {
     processMistakes.checkOptions("cluster.until()", options, STATE_CALL_OPTIONS);
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
@@ -468,10 +346,6 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     }
   }
 
-  /**
-   * Sets a failpoint: a fault that hits a node when it reaches a named point in its code, such as
-   * between the commit of an append and its acknowledgement. It fires once.
-   */
   failAt<Name extends MomentName>(
     moment: Name,
     options?: FailpointOptions,
@@ -495,16 +369,11 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     return signal === "SIGTERM" ? this.#nodes.stop(node, log) : this.#nodes.kill(node, log);
   }
 
-  /**
-   * Stops the node gracefully, as SIGTERM does: a leader first transfers its leadership. Resolves
-   * with the node's name.
-   */
   stop(node: string, options: NodeOptions = {}): Promise<string> {
     checkVerbOptions("stop", options);
     return this.#nodes.stop(node, options.log);
   }
 
-  /** Freezes the node as SIGSTOP does, and returns its name. Its connections stay open. */
   pause(node: string, options: NodeOptions = {}): string {
     checkVerbOptions("pause", options);
     return this.#nodes.pause(node, options.log);
@@ -514,28 +383,18 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     this.#nodes.resume(node);
   }
 
-  /**
-   * Returns whether the node's process is running. The process may end without being killed, for
-   * example when a write or sync fails.
-   */
   isRunning(node: string): boolean {
     return this.#nodes.resolve(node).process.alive;
   }
 
-  /** Gives the node's disk a fault, which replaces any earlier one. */
   failDisk(node: string, kind: DiskFaultKind, options: DiskFaultOptions = {}): void {
     this.#nodes.failDisk(node, diskFaultOf(node, kind, options), options.log);
   }
 
-  /** Ends the fault of the node's disk. A node that has halted because of it stays down. */
   healDisk(node: string): void {
     this.#nodes.healDisk(node);
   }
 
-  /**
-   * Empties the disk of a node that is down. After a restart the node receives the log again, but
-   * does not vote, because it has forgotten its earlier votes and acknowledgements.
-   */
   wipe(node: string): void {
     const host = this.#nodes.host(node);
     checkDown(node, host.process.alive);
@@ -558,33 +417,22 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
     if (isNewCluster) await this.#openClient();
   }
 
-  /**
-   * Limits the node to this share of a core, above 0 and at most 1. Like a container's CPU limit,
-   * the throttle lasts through restarts. A share of 1 removes it.
-   */
   throttle(node: string, share: number): void {
     this.#nodes.throttle(node, share);
   }
 
-  /**
-   * Cuts all links between nodes of different groups. The nodes that are not listed form one more
-   * group, so `partition(["n1"])` isolates n1. The test itself can still reach all nodes.
-   */
   partition(...groups: readonly (readonly string[])[]): void {
     this.#nodes.partition(groups);
   }
 
-  /** Loses all messages from one node to another. The other direction still works. */
   cut(from: string, to: string): void {
     this.#nodes.cut(from, to);
   }
 
-  /** Makes all messages from one node to another arrive `ms` later. 0 ends the delay. */
   delay(from: string, to: string, ms: number): void {
     this.#nodes.delay(from, to, ms);
   }
 
-  /** Ends all cuts and delays. */
   heal(): void {
     this.#recorder.did({ verb: "heal" });
     this.#nodes.heal();
@@ -639,46 +487,8 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   async #started(host: SimHost): Promise<void> {
     const { process } = host;
     const isPlain = this.#options.stateMachine === undefined;
-    while (process.alive && !(isPlain ? host.node : this.#states.get(host)))
+    while (process.alive && !(isPlain ? host.node : this.#machines.nodeOn(host)))
       await this.#time.wait(`the start of ${host.nodeId}`, this.#own.sleep(1));
-  }
-
-  /** Creates the state machine for a process that has just started, as `createNode` does. */
-  async #addState(host: SimHost): Promise<void> {
-    const { nodeId, process } = host;
-    const { snapshotEveryBytes = SNAPSHOT_EVERY_BYTES, stateMachine } = this.#options;
-    if (stateMachine === undefined) return;
-    const embedded = { savedTo: 0, isLost: false };
-    this.#embedded.set(nodeId, embedded);
-    const inside = new ClientProcess(this.#simulation, this.#simulation.fork(), process);
-    inside.link.isCut = (other) => this.#simulation.isCut(nodeId, other);
-    const client = await connectWhenUp(inside, { endpoints: [nodeId] });
-    const { node } = host;
-    if (node === undefined) return;
-    const machine = stateMachine(nodeId);
-    const state = new ReplicatedState<ResultOf<Machine>>({
-      node,
-      embedded,
-      machine: machine as StateMachine<ResultOf<Machine>>,
-      producer: client.producer(),
-      clock: this.#simulation.time.clock(() => 0),
-      scheduler: this.#simulation.time.schedulerOf(process),
-      random: this.#simulation.fork(),
-      snapshotEveryBytes,
-      pieceBytes: PIECE_BYTES,
-      fail: (error) => this.#time.fail(error),
-    });
-    this.#states.set(host, {
-      nodeId,
-      stateMachine: machine,
-      append: (input, options) =>
-        this.#time.wait(`append() of ${nodeId}`, state.append(input, options)),
-      readable: (options) => this.#time.wait(`readable() of ${nodeId}`, state.readable(options)),
-    });
-    process.onEnd.add(() => {
-      this.#states.delete(host);
-      state.stop();
-    });
   }
 
   /** Asks one host after the other until one answers. */

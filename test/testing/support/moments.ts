@@ -3,11 +3,7 @@
 // that they can share a cluster.
 import { expect } from "vitest";
 import type { MemberStatus } from "../../../src/client/admin/admin.ts";
-import type {
-  MomentName,
-  RealCluster,
-  TestCluster,
-} from "../../../src/testing/simulated/cluster.ts";
+import type { MomentName, RealCluster, TestCluster } from "../../../src/testing/index.ts";
 import { type Client, codecs, LogError } from "../../../src/index.ts";
 
 type Cluster = TestCluster | RealCluster;

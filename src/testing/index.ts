@@ -1,0 +1,34 @@
+// oxlint-disable-next-line import/no-unassigned-import -- It must run before any class is defined.
+import "../common/dispose-symbols.ts";
+
+export type { AppendInput, LogRecord } from "../client/record.ts";
+export { LogError } from "../common/errors.ts";
+export type { FailpointAction, MomentName } from "../common/moments.ts";
+export type { Failpoint, FailpointOptions, Reached } from "./failpoints.ts";
+export type { StateMachine, StateNode } from "../embedding/replicated-state.ts";
+export type { NodeAddresses, RealCluster, RealDiskFault } from "./real/cluster.ts";
+export type { RealFault } from "./real/random-faults.ts";
+export { type RealClusterOptions, startCluster } from "./real/start-cluster.ts";
+export type { TestLogOptions } from "./arguments.ts";
+export type { CrashCoverage } from "./simulated/explore-crashes.ts";
+export type { TestFault } from "./simulated/random-faults.ts";
+export type {
+  DiskFaultKind,
+  DiskFaultOptions,
+  KillOptions,
+  NodeOptions,
+} from "./fault-arguments.ts";
+export type { TestProgram } from "./simulated/program.ts";
+export type { Cluster } from "./cluster.ts";
+export {
+  type AppendAck,
+  TestCluster,
+  type TestClusterOptions,
+  type TestReadOptions,
+} from "./simulated/cluster.ts";
+export {
+  createTestCluster,
+  exploreCrashes,
+  type ExploreOptions,
+} from "./simulated/create-cluster.ts";
+export type { TestNode } from "./simulated/state-machines.ts";

@@ -1,0 +1,97 @@
+import type { NodeId } from "../../common/brand.ts";
+import type { EmbeddedState } from "../../runtime/replica/embedded-state.ts";
+import { ClientProcess } from "../../sim/calls/client-process.ts";
+import type { SimHost } from "../../sim/cluster/host.ts";
+import type { Simulation } from "../../sim/cluster/simulation.ts";
+import {
+  ReplicatedState,
+  type StateMachine,
+  type StateNode,
+} from "../../embedding/replicated-state.ts";
+import { connectWhenUp } from "./program.ts";
+import type { TestTime } from "./time.ts";
+
+export interface StateMachineOptions<Machine extends StateMachine> {
+  /**
+   * Creates the state machine of a node whenever its process starts. If omitted, nodes have none.
+   */
+  readonly stateMachine?: ((nodeId: string) => Machine) | undefined;
+  /** The state is saved in the log after this many bytes of records. Default 16 KiB. */
+  readonly snapshotEveryBytes?: number | undefined;
+}
+
+/** A running node of the cluster, with the state machine that was created at its last start. */
+export interface TestNode<Machine extends StateMachine> extends StateNode<ResultOf<Machine>> {
+  readonly stateMachine: Machine;
+}
+
+type ResultOf<Machine extends StateMachine> = Awaited<ReturnType<Machine["apply"]>>;
+
+const SNAPSHOT_EVERY_BYTES = 16 << 10;
+/** Pieces are small, so that most snapshots have several. */
+const PIECE_BYTES = 1024;
+
+/** Runs the user's state machine on each node of a simulated cluster. */
+export class TestStateMachines<Machine extends StateMachine> {
+  readonly #simulation: Simulation;
+  readonly #time: TestTime;
+  readonly #options: StateMachineOptions<Machine>;
+  readonly #states = new Map<SimHost, TestNode<Machine>>();
+  /** What the current process of each node knows about its state machine. */
+  readonly #embedded = new Map<NodeId, EmbeddedState>();
+
+  constructor(simulation: Simulation, time: TestTime, options: StateMachineOptions<Machine>) {
+    this.#simulation = simulation;
+    this.#time = time;
+    this.#options = options;
+    simulation.watchers.push({
+      started: (host) => void this.#addState(host).catch((thrown) => this.#time.fail(thrown)),
+    });
+  }
+
+  nodeOn(host: SimHost): TestNode<Machine> | undefined {
+    return this.#states.get(host);
+  }
+
+  embeddedIn(nodeId: NodeId): EmbeddedState | undefined {
+    return this.#embedded.get(nodeId);
+  }
+
+  /** Creates the state machine for a process that has just started, as `createNode` does. */
+  async #addState(host: SimHost): Promise<void> {
+    const { nodeId, process } = host;
+    const { snapshotEveryBytes = SNAPSHOT_EVERY_BYTES, stateMachine } = this.#options;
+    if (stateMachine === undefined) return;
+    const embedded = { savedTo: 0, isLost: false };
+    this.#embedded.set(nodeId, embedded);
+    const inside = new ClientProcess(this.#simulation, this.#simulation.fork(), process);
+    inside.link.isCut = (other) => this.#simulation.isCut(nodeId, other);
+    const client = await connectWhenUp(inside, { endpoints: [nodeId] });
+    const { node } = host;
+    if (node === undefined) return;
+    const machine = stateMachine(nodeId);
+    const state = new ReplicatedState<ResultOf<Machine>>({
+      node,
+      embedded,
+      machine: machine as StateMachine<ResultOf<Machine>>,
+      producer: client.producer(),
+      clock: this.#simulation.time.clock(() => 0),
+      scheduler: this.#simulation.time.schedulerOf(process),
+      random: this.#simulation.fork(),
+      snapshotEveryBytes,
+      pieceBytes: PIECE_BYTES,
+      fail: (error) => this.#time.fail(error),
+    });
+    this.#states.set(host, {
+      nodeId,
+      stateMachine: machine,
+      append: (input, options) =>
+        this.#time.wait(`append() of ${nodeId}`, state.append(input, options)),
+      readable: (options) => this.#time.wait(`readable() of ${nodeId}`, state.readable(options)),
+    });
+    process.onEnd.add(() => {
+      this.#states.delete(host);
+      state.stop();
+    });
+  }
+}

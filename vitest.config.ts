@@ -3,20 +3,19 @@ import { stripVTControlCharacters } from "node:util";
 import { defineConfig } from "vitest/config";
 import { BaseSequencer, type Reporter, type TestSpecification } from "vitest/node";
 import { ENGINE_FLAGS } from "./scripts/support/engine-flags.ts";
-import { LONG_TESTS, LONGEST_TESTS } from "./test/long-tests.ts";
 import { testsThatUseNode } from "./test/node-versions.ts";
 import { builtSource } from "./test/support/built-source.ts";
 
 /** They install packages from PyPI: `npm run tool -- python`. */
-const PYTHON = ["test/examples/python.test.ts", "test/examples/s3.test.ts"];
+const PYTHON = ["test/examples/python.test.ts", "test/examples/s3.python.test.ts"];
 
 /** It needs Go and protoc: `npm run tool -- go`. */
 const GO = ["test/examples/go.test.ts"];
 
 /** What differs on macOS: locks, processes, open files. `npm run tool -- macos` imitates it. */
 const MACOS = [
-  "test/cli/cluster.test.ts",
-  "test/cli/few-files.test.ts",
+  "test/cli/cluster.long.test.ts",
+  "test/cli/few-files.long.test.ts",
   "test/cli/supervisor/*.test.ts",
   "test/server/*.test.ts",
   "test/storage/node-*.test.ts",
@@ -30,7 +29,7 @@ const limits = (minutes: number) => ({
   hookTimeout: minutes * MINUTE_MS,
 });
 
-const long = [...LONG_TESTS];
+const long = ["test/**/*.long.test.ts"];
 
 const onBuiltSource = (name: string, include: string[]) => ({
   extends: true as const,
@@ -55,7 +54,7 @@ const shortTests = (name: string, include: readonly string[]) => ({
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const isLongest = ({ moduleId }: TestSpecification): boolean =>
-      LONGEST_TESTS.some((file) => moduleId.endsWith(file));
+      moduleId.endsWith("sim/run.long.test.ts");
     const sorted = await super.sort(files);
     return [...sorted.filter(isLongest), ...sorted.filter((file) => !isLongest(file))];
   }

@@ -1,7 +1,6 @@
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { LONG_TESTS } from "./long-tests.ts";
 import { blockingFileCalls } from "./support/tidy/blocking.ts";
 import { importCycles } from "./support/tidy/cycles.ts";
 import { absentPages, brokenLinks, namedButAbsent, unnamedFolders } from "./support/tidy/docs.ts";
@@ -182,8 +181,7 @@ describe("tests", () => {
   it("all run", () => expectNone(narrowedTests(tests)));
 
   it("cover every folder of src/, even without the long ones", () => {
-    expectNone(foldersWithoutShortTest(src, tests, LONG_TESTS));
-    for (const path of LONG_TESTS) expect(exists(path), path).toBe(true);
+    expectNone(foldersWithoutShortTest(src, tests));
   });
 
   it("are caught in src/", () => {
@@ -195,9 +193,9 @@ describe("tests", () => {
   it("are caught when only a long one covers a folder", () => {
     const sources = [file("src/raft/a.ts"), file("src/sim/disk/b.ts")];
     const short = file("test/raft/a.test.ts", 'import { a } from "../../src/raft/a.ts";');
-    const long = file("test/sim/b.test.ts", 'import { b } from "../../src/sim/disk/b.ts";');
+    const long = file("test/b.long.test.ts", 'import { b } from "../../src/sim/disk/b.ts";');
     expectOne(
-      foldersWithoutShortTest(sources, [short, long], ["test/sim/b.test.ts"]),
+      foldersWithoutShortTest(sources, [short, long]),
       "src/sim/disk:1 no short test imports anything from here",
     );
   });

@@ -29,7 +29,7 @@ const OF_THE_LOG: UnitTests = {
 function unitTestsFor(files: readonly string[]): readonly string[] {
   const inCore = files.every((file) => file.startsWith("src/raft/"));
   const { folders, slow, tooSlow } = inCore ? OF_THE_CORE : OF_THE_LOG;
-  const nameOf = (path: string): string => /([^/]+)\.test\.ts$/.exec(path)?.[1] ?? "";
+  const nameOf = (path: string): string => /([^/.]+)(\.long)?\.test\.ts$/.exec(path)?.[1] ?? "";
   return folders
     .flatMap((folder) => readdirSync(repositoryPath(folder)).map((name) => `${folder}/${name}`))
     .filter((path) => path.endsWith(".test.ts") && !tooSlow.includes(nameOf(path)))

@@ -58,7 +58,7 @@ export const ERASURE_BUGS: readonly Mutant[] = [
         replace: "this.#isPurgeOutdated &&= keepsLess",
       },
     ],
-    test: "test/runtime/replica/maintenance/purges.test.ts",
+    test: "test/runtime/replica/maintenance/purges.long.test.ts",
   },
   {
     name: "checkpoint-hides-outdated-purge",
@@ -72,7 +72,7 @@ export const ERASURE_BUGS: readonly Mutant[] = [
         replace: "image.purge;",
       },
     ],
-    test: "test/runtime/replica/maintenance/purges.test.ts",
+    test: "test/runtime/replica/maintenance/purges.long.test.ts",
   },
   {
     name: "partitions-by-one-node",

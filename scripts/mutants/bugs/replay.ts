@@ -170,6 +170,6 @@ export const REPLAY_BUGS: readonly Mutant[] = [
         replace: "",
       },
     ],
-    test: "test/runtime/rescue/rescue.test.ts",
+    test: "test/runtime/rescue/rescue.long.test.ts",
   },
 ];

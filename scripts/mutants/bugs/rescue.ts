@@ -91,7 +91,7 @@ export const RESCUE_BUGS: readonly Mutant[] = [
   {
     ...COMMON,
     name: "cut-is-not-saved",
-    test: "test/runtime/rescue/interrupted-cut.test.ts",
+    test: "test/runtime/rescue/interrupted-cut.long.test.ts",
     title: "a repeated rescue forgets what the interrupted one has cut",
     breaks: "Records in the remote storage cannot be read.",
     edits: [

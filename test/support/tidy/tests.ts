@@ -29,9 +29,8 @@ export function narrowedTests(files: readonly SourceFile[]): readonly Fault[] {
 export function foldersWithoutShortTest(
   sources: readonly SourceFile[],
   tests: readonly SourceFile[],
-  longTests: readonly string[],
 ): readonly Fault[] {
-  const short = tests.filter(({ path }) => path.endsWith(".test.ts") && !longTests.includes(path));
+  const short = tests.filter(({ path }) => /(?<!\.long)\.test\.ts$/.test(path));
   const folderOf = (path: string) =>
     /^src\/(client|testing)\b/.exec(path)?.[0] ?? posix.dirname(path);
   const tested = new Set(short.flatMap(importsOf).map(({ target }) => folderOf(target ?? "")));

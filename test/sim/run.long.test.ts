@@ -13,7 +13,7 @@ import { type RunResult, runSimulation } from "../../src/sim/run.ts";
 import { holesIn } from "../support/holes.ts";
 import { withLyingDisk } from "../support/lying-disk.ts";
 
-/** `SEEDS=2000 npx vitest run test/sim/run.test.ts` runs more. */
+/** `SEEDS=2000 npx vitest run test/sim/run.long.test.ts` runs more. */
 const SEEDS = Number(process.env["SEEDS"] ?? 80);
 const COMPRESSED_SEEDS = Math.ceil(SEEDS / 12);
 const ENCRYPTED_SEEDS = Math.ceil(SEEDS / 8);
@@ -330,7 +330,7 @@ describe("a simulation of three nodes", () => {
       expect(reached["compaction.recordsDropped"]).toBeGreaterThan(SEEDS / 10);
       expect(reached["boot.fromCheckpoint"]).toBeGreaterThan(SEEDS);
       expect(Object.keys(reached).length).toBeGreaterThan(60);
-      // Lasting faults are rare. test/sim/faults/nemesis.test.ts injects each of them.
+      // Lasting faults are rare. test/sim/faults/nemesis.long.test.ts injects each of them.
       const passing = FAULT_MIXES.default.kinds.filter(
         ({ lasting }: FaultKind) => lasting !== true,
       );

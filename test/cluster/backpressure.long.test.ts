@@ -8,7 +8,7 @@ import { encodeRecordBatch } from "../../src/wire/records/record-batch.ts";
 import { RawLogClient } from "../support/raw-log-client.ts";
 import { eventually, PATIENT } from "../support/until.ts";
 
-/** `IDLE_CLIENTS=10000 npx vitest run test/cluster/backpressure.test.ts` opens more. */
+/** `IDLE_CLIENTS=10000 npx vitest run test/cluster/backpressure.long.test.ts` opens more. */
 const IDLE_CLIENTS = Number(process.env["IDLE_CLIENTS"] ?? 500);
 /** This is several times more than a node may keep in memory for all its clients. */
 const WRITTEN_BYTES = 256 << 20;

@@ -4,7 +4,7 @@ import { HISTORY_CHECKS, judge } from "../../../src/sim/checkers/index.ts";
 import { bruteForceExplains } from "./support/brute-force.ts";
 import { smallHistories } from "./support/small-histories.ts";
 
-/** To try more cases, run `CASES=1000000 npx vitest run test/sim/checkers/exact.test.ts`. */
+/** To try more cases, run `CASES=1000000 npx vitest run test/sim/checkers/exact.long.test.ts`. */
 const CASES = Number(process.env["CASES"] ?? 60_000);
 
 describe("the history checks", () => {

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Admin, ClusterMember } from "../client/admin/admin.ts";
+import type { Admin } from "../client/admin/admin.ts";
+import type { ClusterMember } from "../client/admin/members.ts";
 import { connect, LogError } from "../client/index.ts";
 import type { NodeId } from "../common/brand.ts";
 import { type ChaosCluster, driverMs } from "./cluster.ts";

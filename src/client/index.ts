@@ -1,26 +1,25 @@
 export { type ErrorCode, LogError, type Outcome } from "../common/errors.ts";
 export type { ProducerStamp } from "../common/frame.ts";
+export type { Admin } from "./admin/admin.ts";
 export type {
-  Admin,
   CheckpointInfo,
-  ClusterStatus,
-  ConsumerGroup,
-  LogSettings,
-  MemberOptions,
-  MemberRole,
   MemberSegments,
   MemberSnapshots,
-  MemberStatus,
-  NamedProducer,
-  Names,
-  PeerProgress,
-  SeekGroupOptions,
-  SegmentInfo,
   SegmentOutlook,
   SnapshotCleanup,
   SnapshotTransfer,
   TriggeredSnapshot,
-} from "./admin/admin.ts";
+} from "./admin/segments.ts";
+export type {
+  ClusterStatus,
+  MemberRole,
+  MemberStatus,
+  PeerProgress,
+  SegmentInfo,
+} from "./admin/status.ts";
+export type { ConsumerGroup, NamedProducer, Names, SeekGroupOptions } from "./admin/names.ts";
+export type { LogSettings } from "./admin/settings.ts";
+export type { MemberOptions } from "./admin/member-calls.ts";
 export type { AppendAck, ProducerOptions } from "./producer/append-buffer.ts";
 export type { AppendExpectation, ConditionOptions } from "./producer/conditions.ts";
 export type { LeaderInfo } from "./connection/endpoints.ts";

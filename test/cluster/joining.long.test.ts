@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
-import type { ClusterMember } from "../../src/client/admin/admin.ts";
+import type { ClusterMember } from "../../src/client/admin/members.ts";
 import { balsa, RunningBalsa } from "../cli/run-balsa.ts";
 import { eventually } from "../support/until.ts";
 

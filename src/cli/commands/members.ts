@@ -1,4 +1,5 @@
-import type { Admin, ClusterMember, MemberChange } from "../../client/admin/admin.ts";
+import type { Admin } from "../../client/admin/admin.ts";
+import type { ClusterMember, MemberChange } from "../../client/admin/members.ts";
 import { type ClusterArguments, clusterFlags, withClient } from "../connection/cluster-client.ts";
 import { defineCommand, type OutputArguments } from "../command.ts";
 import { EXIT } from "../failure.ts";

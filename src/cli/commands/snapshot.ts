@@ -1,4 +1,4 @@
-import type { MemberSnapshots } from "../../client/admin/admin.ts";
+import type { MemberSnapshots } from "../../client/admin/segments.ts";
 import { bytesOf } from "../../runtime/replica/maintenance/retention.ts";
 import { decodeStateImage } from "../../statemachine/log-state.ts";
 import type { Manifest } from "../../storage/compaction/manifest.ts";

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ClusterMember } from "../../client/admin/admin.ts";
+import type { ClusterMember } from "../../client/admin/members.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, idIfNamed } from "../../common/log-id.ts";
 import { namesOnePartition, partitionsOf } from "../../common/partition-name.ts";

@@ -1,5 +1,5 @@
 import { elapsedText } from "../../common/event-text.ts";
-import type { ClusterMember } from "../../client/admin/admin.ts";
+import type { ClusterMember } from "../../client/admin/members.ts";
 import { bytesText } from "../../runtime/config/quantity.ts";
 import { logsText } from "../health/named-logs.ts";
 import { grouped } from "../output/numbers.ts";

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Admin, ClusterMember } from "../../client/admin/admin.ts";
+import type { Admin } from "../../client/admin/admin.ts";
+import type { ClusterMember } from "../../client/admin/members.ts";
 import type { Client } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { printable } from "../../common/printable.ts";

@@ -1,6 +1,6 @@
 // This file describes snapshots to the user. A snapshot *covers* the entries that a node may
 // delete, and *replaces* those that the node has actually deleted.
-import type { SnapshotCleanup, TriggeredSnapshot } from "../../client/admin/admin.ts";
+import type { SnapshotCleanup, TriggeredSnapshot } from "../../client/admin/segments.ts";
 import { sizeText } from "../../common/event-text.ts";
 import { counted } from "./numbers.ts";
 

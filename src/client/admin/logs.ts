@@ -9,7 +9,7 @@ import type {
   ChangeSettingsRequest,
   CreateLogResponse,
 } from "../../wire/messages/admin-messages.ts";
-import { type LogSettings, settingIgnored, topicSettingIn, toWireChanges } from "./admin.ts";
+import { type LogSettings, settingIgnored, topicSettingIn, toWireChanges } from "./settings.ts";
 import { callCluster, type CallOptions, type ClientContext, logIdOf } from "../connection/calls.ts";
 import type { Log } from "../log.ts";
 

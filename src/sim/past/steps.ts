@@ -1,6 +1,6 @@
 // The steps of a past follow the guide. A step that adds a voter ends when the cluster has accepted
 // the command, which is before the new disk has caught up.
-import type { NewMember } from "../../client/admin/admin.ts";
+import type { NewMember } from "../../client/admin/members.ts";
 import type { SimHost } from "../cluster/host.ts";
 import type { Watcher } from "../cluster/simulation.ts";
 import type { PastOperator } from "./operator.ts";

@@ -1,7 +1,7 @@
 import { Socket } from "node:net";
 import { resolve } from "node:path";
 import { MessageChannel } from "node:worker_threads";
-import type { LogSettings } from "../../client/admin/admin.ts";
+import type { LogSettings } from "../../client/admin/settings.ts";
 import { invalid, shownOption } from "../../client/producer/append-arguments.ts";
 import { type Names, refuseMistakes } from "../../client/mistakes.ts";
 import type { RealCluster } from "./cluster.ts";

@@ -2,7 +2,7 @@
 // only what both test clusters offer. Each needs three running nodes and leaves them running, so
 // that they can share a cluster.
 import { expect } from "vitest";
-import type { MemberStatus } from "../../../src/client/admin/admin.ts";
+import type { MemberStatus } from "../../../src/client/admin/status.ts";
 import type { MomentName, RealCluster, TestCluster } from "../../../src/testing/index.ts";
 import { type Client, codecs, LogError } from "../../../src/index.ts";
 

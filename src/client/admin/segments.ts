@@ -1,0 +1,60 @@
+import { LogError } from "../../common/errors.ts";
+import { MAX_CLEANUP_WAIT_MS } from "../../common/limits.ts";
+import { namingLog } from "../../common/log-hints.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+import type {
+  SegmentsResponse,
+  SnapshotsResponse,
+  TriggerSnapshotResponse,
+  WireCheckpoint,
+  WireSegmentOutlook,
+  WireSnapshotCleanup,
+  WireTransfer,
+} from "../../wire/messages/admin-messages.ts";
+import { shownOption } from "../producer/append-arguments.ts";
+import { callCluster, type CallOptions, type ClientContext } from "../connection/calls.ts";
+
+/** A segment of one member, why it is still there, and when it will be deleted. */
+export type SegmentOutlook = WireSegmentOutlook;
+
+/** A checkpoint file of one member. `damage` is empty unless it is corrupt. */
+export type CheckpointInfo = WireCheckpoint;
+
+/** A snapshot that the member is sending or receiving. */
+export type SnapshotTransfer = WireTransfer;
+
+/**
+ * The result of `triggerSnapshot`. `cleanup` is null if the leader runs a release that does not
+ * report it.
+ */
+export type TriggeredSnapshot = TriggerSnapshotResponse;
+
+/** What a snapshot has freed on the leader's disk, and why it has freed no more. */
+export type SnapshotCleanup = WireSnapshotCleanup;
+
+export type MemberSegments = SegmentsResponse;
+
+/**
+ * The snapshots of one member. `index` is the last entry of the newest one, or 0 if there is none.
+ */
+export type MemberSnapshots = SnapshotsResponse;
+
+export async function triggerSnapshot(
+  context: ClientContext,
+  options: CallOptions | undefined,
+): Promise<TriggeredSnapshot> {
+  const timeoutMs = options?.timeoutMs ?? context.policy.maxElapsedMs;
+  const waitMs = Math.min(Math.floor(timeoutMs / 2), MAX_CLEANUP_WAIT_MS);
+  const answer = await callCluster(context, "change", "TriggerSnapshot", { waitMs }, options);
+  const { name } = context.binding;
+  if (answer.cleanup === null || name === DEFAULT_LOG_NAME) return answer;
+  const explanation = namingLog(answer.cleanup.explanation, name);
+  return { ...answer, cleanup: { ...answer.cleanup, explanation } };
+}
+
+export function checkOffset(offset: number): void {
+  if (Number.isSafeInteger(offset) && offset >= 0) return;
+  throw new LogError("INVALID_ARGUMENT", `${shownOption(offset)} is not a valid offset`, {
+    hint: "give a number: 0, 1, 2 …",
+  });
+}

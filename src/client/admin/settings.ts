@@ -1,0 +1,230 @@
+import { LogError } from "../../common/errors.ts";
+import { noOwnSettings } from "../../common/log-errors.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+import { nearest } from "../../common/nearest.ts";
+import { exactName, namesOnePartition } from "../../common/partition-name.ts";
+import type { ChangeSettingsRequest, WireLogSettings } from "../../wire/messages/admin-messages.ts";
+import { MILLION, UNLIMITED_SETTINGS } from "../../wire/settings-fields.ts";
+import { checkIsGiven, shownOption } from "../producer/append-arguments.ts";
+import { callCluster, type CallOptions, type ClientContext } from "../connection/calls.ts";
+import { atConfirmedLeader } from "./member-calls.ts";
+
+/** The replicated settings of the log. A value of `null` means unlimited. */
+export interface LogSettings {
+  readonly segmentBytes: number;
+  readonly segmentMs: number | null;
+  /**
+   * The age after which retention may delete a record. Retention deletes whole segments, so a
+   * record can stay for up to `segmentMs` longer.
+   */
+  readonly retentionMs: number | null;
+  readonly retentionBytes: number | null;
+  /** Whether retention deletes only records that all queues and groups have processed. */
+  readonly retentionKeepUnprocessed: boolean;
+  readonly cleanupPolicy: "delete" | "compact" | "compact,delete";
+  readonly compactionStrategy: "key" | "merge" | "time-window" | "tiered";
+  /** A ratio from 0 to 1. */
+  readonly minCleanableDirtyRatio: number;
+  readonly minCompactionLagMs: number;
+  /** In a compacted log, a deleted or replaced value is removed from the files within this time. */
+  readonly maxCompactionLagMs: number | null;
+  readonly deleteRetentionMs: number;
+  /** Whether a tombstone at the end of a compacted log stays until another record follows. */
+  readonly compactionKeepLastRecord: boolean;
+  readonly snapshotMaxRecordBytes: number;
+  readonly snapshotMaxIntervalMs: number;
+  /** Whether the nodes index all records by key. A compacted log cannot have this. */
+  readonly keyIndex: boolean;
+  /** Whether sealed segments are copied to the remote store. */
+  readonly remoteStorageEnable: boolean;
+  /**
+   * The age and size above which a node deletes its local copies of segments in the remote store.
+   */
+  readonly localRetentionMs: number | null;
+  readonly localRetentionBytes: number | null;
+  /** Whether Kafka clients see the timestamp that the producer gave a record, or the leader's. */
+  readonly messageTimestampType: "CreateTime" | "LogAppendTime";
+  /** The size in bytes of the largest record batch that the Kafka port accepts. */
+  readonly maxMessageBytes: number | null;
+}
+
+type Key = keyof LogSettings;
+
+const KEYS: ReadonlySet<string> = new Set<Key>([
+  "segmentBytes",
+  "segmentMs",
+  "retentionMs",
+  "retentionBytes",
+  "retentionKeepUnprocessed",
+  "cleanupPolicy",
+  "compactionStrategy",
+  "minCleanableDirtyRatio",
+  "minCompactionLagMs",
+  "maxCompactionLagMs",
+  "deleteRetentionMs",
+  "compactionKeepLastRecord",
+  "snapshotMaxRecordBytes",
+  "snapshotMaxIntervalMs",
+  "keyIndex",
+  "remoteStorageEnable",
+  "localRetentionMs",
+  "localRetentionBytes",
+  "messageTimestampType",
+  "maxMessageBytes",
+]);
+
+const SWITCHES: ReadonlySet<string> = new Set<Key>([
+  "compactionKeepLastRecord",
+  "keyIndex",
+  "remoteStorageEnable",
+  "retentionKeepUnprocessed",
+]);
+
+export function confirmedSettings(
+  context: ClientContext,
+  options: CallOptions,
+): Promise<LogSettings> {
+  return atConfirmedLeader(context, options, async (channel, signal) => {
+    const { settings } = await channel.unary("GetSettings", {}, signal);
+    if (settings !== null) return fromWireSettings(settings);
+    // A new log has no settings until its first leader stores them. UNAVAILABLE causes a retry.
+    throw new LogError("UNAVAILABLE", "no leader has stored the settings of the log yet");
+  });
+}
+
+function fromWireSettings(wire: WireLogSettings): LogSettings {
+  const { minCleanableDirtyRatioMillionths: ratio = 0, ...same } = wire;
+  // Protobuf omits undefined fields, but the simulated network of a test cluster delivers them.
+  const given = Object.entries(same).filter(([, value]) => value !== undefined);
+  return {
+    segmentMs: null,
+    retentionMs: null,
+    retentionBytes: null,
+    retentionKeepUnprocessed: false,
+    maxCompactionLagMs: null,
+    compactionKeepLastRecord: false,
+    localRetentionMs: null,
+    localRetentionBytes: null,
+    keyIndex: false,
+    remoteStorageEnable: false,
+    messageTimestampType: "LogAppendTime",
+    maxMessageBytes: null,
+    ...Object.fromEntries(given),
+    minCleanableDirtyRatio: ratio / MILLION,
+  } as LogSettings;
+}
+
+/**
+ * Converts changes of settings to a request. The nodes check the ranges of the values.
+ * @throws LogError INVALID_ARGUMENT if a name or value cannot be encoded
+ */
+export function toWireChanges(changes: Partial<LogSettings>): ChangeSettingsRequest {
+  const wire: Record<string, number | string | boolean> = {};
+  const unlimited: string[] = [];
+  for (const [key, value] of Object.entries(changes)) {
+    if (!KEYS.has(key)) throw unknownSetting(key);
+    if (value === null) {
+      const name = UNLIMITED_SETTINGS.get(key);
+      if (name === undefined) throw invalid(`${key} cannot be unlimited`);
+      unlimited.push(name);
+    } else if (key === "minCleanableDirtyRatio")
+      wire["minCleanableDirtyRatioMillionths"] = checked(
+        key,
+        Math.round(Number(value) * MILLION),
+        value,
+      );
+    else if (typeof value === "number") wire[key] = checked(key, value);
+    else if (value !== undefined) wire[key] = checkedType(key, value);
+  }
+  return { changes: wire, unlimited };
+}
+
+function unknownSetting(key: string): LogError {
+  // The command line writes `retention.ms` for `retentionMs`.
+  const guess = nearest(key.replaceAll(".", ""), [...KEYS]);
+  const meant = guess === undefined ? "" : `did you mean ${guess}? `;
+  return invalid(`there is no setting ${key}`, `${meant}settings: ${[...KEYS].join(", ")}`);
+}
+
+function checked(key: string, value: number, given: unknown = value): number {
+  if (Number.isSafeInteger(value) && value >= 0) return value;
+  throw invalid(`${key} cannot be ${shownOption(given)}`);
+}
+
+/** Rejects strings that Protobuf would misread: "1h" as 1, and "false" as true. */
+function checkedType(key: string, value: string | boolean): string | boolean {
+  const refusal = (hint: string) => invalid(`${key} cannot be ${JSON.stringify(value)}`, hint);
+  if (/(Ms|Bytes)$/.test(key) && !/^\d+$/.test(String(value)))
+    throw refusal(`give a number of ${key.endsWith("Ms") ? "milliseconds" : "bytes"}`);
+  if (SWITCHES.has(key) && String(value) !== String(Boolean(value)))
+    throw refusal("give true or false");
+  return value;
+}
+
+export async function changeSettings(
+  context: ClientContext,
+  changes: Partial<LogSettings>,
+  options?: CallOptions,
+): Promise<LogSettings> {
+  checkIsGiven("the change", changes, "give the new settings, such as { keyIndex: true }");
+  const { meansTopic, name } = context.binding;
+  // All partitions of a topic share their settings, so a change to one partition is refused. Only
+  // the client can check this for partition 0, because it sends the name `orders@0` as `orders`,
+  // which the node takes for the whole topic.
+  if (!meansTopic && name !== DEFAULT_LOG_NAME && !namesOnePartition(name))
+    throw noOwnSettings(exactName(name));
+  const request = toWireChanges(changes);
+  if (request.changes?.retentionKeepUnprocessed) await keepUnprocessed(context, options);
+  const { settings } = await callCluster(context, "change", "ChangeSettings", request, options);
+  if (settings === null) throw new LogError("UNAVAILABLE", "the node answered without settings");
+  if (request.changes?.keyIndex && settings.keyIndex === undefined)
+    throw settingIgnored("key.index", "it has changed only the other settings");
+  const hasLag = request.changes?.maxCompactionLagMs !== undefined;
+  if (hasLag && settings.maxCompactionLagMs === undefined)
+    throw settingIgnored("max.compaction.lag.ms", "it has changed only the other settings");
+  if (request.changes?.compactionKeepLastRecord && settings.compactionKeepLastRecord === undefined)
+    throw settingIgnored("compaction.keep.last.record", "it has changed only the other settings");
+  const topicSetting = topicSettingIn(request.changes);
+  if (topicSetting !== undefined && settings.messageTimestampType === undefined)
+    throw settingIgnored(topicSetting, "it has changed only the other settings");
+  return fromWireSettings(settings);
+}
+
+/**
+ * Turns `retention.keep.unprocessed` on in a separate request, before any other change. A leader of
+ * an older release ignores that setting, and this function then throws. In a combined request, such
+ * a leader could apply a lower retention limit, and delete unprocessed records before the client
+ * notices.
+ */
+async function keepUnprocessed(context: ClientContext, options?: CallOptions): Promise<void> {
+  const request = toWireChanges({ retentionKeepUnprocessed: true });
+  const { settings } = await callCluster(context, "change", "ChangeSettings", request, options);
+  if (settings?.retentionKeepUnprocessed === undefined)
+    throw settingIgnored("retention.keep.unprocessed", "no setting has changed");
+}
+
+/**
+ * Returns the name of a Kafka topic setting in `changes` that a leader of an older release would
+ * ignore, if there is one.
+ */
+export function topicSettingIn(changes: WireLogSettings | null): string | undefined {
+  if (changes?.messageTimestampType === "CreateTime") return "message.timestamp.type";
+  return changes?.maxMessageBytes === undefined ? undefined : "max.message.bytes";
+}
+
+/**
+ * Returns the error for the case that a leader of an older release has ignored the setting `key`,
+ * but has carried out the rest of the request.
+ */
+export function settingIgnored(key: string, done: string): LogError {
+  return new LogError("INVALID_ARGUMENT", `the leader is too old for ${key}: ${done}`, {
+    outcome: "unknown",
+    hint:
+      "run this version on every node, then `balsa upgrade`, which cannot be undone, " +
+      `and then set ${key}`,
+  });
+}
+
+function invalid(message: string, hint?: string): LogError {
+  return new LogError("INVALID_ARGUMENT", message, { hint });
+}

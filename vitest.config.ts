@@ -2,7 +2,7 @@ import { appendFileSync } from "node:fs";
 import { stripVTControlCharacters } from "node:util";
 import { defineConfig } from "vitest/config";
 import { BaseSequencer, type Reporter, type TestSpecification } from "vitest/node";
-import { ENGINE_FLAGS } from "./scripts/support/engine-flags.ts";
+import { ENGINE_FLAGS } from "./src/labs/engine-flags.ts";
 import { testsThatUseNode } from "./test/node-versions.ts";
 import { builtSource } from "./test/support/built-source.ts";
 

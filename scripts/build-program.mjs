@@ -1,6 +1,6 @@
 // Makes dist/bin/balsa.js, the program that people run, out of what tsc has made. A node then
 // reads a third of the files at its start, which takes an eighth less time.
-import { readdir, rm, stat } from "node:fs/promises";
+import { mkdir, readdir, rm, stat, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { build } from "esbuild";
 
@@ -32,3 +32,7 @@ for (const name of await readdir(folder)) {
   if (`dist/bin/${name}` in metafile.outputs) continue;
   if (Date.now() - (await stat(path)).mtimeMs > OLD_PARTS_STAY_MS) await rm(path);
 }
+
+// Teachers' grading scripts call the labs by this path.
+await mkdir(join(root, "dist/scripts"), { recursive: true });
+await writeFile(join(root, "dist/scripts/lab.js"), 'import "../labs/main.js";\n');

@@ -3,7 +3,7 @@ import { type Hunt, hunt, type Outcome } from "./mutants/hunt.ts";
 import type { Mutant } from "./mutants/mutant.ts";
 import { type MutantsOptions, parseMutantsOptions, USAGE } from "./mutants/options.ts";
 import { asJson, asList, asMarkdown, asText, summaryLine, summaryOf } from "./mutants/report.ts";
-import { Workshop } from "./mutants/workshop.ts";
+import { MutantBuilder } from "./mutants/builder.ts";
 
 /** Runs the unchanged source for a while in every requested kind of simulation. */
 async function patrolled(options: MutantsOptions, seedRun: string): Promise<Control> {
@@ -37,24 +37,24 @@ async function huntAll(options: MutantsOptions, how: Hunt): Promise<readonly Out
 
 async function main(options: MutantsOptions): Promise<void> {
   const { format, firstSeed, budgetSeconds } = options;
-  const workshop = new Workshop();
+  const builder = new MutantBuilder();
   for (const signal of ["SIGINT", "SIGTERM"] as const)
     process.once(signal, () => {
-      workshop.close();
+      builder.close();
       process.exit(130);
     });
   try {
-    const unchanged = await workshop.build();
+    const unchanged = await builder.build();
     if (unchanged.kind === "stale") throw new Error("the source does not compile");
     const control = await patrolled(options, unchanged.seedRun);
-    const outcomes = await huntAll(options, { workshop, control, firstSeed, budgetSeconds });
+    const outcomes = await huntAll(options, { builder, control, firstSeed, budgetSeconds });
     const summary = summaryOf(outcomes);
     if (format === "markdown") console.log(asMarkdown(outcomes));
     if (format === "json") console.log(JSON.stringify(summary));
     else console.error(summaryLine(outcomes));
     if (summary.found < summary.total) process.exitCode = 1;
   } finally {
-    workshop.close();
+    builder.close();
   }
 }
 

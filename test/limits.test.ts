@@ -6,7 +6,9 @@ import { NODE_LIMITS } from "../src/common/node-limits.ts";
 import { readTree } from "./support/tidy/source-file.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
-const source = readTree(ROOT, "src").filter(({ path }) => !/^src\/(sim|chaos|view)\//.test(path));
+const source = readTree(ROOT, "src").filter(
+  ({ path }) => !/^src\/(sim|chaos|view|labs)\//.test(path),
+);
 
 /** The value of each unit in bytes or milliseconds, which the constants use. */
 const UNITS: Readonly<Record<string, number>> = {

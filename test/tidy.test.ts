@@ -45,11 +45,6 @@ describe("imports", () => {
     (parts) => expectNone(importCycles(src, parts)),
   );
 
-  it("make no cycle between the files of the labs", () => {
-    const labs = scripts.filter(({ path }) => path.startsWith("scripts/lab/"));
-    expectNone(importCycles(labs, "files"));
-  });
-
   it("are caught when the core imports storage", () => {
     const planted = file("src/raft/raft.ts", "", 'import { Wal } from "../storage/wal.ts";');
     expectOne(layerFaults([planted]), "src/raft/raft.ts:2 raft may not import storage");

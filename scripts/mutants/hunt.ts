@@ -2,7 +2,7 @@ import type { Control } from "./control.ts";
 import type { Mutant } from "./mutant.ts";
 import { runSeeds } from "./run-seeds.ts";
 import type { SeedReport } from "./seed-report.ts";
-import type { Workshop } from "./workshop.ts";
+import type { MutantBuilder } from "./builder.ts";
 
 /** The result for one mutant. */
 export type Outcome = {
@@ -16,7 +16,7 @@ export type Outcome = {
 );
 
 export interface Hunt {
-  readonly workshop: Workshop;
+  readonly builder: MutantBuilder;
   readonly control: Control;
   readonly firstSeed: number;
   /** Processor seconds for each mutant. */
@@ -28,8 +28,8 @@ export interface Hunt {
  * all other seeds without it.
  */
 export async function hunt(mutant: Mutant, how: Hunt): Promise<Outcome> {
-  const { workshop, control } = how;
-  const built = await workshop.build(mutant);
+  const { builder, control } = how;
+  const built = await builder.build(mutant);
   if (built.kind === "stale") return { ...built, mutant, cpuSeconds: 0, seeds: 0 };
   const { simulation } = mutant;
   let { firstSeed } = how;
@@ -50,13 +50,13 @@ export async function hunt(mutant: Mutant, how: Hunt): Promise<Outcome> {
     }
     return { kind: "missed", mutant, cpuSeconds, seeds };
   } finally {
-    workshop.clear(mutant);
+    builder.clear(mutant);
   }
 }
 
 /** The bug is found if a test fails with it and passes without it. No seed runs. */
 async function judgeByTest(mutant: Mutant, file: string, how: Hunt): Promise<Outcome> {
-  const failing = await how.workshop.failingTests(mutant, file);
+  const failing = await how.builder.failingTests(mutant, file);
   const found = failing.map((message) => ({ check: file, name: file, message }));
   const outcome = { mutant, cpuSeconds: 0, seeds: 0 };
   if (found.length === 0) return { ...outcome, kind: "missed" };

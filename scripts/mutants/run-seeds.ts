@@ -1,6 +1,6 @@
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-import { ENGINE_FLAGS } from "../support/engine-flags.ts";
+import { ENGINE_FLAGS } from "#dist/labs/engine-flags.js";
 import type { SimulationChoice } from "./mutant.ts";
 import { failedRun, type SeedReport } from "./seed-report.ts";
 

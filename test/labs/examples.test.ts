@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import { ALL_LABS } from "../../scripts/lab/all-labs.ts";
-import { copyOf } from "../../scripts/lab/judge-call.ts";
-import { isOutdated, skeletonOf } from "../../scripts/lab/skeleton.ts";
+import { SMALL_LABS } from "../../src/labs/small-labs.ts";
+import { copyOf } from "../../src/labs/judge-call.ts";
+import { isOutdated, skeletonOf } from "../../src/labs/skeleton.ts";
 import * as commit from "../../src/raft/rules/commit.ts";
 import * as matching from "../../src/raft/rules/matching.ts";
 import * as vote from "../../src/raft/rules/vote.ts";
@@ -16,7 +16,7 @@ const SOURCES = { vote, matching, commit, lookup, recovery, truncation } as unkn
   Record<string, (...args: unknown[]) => unknown>
 >;
 
-describe.each(ALL_LABS)("lab $name", (lab) => {
+describe.each(SMALL_LABS)("lab $name", (lab) => {
   const source = SOURCES[lab.name]!;
 
   it("has a task for each exported function, and a row in the manual", () => {

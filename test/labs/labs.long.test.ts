@@ -5,15 +5,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { transformSync } from "esbuild";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { ALL_LABS } from "../../scripts/lab/all-labs.ts";
-import { bundle } from "../../scripts/lab/bundle.ts";
-import type { Damage } from "../../scripts/lab/cluster-run.ts";
-import { judgeExamples } from "../../scripts/lab/examples.ts";
-import type { Lab } from "../../scripts/lab/lab.ts";
-import type { Verdict } from "../../scripts/lab/mutant-search.ts";
-import type { Report } from "../../scripts/lab/report.ts";
-import { ENGINE_FLAGS } from "../../scripts/support/engine-flags.ts";
+import { afterAll, describe, expect, it } from "vitest";
+import { SMALL_LABS } from "../../src/labs/small-labs.ts";
+import { bundle } from "../../src/labs/bundle.ts";
+import type { Damage } from "../../src/labs/cluster-run.ts";
+import { judgeExamples } from "../../src/labs/examples.ts";
+import type { Lab } from "../../src/labs/lab.ts";
+import type { Verdict } from "../../src/labs/mutant-search.ts";
+import type { Report } from "../../src/labs/report.ts";
+import { ENGINE_FLAGS } from "../../src/labs/engine-flags.ts";
 import { parseAddress } from "../../src/view/page/address.ts";
 import { type Mistake, MISTAKES } from "./mistakes.ts";
 import { mutantsOf } from "./mutants.ts";
@@ -21,11 +21,10 @@ import { type Bodies, filledIn, SOLUTIONS } from "./solutions.ts";
 import { UNREACHABLE } from "./unreachable.ts";
 import { isSampled } from "../support/sample.ts";
 
-const LAB = "dist/scripts/lab.js";
+const LAB = "dist/labs/main.js";
 const root = mkdtempSync(join(tmpdir(), "balsa labs "));
 let folders = 0;
 
-beforeAll(() => void execFileSync("node_modules/.bin/tsc", ["-p", "scripts/lab"]));
 afterAll(() => rmSync(root, { recursive: true }));
 
 function lab(...words: string[]): Promise<{ code: unknown; stdout: string; stderr: string }> {
@@ -72,7 +71,7 @@ function compiledWith(name: string, { bodies }: Pick<Mistake, "bodies">) {
 async function damagesOf(definition: Lab): Promise<(Damage | null)[]> {
   const { name } = definition;
   const runs = MISTAKES[name]!.map((mistake) => [mistake.scenario, compiledWith(name, mistake)]);
-  const program = `import { findLab } from "./all-labs.js";
+  const program = `import { findLab } from "./small-labs.js";
     import { ClusterRun } from "./cluster-run.js";
     import { StudentCode } from "./student-code.js";
     const [lab, damages] = [findLab("${name}"), []];
@@ -89,7 +88,7 @@ async function damagesOf(definition: Lab): Promise<(Damage | null)[]> {
 function verdictsOf(definition: Lab): Promise<Verdict[]> {
   const { name } = definition;
   const args = JSON.stringify([compiledWith(name, { bodies: {} }), mutantsOf(definition)]);
-  const program = `import { findLab } from "./all-labs.js";
+  const program = `import { findLab } from "./small-labs.js";
     import { searchMutants } from "./mutant-search.js";
     console.log(JSON.stringify(await searchMutants(findLab("${name}"), ...${args})));`;
   return resultOf(definition, program);
@@ -104,7 +103,7 @@ async function resultOf<Result>(definition: Lab, program: string): Promise<Resul
   return JSON.parse(String(printed));
 }
 
-describe.each(ALL_LABS)("lab $name", (definition) => {
+describe.each(SMALL_LABS)("lab $name", (definition) => {
   const { name, tasks } = definition;
 
   const mistakes = MISTAKES[name]!;

@@ -2,8 +2,8 @@ import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { transformSync } from "esbuild";
 import { parseAst, type Vite } from "vitest/node";
-import type { Lab } from "../../scripts/lab/lab.ts";
-import type { Mutant } from "../../scripts/lab/mutant-search.ts";
+import type { Lab } from "../../src/labs/lab.ts";
+import type { Mutant } from "../../src/labs/mutant-search.ts";
 import { ChangedFile } from "../../scripts/mutate/changes.ts";
 import { filledIn, SOLUTIONS } from "./solutions.ts";
 

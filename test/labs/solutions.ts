@@ -1,5 +1,5 @@
-import { findLab } from "../../scripts/lab/all-labs.ts";
-import { skeletonOf } from "../../scripts/lab/skeleton.ts";
+import { findLab } from "../../src/labs/small-labs.ts";
+import { skeletonOf } from "../../src/labs/skeleton.ts";
 
 /** The bodies of functions, by their names. */
 export type Bodies = Readonly<Record<string, string>>;

@@ -5,7 +5,7 @@ export type Edits = Readonly<Record<string, string>>;
 
 /** Returns a solution as a student's file, which has the types in it and imports nothing. */
 export function solutionOf(lab: string, entryComment: string, name: string, edits: Edits): string {
-  const starter = readFileSync(`scripts/lab/${lab}/starter.ts`, "utf8");
+  const starter = readFileSync(`src/labs/${lab}/starter.ts`, "utf8");
   const types = starter.slice(0, starter.indexOf(entryComment));
   let text = readFileSync(`test/labs/${lab}/solutions/${name}.ts`, "utf8");
   for (const [right, wrong] of Object.entries(edits)) {

@@ -7,7 +7,7 @@ import type { Mutant } from "../../scripts/mutants/mutant.ts";
 import { staleEdits } from "../../scripts/mutants/plant.ts";
 import { runSeeds } from "../../scripts/mutants/run-seeds.ts";
 import type { SeedReport } from "../../scripts/mutants/seed-report.ts";
-import { Workshop } from "../../scripts/mutants/workshop.ts";
+import { MutantBuilder } from "../../scripts/mutants/builder.ts";
 
 const SOURCE = fileURLToPath(new URL("../../src", import.meta.url));
 
@@ -69,22 +69,22 @@ describe("the list of planted bugs", () => {
 });
 
 describe("a search for a planted bug", () => {
-  const workshop = new Workshop();
+  const builder = new MutantBuilder();
   const guilty: SeedReport[] = [];
   let control: Control;
   let unchanged: string;
 
   beforeAll(async () => {
-    const built = await workshop.build();
+    const built = await builder.build();
     if (built.kind === "stale") throw new Error(built.reasons.join("\n"));
     unchanged = built.seedRun;
     control = new Control(unchanged, (report) => guilty.push(report));
   });
 
-  afterAll(() => workshop.close());
+  afterAll(() => builder.close());
 
   const huntFor = (mutant: Mutant, budgetSeconds: number, firstSeed = 1) =>
-    hunt(mutant, { workshop, control, firstSeed, budgetSeconds });
+    hunt(mutant, { builder, control, firstSeed, budgetSeconds });
 
   // Each search begins at a seed that has found its bug before, and continues if that seed fails
   // to.
@@ -118,7 +118,7 @@ describe("a search for a planted bug", () => {
   });
 
   it("ignores a finding that the unchanged source has too", async () => {
-    const bug = await workshop.build(named("sent-counts-as-stored"));
+    const bug = await builder.build(named("sent-counts-as-stored"));
     if (bug.kind === "stale") throw new Error(bug.reasons.join("\n"));
     const { guilty: report } = await runSeeds(bug.seedRun, {
       firstSeed: 1,
@@ -130,6 +130,6 @@ describe("a search for a planted bug", () => {
     const alike = new Control(bug.seedRun, (seed) => failed.push(seed));
     expect(await alike.evidence(report, undefined)).toEqual([]);
     expect(failed.map(({ seed }) => seed)).toEqual([report.seed]);
-    workshop.clear(named("sent-counts-as-stored"));
+    builder.clear(named("sent-counts-as-stored"));
   });
 });

@@ -2,11 +2,11 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { compile, translate } from "../../../scripts/lab/compile.ts";
-import { judge, scenariosOf } from "../../../scripts/lab/log/judge.ts";
-import { inspect, NOTHING, promisesOf } from "../../../scripts/lab/log/promised.ts";
-import { RULES } from "../../../scripts/lab/log/rules.ts";
-import { type Part, PARTS } from "../../../scripts/lab/log/steps.ts";
+import { compile, translate } from "../../../src/labs/compile.ts";
+import { judge, scenariosOf } from "../../../src/labs/log/judge.ts";
+import { inspect, NOTHING, promisesOf } from "../../../src/labs/log/model.ts";
+import { RULES } from "../../../src/labs/log/rules.ts";
+import { type Part, PARTS } from "../../../src/labs/log/steps.ts";
 import { MISTAKES, solution } from "./mistakes.ts";
 
 async function failureOf(text: string, part: Part, scenario?: string) {

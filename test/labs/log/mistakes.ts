@@ -1,5 +1,5 @@
-import type { Rule } from "../../../scripts/lab/log/rules.ts";
-import type { Part } from "../../../scripts/lab/log/steps.ts";
+import type { Rule } from "../../../src/labs/log/rules.ts";
+import type { Part } from "../../../src/labs/log/steps.ts";
 import { type Edits, solutionOf } from "../whole-solution.ts";
 
 export function solution(name: string, edits: Edits = {}): string {

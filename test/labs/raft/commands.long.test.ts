@@ -1,22 +1,17 @@
-import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import type { Report } from "../../../scripts/lab/report.ts";
+import { afterAll, expect, it, onTestFinished } from "vitest";
+import type { Report } from "../../../src/labs/report.ts";
 import { eventually } from "../../support/until.ts";
 import { findChromium, openPage } from "../../view/support/chromium.ts";
 import { MISTAKES, solution } from "./mistakes.ts";
 
-/** The test of the small labs may compile into `dist/scripts` at the same time. */
-const BUILT = "dist/scripts/raft-test";
-const LAB = `${BUILT}/lab.js`;
+const LAB = "dist/scripts/lab.js";
 const folder = mkdtempSync(join(tmpdir(), "balsa-raft-lab-"));
 const browser = await findChromium();
 
-beforeAll(
-  () => void execFileSync("node_modules/.bin/tsc", ["-p", "scripts/lab", "--outDir", BUILT]),
-);
 afterAll(async () => {
   await browser?.close();
   rmSync(folder, { recursive: true });

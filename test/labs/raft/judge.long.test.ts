@@ -1,13 +1,13 @@
 import { readdirSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import { translate } from "../../../scripts/lab/compile.ts";
-import type { Run } from "../../../scripts/lab/part-grader.ts";
-import { judge } from "../../../scripts/lab/raft/judge.ts";
-import { type Part, PARTS } from "../../../scripts/lab/raft/plan.ts";
-import { play } from "../../../scripts/lab/raft/play.ts";
-import { Program } from "../../../scripts/lab/raft/program.ts";
-import { randomScript } from "../../../scripts/lab/raft/random-script.ts";
-import { shrink } from "../../../scripts/lab/raft/shrink.ts";
+import { translate } from "../../../src/labs/compile.ts";
+import type { Run } from "../../../src/labs/part-grader.ts";
+import { judge } from "../../../src/labs/raft/judge.ts";
+import { type Part, PARTS } from "../../../src/labs/raft/plan.ts";
+import { play } from "../../../src/labs/raft/play.ts";
+import { Program } from "../../../src/labs/raft/program.ts";
+import { randomScript } from "../../../src/labs/raft/random-script.ts";
+import { shrink } from "../../../src/labs/raft/shrink.ts";
 import { GUILTY } from "./guilty.ts";
 import { type Edits, MISTAKES, SINGLE_ENTRIES, solution, WITH_NO_OP } from "./mistakes.ts";
 

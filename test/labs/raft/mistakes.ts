@@ -1,4 +1,4 @@
-import type { Part } from "../../../scripts/lab/raft/plan.ts";
+import type { Part } from "../../../src/labs/raft/plan.ts";
 import { type Edits, solutionOf } from "../whole-solution.ts";
 
 export type { Edits };

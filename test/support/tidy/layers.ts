@@ -49,6 +49,10 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   testing: {
     folders: [...BELOW_RUNTIME, "runtime", "server", "client", "sim", "chaos", "embedding"],
   },
+  labs: {
+    folders: [...BELOW_RUNTIME, "runtime", "server", "sim", "view", "cli"],
+    packages: ["esbuild"],
+  },
   "index.ts": { folders: ["common", "client", "wire"] },
 };
 
@@ -66,7 +70,9 @@ export function folderOf(path: string): string {
 function refusal(found: Import): string | undefined {
   const folder = folderOf(found.from);
   const layer = LAYERS[folder];
-  if (folder !== "raft" && INSIDE_CORE.test(found.target ?? ""))
+  // A lab replaces one file of rules, so it names that file.
+  const isLabsRule = folder === "labs" && found.target?.startsWith("src/raft/rules/");
+  if (folder !== "raft" && !isLabsRule && INSIDE_CORE.test(found.target ?? ""))
     return "the core is imported through src/raft/index.ts";
   if (folder === "cli") return undefined;
   if (layer === undefined) return `src/${folder} is not in the table of layers`;

@@ -32,7 +32,7 @@ export function foldersWithoutShortTest(
 ): readonly Fault[] {
   const short = tests.filter(({ path }) => /(?<!\.long)\.test\.ts$/.test(path));
   const folderOf = (path: string) =>
-    /^src\/(client|testing)\b/.exec(path)?.[0] ?? posix.dirname(path);
+    /^src\/(client|labs|testing)\b/.exec(path)?.[0] ?? posix.dirname(path);
   const tested = new Set(short.flatMap(importsOf).map(({ target }) => folderOf(target ?? "")));
   const folders = new Set(sources.map(({ path }) => folderOf(path)));
   return [...folders]

@@ -1,6 +1,6 @@
 // This solution has a sparse index in a footer, writes each record by itself, and hides what its
 // snapshot covers. Compaction removes the segments that it empties.
-import type { Log, LogRecord, Snapshot, Start } from "../../../../scripts/lab/log/starter.ts";
+import type { Log, LogRecord, Snapshot, Start } from "../../../../src/labs/log/starter.ts";
 
 type Row = [offset: number, key: string, value: string | null];
 type Mark = [offset: number, position: number];

@@ -1,6 +1,6 @@
 // This solution has lines of text in numbered files, and never renames. Two files take turns to
 // hold a manifest with the segments, their sparse indexes and the snapshot.
-import type { Log, LogRecord, Snapshot, Start } from "../../../../scripts/lab/log/starter.ts";
+import type { Log, LogRecord, Snapshot, Start } from "../../../../src/labs/log/starter.ts";
 
 type Row = [offset: number, key: string, value: string | null];
 

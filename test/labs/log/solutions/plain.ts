@@ -1,5 +1,5 @@
 // This solution has binary frames, and a dense index file beside each closed segment.
-import type { Disk, Log, LogRecord, Snapshot, Start } from "../../../../scripts/lab/log/starter.ts";
+import type { Disk, Log, LogRecord, Snapshot, Start } from "../../../../src/labs/log/starter.ts";
 
 /** A checksum, the offset, the key's length, and the value's length plus one or else 0. */
 const HEADER = 16;

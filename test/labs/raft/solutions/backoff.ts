@@ -14,9 +14,9 @@ import type {
   Snapshot,
   Start,
   Status,
-} from "../../../../scripts/lab/raft/starter.ts";
+} from "../../../../src/labs/raft/starter.ts";
 
-declare module "../../../../scripts/lab/raft/starter.ts" {
+declare module "../../../../src/labs/raft/starter.ts" {
   interface AppendEntriesResult {
     conflictIndex?: number;
     conflictTerm?: number;

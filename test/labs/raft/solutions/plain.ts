@@ -11,7 +11,7 @@ import type {
   Role,
   Snapshot,
   Start,
-} from "../../../../scripts/lab/raft/starter.ts";
+} from "../../../../src/labs/raft/starter.ts";
 
 class PlainNode implements RaftNode {
   id: string;

@@ -1,0 +1,57 @@
+/*
+ * The program that runs a student's code. `start-grader.ts` bundles it with the production code,
+ * and reads its messages from standard output.
+ */
+import { writeFileSync } from "node:fs";
+import type { SceneRecord } from "../common/scene/scene.ts";
+import { findLab } from "./small-labs.ts";
+import { type BrokenRule, ClusterRun, type Damage, type WrongCall } from "./cluster-run.ts";
+import { judgeExamples, type JudgedExamples } from "./examples.ts";
+import type { Lab, Run } from "./lab.ts";
+import { type Compiled, StudentCode } from "./student-code.ts";
+
+/** What a run did to the cluster. */
+export interface Harm {
+  readonly broken?: BrokenRule | undefined;
+  readonly damage?: Damage | undefined;
+}
+
+export interface GradingJob {
+  readonly lab: string;
+  readonly compiled: Compiled;
+  readonly runs: readonly Run[];
+  readonly withScene: boolean;
+}
+
+export type GraderMessage =
+  | ({ readonly type: "examples" } & JudgedExamples)
+  | { readonly type: "record"; readonly record: SceneRecord }
+  | { readonly type: "wrong"; readonly run: Run; readonly wrong: WrongCall }
+  | { readonly type: "ran"; readonly run: Run; readonly harm: Harm };
+
+/** Not `process.stdout`, which waits for the event loop: a simulation never lets that run. */
+function send(message: GraderMessage): void {
+  writeFileSync(1, `${JSON.stringify(message)}\n`);
+}
+
+export async function grade(job: GradingJob): Promise<void> {
+  const { lab: name, compiled, runs, withScene } = job;
+  const lab = findLab(name) as Lab;
+  const examples = judgeExamples(lab, compiled);
+  send({ type: "examples", ...examples });
+  if (!examples.isComplete) return;
+  for (const run of runs) {
+    // Loaded again, so that a run is the same alone. A time limit would double the time.
+    const code = new StudentCode(compiled, examples.hasHung);
+    code.load();
+    const cluster = new ClusterRun(lab, code, {
+      wrong: (wrong) => send({ type: "wrong", run, wrong }),
+      record: withScene ? (record) => send({ type: "record", record }) : undefined,
+    });
+    const scenario = lab.scenarios.find((each) => each.name === run);
+    const harm = scenario
+      ? { damage: await cluster.play(scenario) }
+      : { broken: await cluster.run(Number(run)) };
+    send({ type: "ran", run, harm });
+  }
+}

@@ -1,0 +1,93 @@
+import type { DiskRecording, DiskStep, TouchedBytes } from "../../common/scene/disk-recording.ts";
+import { pictureOf } from "../../sim/disk/directory-picture.ts";
+import type { OperationRecord } from "../../sim/disk/operations.ts";
+import type { SimDirectory } from "../../sim/disk/sim-directory.ts";
+import type { DiskDamage, Outcome } from "./outcomes.ts";
+import { type Blame, isCrash, isSync, storyOf } from "./story.ts";
+
+/** A call of the log shows so many looks at the disk, and so many changes. */
+const MAX_SHOWN = { looks: 12, changes: 80 };
+
+/** Writes down a run, for the page and for the terminal. */
+export class Recorder {
+  readonly steps: DiskStep[] = [];
+  isPaused = false;
+  /** The steps of the disk's changes. A write that creates a file has the number after that. */
+  readonly #stepOf = new Map<number, DiskStep>();
+  /** The first harm of the last power cut that did any. */
+  #harm: DiskDamage | undefined;
+  #shown = { looks: 0, changes: 0 };
+
+  add(kind: DiskStep["kind"], text: string, directory?: SimDirectory): void {
+    if (this.isPaused) return;
+    if (kind === "call") this.#shown = { looks: 0, changes: 0 };
+    this.steps.push({ kind, text, after: directory && pictureOf(directory) });
+  }
+
+  looked(text: () => string, touched: TouchedBytes | undefined): void {
+    if (this.#hasRoom("looks")) this.steps.push({ kind: "disk", text: text(), touched });
+  }
+
+  changed(made: OperationRecord, touched: TouchedBytes | undefined, now: SimDirectory): void {
+    if (!this.#hasRoom("changes")) return;
+    const step: DiskStep = { kind: "disk", text: made.label, touched, after: pictureOf(now) };
+    this.steps.push(step);
+    this.#stepOf.set(made.number, step);
+  }
+
+  /** Forgets the steps from this one on. */
+  rewind(length: number): void {
+    this.steps.length = length;
+  }
+
+  crashed(outcome: Outcome, harms: readonly DiskDamage[], left: SimDirectory): void {
+    this.#harm = harms[0] ?? this.#harm;
+    const harmed = harms.map(({ text }) => text).join("; ") || "all changes reach the device";
+    if (outcome === "kill") this.add("kill", "The process is killed. The cache survives.", left);
+    else this.add("powerCut", `The power fails: ${harmed}.`, left);
+  }
+
+  /** @param sentence the broken promise, if there is one */
+  recording(sentence?: string): DiskRecording {
+    const { steps } = this;
+    if (sentence === undefined) return { steps };
+    const { step, guilt } = this.#blame() ?? {};
+    return { steps, broken: { sentence, guiltyStep: step && steps.indexOf(step), guilt } };
+  }
+
+  story(): string[] {
+    return storyOf(this.steps, this.#blame());
+  }
+
+  #blame(): Blame | undefined {
+    if (this.#harm !== undefined) {
+      const { operation, isName } = this.#harm;
+      const isCreation = operation.label.startsWith("the creation");
+      const step = this.#stepOf.get(operation.number + (isCreation ? 1 : 0));
+      const sync = isName ? "syncDirectory()" : "sync of its file";
+      const guilt = `When the power failed, no ${sync} had made ${operation.label} durable.`;
+      return { step, guilt, mark: "not durable when the power failed" };
+    }
+    // Nothing was lost, and shrinking has moved the last crash to the first moment that is fatal.
+    const crash = this.steps.findLastIndex(isCrash);
+    if (crash < 0) return undefined;
+    const step = this.steps
+      .slice(0, crash)
+      .findLast(({ kind, after }) => kind === "call" || after !== undefined);
+    if (step?.kind !== "disk" || isSync(step)) {
+      const guilt =
+        "The crash lost nothing: this start misreads the files, or they lack something.";
+      return { step: this.steps[crash + 1], guilt, mark: "finds all that was written" };
+    }
+    const guilt = `A crash right after ${step.text} breaks the rule, even if it loses nothing.`;
+    return { step, guilt, mark: "a crash right after this breaks the rule" };
+  }
+
+  #hasRoom(what: keyof typeof MAX_SHOWN): boolean {
+    if (this.isPaused) return false;
+    const count = this.#shown[what]++;
+    if (count === MAX_SHOWN[what])
+      this.add("note", `This call makes more ${what === "looks" ? "reads" : what} than are shown.`);
+    return count < MAX_SHOWN[what];
+  }
+}

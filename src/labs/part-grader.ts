@@ -1,0 +1,52 @@
+// A part of a lab is graded in a process of its own, which may run out of memory.
+import { writeFileSync } from "node:fs";
+import type { Stage } from "./report.ts";
+import type { Compiled } from "./student-code.ts";
+
+/** The runs with which a part of a lab is graded. */
+export interface Selection {
+  readonly firstSeed: number;
+  /** The number of runs with random faults. */
+  readonly seeds: number;
+  /** If set, only this run is played. */
+  readonly only?: Run | undefined;
+}
+
+/** One run: a named scenario, or, if `scenario` is absent, random faults drawn from the seed. */
+export interface Run {
+  readonly scenario?: string;
+  readonly seed: number;
+}
+
+export interface Verdict<Shown = unknown> {
+  readonly stage: Stage;
+  /** The recording for the page: of the run that failed, or else of the first run. */
+  readonly records: readonly Shown[];
+}
+
+export interface GradingJob<Part extends string = string> {
+  readonly compiled: Compiled;
+  readonly part: Part;
+  readonly selection: Selection;
+}
+
+/** A message to the parent process. The type `ran` only shows that the grader does not hang. */
+export type GraderMessage = { readonly type: "ran" } | ({ readonly type: "verdict" } & Verdict);
+
+/** Sends the verdict of `judge` to the parent process. `judge` calls `ran` now and then. */
+export function sendVerdict(judge: (ran: () => void) => Verdict): void {
+  const send = (message: GraderMessage): void => writeFileSync(1, `${JSON.stringify(message)}\n`);
+  send({ type: "verdict", ...judge(() => send({ type: "ran" })) });
+}
+
+/** Lists the runs of a part: each scenario with `repeats` seeds, and then the random runs. */
+export function runsOf(scenarios: object, repeats: number, selection: Selection): readonly Run[] {
+  const { firstSeed, seeds, only } = selection;
+  if (only !== undefined) return [only];
+  const seeded = (length: number): Run[] =>
+    Array.from({ length }, (_, at) => ({ seed: firstSeed + at }));
+  const scripted = Object.keys(scenarios).flatMap((scenario) =>
+    seeded(repeats).map(({ seed }) => ({ scenario, seed })),
+  );
+  return [...scripted, ...seeded(seeds)];
+}

@@ -3,7 +3,7 @@ import { SimDisk } from "../../src/sim/disk/index.ts";
 import { type ClusterImage, prepareImage } from "../../src/sim/matrix/cluster-image.ts";
 import { repairDataDirectory } from "../../src/storage/recovery/repair.ts";
 import { dumpCompacted } from "../../src/storage/recovery/dump.ts";
-import { describedFiles } from "../../src/storage/recovery/list.ts";
+import { describedFiles, listCompacted } from "../../src/storage/recovery/list.ts";
 import { lines, verify } from "./support/written-disk.ts";
 
 const SNAPSHOTS = "data/snapshots";
@@ -63,6 +63,14 @@ describe("dump of a compacted log", () => {
     const frames = await framesOf(COMPACTED);
     expect(frames).toHaveLength(12);
     expect(frames.at(-1)).toMatchObject({ header: undefined, fault: "the footer is corrupt" });
+  });
+});
+
+describe("the list of compacted segments", () => {
+  it("does not take a missing manifest for a log that was never compacted", async () => {
+    expect(await listCompacted(disk.mount(), "data")).toHaveLength(1);
+    await disk.mount().unlink(MANIFEST);
+    await expect(listCompacted(disk.mount(), "data")).rejects.toThrow(`${MANIFEST}: the manifest`);
   });
 });
 

@@ -8,6 +8,7 @@ import {
   isCompactionName,
   type Manifest,
   manifestIndex,
+  manifestName,
   newestManifest,
   readManifest,
   segmentOf,
@@ -15,7 +16,9 @@ import {
 import { storedBytesOf } from "../compression/inflating-file-system.ts";
 import { type FileSystem, ioError, withFile } from "../disk/file-system.ts";
 import { exists, hashOfFile, readWhole } from "../disk/files.ts";
+import { HARD_STATE_FORMAT } from "../disk/hard-state.ts";
 import { directoryOf, join, nameOf, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
+import { lookAtPair, winnerOf } from "../disk/paired-record.ts";
 import type { LeftGroups } from "../journal/stored-journal.ts";
 import { FrameWalk } from "../log/frame-scan.ts";
 import { SealedSegment, SegmentStatistics } from "../log/sealed-segment.ts";
@@ -107,17 +110,27 @@ interface CompactedStatus extends SegmentStatus {
 
 /**
  * Lists the compacted files in the newest manifest of a data directory, oldest first. The list is
- * empty if there is no manifest, or if `path` is not a data directory.
- * @throws FatalError("corruption") naming a manifest that is corrupt
+ * empty if nothing was compacted, or if `path` is not a data directory.
+ * @throws FatalError("corruption") naming a manifest that is corrupt or missing
  */
 export async function listCompacted(
   fileSystem: FileSystem,
   path: string,
 ): Promise<readonly CompactedStatus[]> {
   if (!(await holdsSnapshots(fileSystem, path))) return [];
+  // The hard state is read first, because a running node stores a manifest before it names it.
+  const top = (await fileSystem.list(path)) ?? [];
+  const hardState = winnerOf(await lookAtPair(fileSystem, path, HARD_STATE_FORMAT, top));
+  const compactedTo = hardState?.value.record.compactedTo ?? LogIndex(0);
   const directory = join(path, SNAPSHOT_DIRECTORY);
   const names = (await fileSystem.list(directory)) ?? [];
   const newest = newestManifest(names);
+  if ((newest ?? 0) < compactedTo)
+    throw new FatalError(
+      "corruption",
+      `${join(directory, manifestName(compactedTo))}: the manifest is missing; ` +
+        "next: start the node, which gets the compacted log from another one",
+    );
   if (newest === undefined) return [];
   const { files } = await readManifest(fileSystem, directory, newest);
   const found: CompactedStatus[] = [];

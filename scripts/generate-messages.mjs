@@ -53,8 +53,8 @@ const SOMETIMES_OMITTED = new Set([
   "TailRequest.newestOnly",
 ]);
 
-/** Services that repeat the calls of another one: src/wire/log-routing.ts. */
-const TWINS = new Set(["NamedLog", "NamedLogAdmin"]);
+/** Each twin repeats those calls of a service that concern one log: src/wire/log-routing.ts. */
+const TWINS = { NamedLog: "Log", NamedLogAdmin: "Admin" };
 
 const SCALARS = {
   bool: "boolean",
@@ -71,8 +71,8 @@ function nameOf({ name }) {
   return /(Request|Response)$/.test(name) || UNPREFIXED.has(name) ? name : `Wire${name}`;
 }
 
-function commentOf({ comment }) {
-  if (!comment) return "";
+function commentOf({ name, comment }) {
+  if (!comment || name in TWINS) return "";
   if (comment.length <= 91 && !comment.includes("\n")) return `/** ${comment} */\n`;
   return `/**\n * ${comment.replaceAll("\n", "\n * ")}\n */\n`;
 }
@@ -98,6 +98,11 @@ function methodText({ name, resolvedRequestType, resolvedResponseType }) {
 }
 
 function declarationOf(item) {
+  if (item.name in TWINS) {
+    const service = item.parent.lookupService(TWINS[item.name]);
+    const names = Object.keys(service.methods).filter((name) => !(name in item.methods));
+    return `type NotIn${item.name} = "${names.join('" | "')}";`;
+  }
   if (item instanceof protobuf.Service)
     return `interface ${item.name}Service {\n${item.methodsArray.map(methodText).join("\n")}\n}`;
   if (item instanceof protobuf.Enum) {
@@ -116,8 +121,7 @@ function itemsOf({ nestedArray = [] }) {
 function moduleOf(name) {
   const file = `proto/balsa/${name}/v1/${name}.proto`;
   const schema = new protobuf.Root().loadSync(join(root, file), { alternateCommentMode: true });
-  const all = itemsOf(schema.resolveAll().lookup(`balsa.${name}.v1`));
-  const items = all.filter((item) => !TWINS.has(item.name));
+  const items = itemsOf(schema.resolveAll().lookup(`balsa.${name}.v1`));
   return `// Generated from ${file} by \`npm run messages\`. Do not edit.
 // Numbers are safe integers and not negative. A message that is not set is \`null\`; an \`optional\`
 // field that is not set is absent. Received bytes are views of the message's memory.

@@ -1,27 +1,5 @@
 import { hostOf } from "../common/address.ts";
-
-/** The words that describe each administrative call in the node's log output. */
-const REQUESTS: ReadonlyMap<string, string> = new Map([
-  ["ChangeSettings", "change the settings"],
-  ["Trim", "trim the log"],
-  ["TriggerSnapshot", "take a snapshot"],
-  ["Roll", "begin a new segment"],
-  ["Upgrade", "raise the cluster version"],
-  // The text says "check or make", because the log line does not say whether the call was a dry
-  // run.
-  ["ChangeMember", "check or make a change of the members"],
-  ["TransferLeadership", "hand over the leadership"],
-  ["PreferLeaders", "set the preferred leaders"],
-  ["ReadFile", "copy the log's files"],
-  ["CreateLog", "create a log"],
-  ["AddPartitions", "add partitions to a log"],
-  ["DeleteLog", "delete a log"],
-  ["ForgetName", "forget a producer or a group"],
-  ["RetryJobs", "retry jobs"],
-  ["DropJobs", "drop jobs"],
-  ["ChangeQueue", "change a queue"],
-  ["DeleteQueue", "delete a queue"],
-]);
+import { requestText } from "../service/call-rights.ts";
 
 /** A client gets these error codes while it looks for the leader, and then retries by itself. */
 const RETRIED: ReadonlySet<string> = new Set(["NOT_LEADER", "NO_QUORUM", "UNAVAILABLE"]);
@@ -46,7 +24,7 @@ export function adminText(line: Readonly<Record<string, unknown>>): string | und
   if (typeof call !== "string" || typeof result !== "string") return undefined;
   if (RETRIED.has(result)) return "";
   const caller = `${identity === "anybody" ? "a client" : identity} at ${hostOf(address)}`;
-  const request = `a request to ${REQUESTS.get(call) ?? `run ${call}`}, from ${caller}`;
+  const request = `a request to ${requestText(call)}, from ${caller}`;
   if (result === "OK") return `served ${request}`;
   const refusal = REFUSALS.get(result);
   return refusal === undefined

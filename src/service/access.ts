@@ -5,94 +5,19 @@ import { DEFAULT_LOG_NAME, isLogId, isLogName, type LogId } from "../common/log-
 import { membersOf } from "../common/membership.ts";
 import type { Clock } from "../common/ports.ts";
 import type { AccessRules } from "../runtime/config/access-file.ts";
-import {
-  ALL_RIGHTS,
-  grants,
-  needText,
-  type Right,
-  type RightKind,
-} from "../runtime/config/rights.ts";
+import { ALL_RIGHTS, grants, needText, type Right } from "../runtime/config/rights.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import type { GuardedCall, PortGuard } from "../wire/grpc/grpc-port.ts";
 import type { Connection } from "../wire/ports/connections.ts";
-import type { AdminService } from "../wire/messages/admin-messages.ts";
-import type { LogService } from "../wire/messages/log-messages.ts";
-import { LOG_ID_KEY, logIdIn, namedPath } from "../wire/log-routing.ts";
+import type { CallName } from "../wire/call-network.ts";
+import { LOG_ID_KEY, logIdIn, namedPath, scopeOf } from "../wire/log-routing.ts";
+import { type Need, PLAIN_NEEDS, receivesRights } from "./call-rights.ts";
 import { denied, RIGHTS_KEY } from "./logs.ts";
 
 /** Returns the hash of a token, which access files store in place of the token. */
 export function hashOfToken(token: string): Buffer {
   return createHash("sha256").update(token).digest();
 }
-
-/** The right that a call requires. `any` means that the caller must have at least one right. */
-type Need = RightKind | "any";
-
-/**
- * The right that each call of the log service requires. `Status` requires only `any`, because every
- * client and every other node uses it to find the leader.
- */
-const LOG_CALLS: Readonly<Record<keyof LogService, Need>> = {
-  Append: "append",
-  AppendStream: "append",
-  DelayLimit: "append",
-  FindAppends: "append",
-  OpenName: "append",
-  JoinGroup: "read",
-  Names: "inspect",
-  SeekGroup: "read",
-  ForgetName: "admin",
-  Work: "read",
-  Queues: "inspect",
-  RetryJobs: "admin",
-  DropJobs: "admin",
-  ChangeQueue: "admin",
-  DeleteQueue: "admin",
-  Read: "inspect",
-  Tail: "inspect",
-  Get: "inspect",
-  GetStream: "inspect",
-  Offsets: "inspect",
-  Locate: "inspect",
-  Entry: "inspect",
-  Status: "any",
-  Watch: "inspect",
-  Trace: "inspect",
-  ResolveLog: "any",
-  ListLogs: "any",
-};
-
-/**
- * The right that each call of the admin service requires. `Members` requires only `any`, because
- * every client calls it. `ReadFile` requires `admin`, because it also reveals trimmed records.
- */
-const ADMIN_CALLS: Readonly<Record<keyof AdminService, Need>> = {
-  GetSettings: "inspect",
-  ChangeSettings: "admin",
-  Trim: "admin",
-  TriggerSnapshot: "admin",
-  Roll: "admin",
-  Upgrade: "admin",
-  Members: "any",
-  ChangeMember: "admin",
-  TransferLeadership: "admin",
-  PreferLeaders: "admin",
-  Segments: "inspect",
-  Snapshots: "inspect",
-  ReadFile: "admin",
-  Diagnostics: "inspect",
-  CreateLog: "admin",
-  AddPartitions: "admin",
-  DeleteLog: "admin",
-};
-
-/** The required rights by gRPC path. Health and reflection are not listed and accept any right. */
-const PLAIN_NEEDS: ReadonlyMap<string, Need> = new Map([
-  ...Object.entries(LOG_CALLS).map(([name, need]) => [`/balsa.log.v1.Log/${name}`, need] as const),
-  ...Object.entries(ADMIN_CALLS).map(
-    ([name, need]) => [`/balsa.admin.v1.Admin/${name}`, need] as const,
-  ),
-]);
 
 /** The required rights by gRPC path for the calls on named logs. */
 const NAMED_NEEDS: ReadonlyMap<string, Need> = new Map(
@@ -103,32 +28,6 @@ const NAMED_NEEDS: ReadonlyMap<string, Need> = new Map(
 );
 
 export const NEEDS: ReadonlyMap<string, Need> = new Map([...PLAIN_NEEDS, ...NAMED_NEEDS]);
-
-/** The calls that name logs in their messages. Their handlers check the rights for each name. */
-const BY_NAME: ReadonlySet<string> = new Set([
-  "ResolveLog",
-  "ListLogs",
-  "CreateLog",
-  "AddPartitions",
-  "DeleteLog",
-]);
-
-/**
- * The calls whose handlers receive the rights of the caller. The calls for groups and queues are
- * among them, because those may have another log as their source.
- */
-const ASK_FOR_RIGHTS: ReadonlySet<string> = new Set([
-  ...BY_NAME,
-  "JoinGroup",
-  "SeekGroup",
-  "ForgetName",
-  "Names",
-  "Work",
-  "Queues",
-]);
-
-/** The calls that affect the whole cluster. A right to a log is not enough for them. */
-const OF_CLUSTER: ReadonlySet<string> = new Set(["Upgrade", "ChangeMember"]);
 
 /**
  * The call that is logged only once per connection, because a backup makes it thousands of times.
@@ -148,8 +47,9 @@ function nameOf({ path }: GuardedCall): string {
 /** Returns whether the rights allow a call that is not addressed to a named log. */
 function suffice(rights: readonly Right[], need: Need, call: string): boolean {
   if (need === "any") return rights.length > 0;
-  if (OF_CLUSTER.has(call)) return rights.includes(need);
-  if (BY_NAME.has(call)) return rights.some((right) => right.startsWith(need));
+  if (scopeOf(call) === "cluster") return rights.includes(need);
+  // The handler checks the rights for each name.
+  if (scopeOf(call) === "byName") return rights.some((right) => right.startsWith(need));
   return grants(rights, need, DEFAULT_LOG_NAME);
 }
 
@@ -227,7 +127,7 @@ export class AccessControl implements PortGuard {
   administered(
     connection: Connection,
     token: string | undefined,
-    call: keyof AdminService | keyof LogService,
+    call: CallName,
     result: string,
     log?: string,
   ): void {
@@ -236,7 +136,7 @@ export class AccessControl implements PortGuard {
   }
 
   begins(call: GuardedCall): void {
-    if (ASK_FOR_RIGHTS.has(nameOf(call))) call.headers[RIGHTS_KEY] = this.rightsOf(call).join(" ");
+    if (receivesRights(nameOf(call))) call.headers[RIGHTS_KEY] = this.rightsOf(call).join(" ");
   }
 
   /**

@@ -4,7 +4,8 @@
 import { withReason } from "../common/error-reasons.ts";
 import { LogError } from "../common/errors.ts";
 import { isLogId, type LogId } from "../common/log-id.ts";
-import type { CallName } from "./call-network.ts";
+import type { NotInNamedLogAdmin } from "./messages/admin-messages.ts";
+import type { NotInNamedLog } from "./messages/log-messages.ts";
 
 /** The metadata key that names the log in a call to a twin service. */
 export const LOG_ID_KEY = "balsa-log-id";
@@ -14,27 +15,32 @@ const TWINS: ReadonlyMap<string, string> = new Map([
   ["balsa.admin.v1.Admin", "balsa.admin.v1.NamedLogAdmin"],
 ]);
 
-const CLUSTER_CALLS: ReadonlySet<string> = new Set<CallName>([
-  "ResolveLog",
-  "ListLogs",
-  "CreateLog",
-  "AddPartitions",
-  "DeleteLog",
-  "Upgrade",
-  "ChangeMember",
-  "Diagnostics",
-]);
+/** What a call concerns: one log, the logs that its request names, the cluster, or the node. */
+type CallScope = "log" | "byName" | "cluster" | "node";
 
-/** False for calls that concern the whole cluster, or the node. */
-export function concernsLog(name: string): boolean {
-  return !CLUSTER_CALLS.has(name);
+/** If the compiler misses a call about one log here, add the call to its twin service instead. */
+const SCOPES: ReadonlyMap<string, CallScope> = new Map(
+  Object.entries({
+    ResolveLog: "byName",
+    ListLogs: "byName",
+    CreateLog: "byName",
+    AddPartitions: "byName",
+    DeleteLog: "byName",
+    Upgrade: "cluster",
+    ChangeMember: "cluster",
+    Diagnostics: "node",
+  } satisfies Record<NotInNamedLog | NotInNamedLogAdmin, Exclude<CallScope, "log">>),
+);
+
+export function scopeOf(call: string): CallScope {
+  return SCOPES.get(call) ?? "log";
 }
 
 /** Returns the path of the same call for a named log, or undefined if the call concerns no log. */
 export function namedPath(path: string): string | undefined {
   const [, service = "", name = ""] = path.split("/");
   const twin = TWINS.get(service);
-  return twin !== undefined && concernsLog(name) ? `/${twin}/${name}` : undefined;
+  return twin !== undefined && scopeOf(name) === "log" ? `/${twin}/${name}` : undefined;
 }
 
 /** Returns the log id in the metadata of a call to a twin service, or an error if it is invalid. */

@@ -8,7 +8,7 @@ import {
   type ServerListener,
   visibleError,
 } from "../../wire/call-network.ts";
-import { concernsLog } from "../../wire/log-routing.ts";
+import { scopeOf } from "../../wire/log-routing.ts";
 import type { CarriedCall, Connection } from "./connection.ts";
 
 /**
@@ -120,7 +120,7 @@ class NodeSide implements ServerDuplex<object, object> {
   }
 
   get logId(): LogId {
-    return concernsLog(this.#headers.name) ? this.#headers.logId : DEFAULT_LOG.id;
+    return scopeOf(this.#headers.name) === "log" ? this.#headers.logId : DEFAULT_LOG.id;
   }
 
   begin(request: object | undefined): void {

@@ -27,6 +27,14 @@ export interface AdminService {
   readonly DeleteLog: Method<DeleteLogRequest, DeleteLogResponse>;
 }
 
+export type NotInNamedLogAdmin =
+  | "Upgrade"
+  | "ChangeMember"
+  | "Diagnostics"
+  | "CreateLog"
+  | "AddPartitions"
+  | "DeleteLog";
+
 export interface WireLogSettings {
   readonly segmentBytes?: number | undefined;
   readonly segmentMs?: number | undefined;

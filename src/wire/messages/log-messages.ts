@@ -34,6 +34,8 @@ export interface LogService {
   readonly ListLogs: Method<ListLogsRequest, ListLogsResponse>;
 }
 
+export type NotInNamedLog = "ResolveLog" | "ListLogs";
+
 export type WireConsistency = "CONSISTENCY_LINEARIZABLE" | "CONSISTENCY_LOCAL";
 
 export interface WireHeader {

@@ -1,4 +1,5 @@
-import { isRefused } from "../common/address.ts";
+import { isFailure } from "../common/connection-failures.ts";
+
 import {
   type ErrorCode,
   FatalError,
@@ -124,7 +125,7 @@ function hintOf(error: LogError): string | undefined {
     return error.message.includes(error.leader) ? undefined : `the leader is at ${error.leader}`;
   if (error.code === "PERMISSION_DENIED")
     return "--tls-cert or --token-file says who you are, the nodes' access file what you may do";
-  if (error.code === "UNAVAILABLE" && isRefused(error.message))
+  if (error.code === "UNAVAILABLE" && isFailure(error.message, "refused"))
     return "is the cluster up? `balsa cluster status`, or name it with --endpoints";
   if (error.code === "UNAVAILABLE") return "`balsa status` shows which nodes answer";
   if (error.code === "NO_QUORUM" || error.code === "NOT_LEADER")

@@ -1,5 +1,5 @@
 import { setMaxListeners } from "node:events";
-import { isRefused } from "../common/address.ts";
+import { isFailure } from "../common/connection-failures.ts";
 import { reasonOf } from "../common/error-reasons.ts";
 import { LogError } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME, isLogId } from "../common/log-id.ts";
@@ -213,7 +213,7 @@ async function firstContact(
       } catch (thrown) {
         const error = binding.failed(address, thrown);
         const isSilent = error.code === "UNAVAILABLE" && clock.nowMs() - startedMs >= SILENT_MS;
-        if (!isSilent || isRefused(error.message)) throw error;
+        if (!isSilent || isFailure(error.message, "refused")) throw error;
         await retries.pause(error, scope.signal);
         if (scope.signal.aborted) throw error;
       }
@@ -351,7 +351,7 @@ function noAnswer(addresses: readonly string[], errors: readonly LogError[]): Lo
   const isCertain = (error: LogError) => isFinal(error) || reasonOf(error) === "noTls";
   if (first !== undefined && errors.every(isCertain)) return first;
   const message = `no member answers at ${addresses.join(", ")}`;
-  const other = errors.find((error) => !isRefused(error.message));
+  const other = errors.find((error) => !isFailure(error.message, "refused"));
   if (other === undefined) {
     const hint = "is the cluster up? `balsa cluster up` starts one; --endpoints names another";
     return new LogError("UNAVAILABLE", message, { hint, cause: first });

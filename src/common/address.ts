@@ -1,3 +1,5 @@
+import { shortFailure } from "./connection-failures.ts";
+
 /** The host of `host:port`; an IPv6 address comes without its brackets. */
 export function hostOf(address: string): string {
   return address.slice(0, address.lastIndexOf(":")).replace(/^\[|\]$/g, "");
@@ -40,14 +42,9 @@ export function notReachable(
   address: string,
   reason: string,
 ): { readonly message: string; readonly hint: string } {
-  const why = isRefused(reason) ? "connection refused" : reason;
+  const why = shortFailure(reason);
   const message = `${node} advertises ${address}, which cannot be reached from here: ${why}`;
   return { message, hint: ADVERTISE_HINT };
-}
-
-/** Whether the text of an error says that nothing listens at the address. */
-export function isRefused(reason: string): boolean {
-  return /ECONNREFUSED|connection refused/.test(reason);
 }
 
 /** The headers by which a browser shows where a request comes from and goes to. */

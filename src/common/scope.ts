@@ -1,3 +1,4 @@
+import { noAnswerWithin } from "./connection-failures.ts";
 import { LogError } from "./errors.ts";
 import { afterCongestion, type Scheduler, type SinceCongested } from "./ports.ts";
 import { deferred } from "./promises.ts";
@@ -48,7 +49,7 @@ export class Scope {
    */
   limit(scheduler: Scheduler, timeoutMs: number, sinceCongested?: SinceCongested): this {
     const expire = (): void =>
-      this.end(new LogError("TIMEOUT", `no answer within ${Math.round(timeoutMs)} ms`));
+      this.end(new LogError("TIMEOUT", noAnswerWithin(Math.round(timeoutMs))));
     const firstMs = 0.75 * timeoutMs;
     const cancel = scheduler.after(firstMs, () =>
       this.#cleanups.push(afterCongestion(scheduler, timeoutMs, sinceCongested, expire, firstMs)),

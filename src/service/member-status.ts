@@ -1,3 +1,4 @@
+import { noAnswerWithin } from "../common/connection-failures.ts";
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import type { LogId } from "../common/log-id.ts";
@@ -44,7 +45,7 @@ export class MemberStatusClient {
     const sinceCongested = () => this.#network.sinceCongested?.(address) ?? Infinity;
     const { processor } = this.#node;
     const cancel = afterCongestion(processor, MEMBER_STATUS_TIMEOUT_MS, sinceCongested, () =>
-      limit.abort(new LogError("TIMEOUT", `no answer within ${MEMBER_STATUS_TIMEOUT_MS} ms`)),
+      limit.abort(new LogError("TIMEOUT", noAnswerWithin(MEMBER_STATUS_TIMEOUT_MS))),
     );
     try {
       const { nodes } = await channel.unary("Status", { ...request, cluster: false }, limit.signal);

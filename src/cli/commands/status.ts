@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { shortFailure } from "../../common/connection-failures.ts";
 import { elapsedText } from "../../common/event-text.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { namingLog } from "../../common/log-hints.ts";
@@ -236,8 +237,7 @@ function segmentsText(segments: WireNodeStatus["segments"]): string {
  */
 function noteOn(node: WireNodeStatus, leader: WireNodeStatus | undefined): string {
   const { corruption, waiting, error, problems = [], transfers } = node;
-  // Shorten gRPC's long message about a refused connection. `--json` shows all of it.
-  if (error !== "") return /ECONNREFUSED/.test(error) ? "connection refused" : error;
+  if (error !== "") return shortFailure(error);
   const running = transfers.map((transfer) => transferText(transfer.nodeId, transfer));
   // If the corruption stops the log, `waiting` already mentions it.
   const corrupt = corruption?.stopsLog === false ? `CORRUPT: ${corruption.what}` : "";

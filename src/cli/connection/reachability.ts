@@ -1,4 +1,5 @@
 import { createConnection, type LookupFunction } from "node:net";
+import { isFailure, REFUSED } from "../../common/connection-failures.ts";
 import { hostOf, portOf } from "../../common/address.ts";
 import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
@@ -75,7 +76,7 @@ export function connectError(endpoint: string): Promise<string | undefined> {
 }
 
 function describeSocketError({ code, message }: NodeJS.ErrnoException): string {
-  if (code === "ECONNREFUSED") return "connection refused";
+  if (code === "ECONNREFUSED") return REFUSED;
   if (code === "ENOTFOUND") return "no such host";
   return code ?? message;
 }
@@ -87,10 +88,9 @@ export async function inPlainWords(
   withTls: boolean,
 ): Promise<LogError> {
   const { message, cause } = error;
-  if (/ECONNREFUSED/.test(message))
-    return new LogError("UNAVAILABLE", `${endpoint}: connection refused`, { cause });
-  const closed =
-    /^(Failed to connect|read ECONNRESET)/.test(message) || reasonOf(error) === "closedInHandshake";
+  if (isFailure(message, "refused"))
+    return new LogError("UNAVAILABLE", `${endpoint}: ${REFUSED}`, { cause });
+  const closed = isFailure(message, "closed", "reset") || reasonOf(error) === "closedInHandshake";
   if (closed && !withTls && (await usesTls(endpoint)))
     return new LogError("UNAVAILABLE", `${endpoint} uses TLS`, {
       hint: "name the authority of the cluster with --tls-ca or BALSA_TLS_CA",
@@ -106,8 +106,7 @@ export async function inPlainWords(
       hint: "a forwarded port or a balancer does that when the node behind it is down",
       cause,
     });
-  if (!/Protocol error|does not implement|Received HTTP status|Parse Error/i.test(message))
-    return error;
+  if (!isFailure(message, "otherProtocol", "httpStatus")) return error;
   return new LogError("UNAVAILABLE", `${endpoint} is not the client port of a Balsa node`, {
     hint: "the client ports of a local cluster are 7101 to 7103: `balsa cluster status`",
     cause,

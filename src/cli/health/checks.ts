@@ -1,3 +1,4 @@
+import { isFailure, shortFailure } from "../../common/connection-failures.ts";
 import { listed } from "../../common/event-text.ts";
 import { LogError } from "../../common/errors.ts";
 import { majorityOf } from "../../common/membership.ts";
@@ -225,10 +226,7 @@ function leadsBeside(node: WireNodeStatus, nodes: Observed["nodes"]): Finding | 
 function whyApart(node: WireNodeStatus, leader: string | undefined): Finding | undefined {
   const { error, leaderId, nodeId, role, waiting } = node;
   if (isDown(node))
-    return warning(
-      `${nodeId} does not answer: ${/ECONNREFUSED/.test(error) ? "connection refused" : error}`,
-      fixForDown(node, leader),
-    );
+    return warning(`${nodeId} does not answer: ${shortFailure(error)}`, fixForDown(node, leader));
   if (role === "waiting")
     return warning(
       `${nodeId} does not take part: ${waiting}`,
@@ -254,7 +252,7 @@ function fixForDown(node: WireNodeStatus, leader: string | undefined): string {
       ? "start it with its data directory"
       : "start it; if its disk is lost, start it with an empty one, and then run " +
         `\`balsa members replace ${nodeId}\``;
-  if (!/no answer within/.test(error)) return start;
+  if (!isFailure(error, "timeout")) return start;
   return `see whether it is paused, cut off or short of processor time; if it has ended, ${start}`;
 }
 

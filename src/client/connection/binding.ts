@@ -1,4 +1,5 @@
-import { ADVERTISE_HINT, isRefused, notReachable } from "../../common/address.ts";
+import { isFailure } from "../../common/connection-failures.ts";
+import { ADVERTISE_HINT, notReachable } from "../../common/address.ts";
 import { copyError, LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import type { Scheduler, SinceCongested } from "../../common/ports.ts";
@@ -202,7 +203,7 @@ export class ClusterBinding {
  */
 function withAddress(error: LogError, address: string, isAlone: boolean): LogError {
   if (error.message.includes(address)) return error;
-  const isDown = isAlone && isRefused(error.message);
+  const isDown = isAlone && isFailure(error.message, "refused");
   const hint = error.hint ?? (isDown ? "is the cluster up at this address?" : undefined);
   return copyError(error, { message: `${address}: ${error.message}`, hint });
 }

@@ -1,3 +1,4 @@
+import { noAnswerWithin } from "../../common/connection-failures.ts";
 import { copyError, LogError } from "../../common/errors.ts";
 import { type Deferred, deferred } from "../../common/promises.ts";
 import { afterCongestion, type Random, randomInteger } from "../../common/ports.ts";
@@ -289,7 +290,7 @@ export class ProducerSession {
     const { binding, scheduler } = this.#context;
     const congestion = binding.congestion(stream.address);
     const cancel = afterCongestion(scheduler, OPEN_TIMEOUT_MS, congestion, () =>
-      stream.cancel(new LogError("UNAVAILABLE", `no answer within ${OPEN_TIMEOUT_MS} ms`)),
+      stream.cancel(new LogError("UNAVAILABLE", noAnswerWithin(OPEN_TIMEOUT_MS))),
     );
     const opened = await stream.opened.finally(cancel);
     // A deposed leader that does not know it yet still opens streams, and its barrier may be below

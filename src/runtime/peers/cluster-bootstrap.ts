@@ -1,3 +1,4 @@
+import { isFailure, REFUSED } from "../../common/connection-failures.ts";
 import type { NodeId } from "../../common/brand.ts";
 import { CLUSTER_VERSION, FIRST_CLUSTER_VERSION } from "../../common/cluster-version.ts";
 import { FatalError, LogError } from "../../common/errors.ts";
@@ -224,11 +225,11 @@ export function joinCluster(
  * reported only if it stays the same.
  */
 function inPlainWords(error: string): string {
-  if (/ECONNREFUSED/.test(error)) return "connection refused";
-  if (/Name resolution failed/.test(error)) return "no such host";
-  if (/does not implement|Protocol error|Parse Error/.test(error))
+  if (isFailure(error, "refused")) return REFUSED;
+  if (isFailure(error, "unknownHost")) return "no such host";
+  if (isFailure(error, "otherProtocol"))
     return "not the peer port of a member (7201 to 7203 in a local cluster)";
-  if (/^Failed to connect/.test(error))
+  if (isFailure(error, "closed"))
     return "it closed the connection; if the cluster uses TLS, this node needs certificates, too";
   return error;
 }

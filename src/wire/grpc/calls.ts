@@ -1,4 +1,5 @@
 import { type Client, type ClientOptions, InterceptingCall, type Interceptor } from "@grpc/grpc-js";
+import { noAnswerWithin } from "../../common/connection-failures.ts";
 import { isLoopback } from "../../common/address.ts";
 import { LogError } from "../../common/errors.ts";
 import { MAX_DIAGNOSTICS_BYTES, MAX_MESSAGE_BYTES } from "../../common/limits.ts";
@@ -176,7 +177,7 @@ export async function callNode<Request, Response>(
   const limit = new AbortController();
   const sinceCongested = () => connections.sinceCongested(address);
   const cancel = afterCongestion(backgroundScheduler, timeoutMs, sinceCongested, () =>
-    limit.abort(new LogError("TIMEOUT", `${address}: no answer within ${timeoutMs} ms`)),
+    limit.abort(new LogError("TIMEOUT", `${address}: ${noAnswerWithin(timeoutMs)}`)),
   );
   try {
     const client = connections.get(address);

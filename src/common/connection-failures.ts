@@ -1,0 +1,29 @@
+// Only this file tells from a text why a node was not reached. There is no code to test: grpc-js
+// passes on only the text of a socket's error, and `NodeStatus.error` is a text in every release.
+
+export const REFUSED = "connection refused";
+const NO_ANSWER = "no answer within";
+
+const PATTERNS = {
+  refused: new RegExp(`ECONNREFUSED|${REFUSED}`),
+  timeout: new RegExp(NO_ANSWER),
+  unknownHost: /Name resolution failed/,
+  closed: /^Failed to connect/,
+  reset: /^read ECONNRESET/,
+  otherProtocol: /Protocol error|does not implement|Parse Error/i,
+  httpStatus: /Received HTTP status/i,
+} as const;
+
+/** Whether the text of an error reports one of these failures. */
+export function isFailure(text: string, ...kinds: readonly (keyof typeof PATTERNS)[]): boolean {
+  return kinds.some((kind) => PATTERNS[kind].test(text));
+}
+
+/** Shortens gRPC's long message about a refused connection, and leaves other texts as they are. */
+export function shortFailure(text: string): string {
+  return isFailure(text, "refused") ? REFUSED : text;
+}
+
+export function noAnswerWithin(timeoutMs: number): string {
+  return `${NO_ANSWER} ${timeoutMs} ms`;
+}

@@ -30,7 +30,6 @@ import { summarizeProfiles } from "./bench/profile-summary.ts";
 import { measureRecovery } from "./bench/recovery/measure-recovery.ts";
 import { allFigures, type BenchReport, printReport } from "./bench/report.ts";
 import { withRunFolder } from "./bench/run-folder.ts";
-import { measurePeers } from "./bench/peers/measure-peers.ts";
 import { installedSystems } from "./bench/peers/subjects.ts";
 import { measureScale } from "./bench/scale/measure-scale.ts";
 import { measureEncryption, measureTls } from "./bench/security.ts";
@@ -98,7 +97,6 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   const recovery = await measureRecovery(others, options);
   const lacksKafka = options.peers && !others.some(({ name }) => name.startsWith("Kafka"));
   const kafkaPort = lacksKafka ? [] : await measureKafkaPort(profiled);
-  const peers = options.peerTable ? await measurePeers(others, options) : [];
   const contests = await measureContests(others, profiled);
   const manyLogs = await measureManyLogs(others, profiled);
   const logsGrowth = await measureLogsGrowth(profiled);
@@ -136,7 +134,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
       recordBytes: 100,
       directory,
     },
-    figures: allFigures({ cases, kills, scale, peers }, [
+    figures: allFigures({ cases, kills, scale }, [
       ...contests,
       ...manyLogs,
       ...logsStart,
@@ -155,7 +153,6 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
     cases: cases.map(withId),
     kills,
     scale,
-    peers,
     growth,
   };
 }

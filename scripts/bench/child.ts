@@ -60,7 +60,7 @@ export async function runScript<Result>(
 
 /** Runs a load generator in a process of its own, so that no run warms up the next one's client. */
 export async function runLoad(
-  script: "balsa-load" | "ceiling-load" | "peers/peer-load",
+  script: "balsa-load" | "ceiling-load",
   { endpoints, pids }: Target,
   load: Load,
   nodeFlags: readonly string[] = [],

@@ -20,9 +20,8 @@ transport and the same syncs that decides nothing.
   --only NAME,NAME  only these benchmarks; failover, recovery, waiting-jobs, crowds, growth and
                     …-growth run only when named, and kafka-…, which need a JDK and Maven, when
                     named or with --peers
-  --peers           etcd, NATS and Kafka beside Balsa, where they are installed: a table of
-                    appends, and the benchmarks from cold-append on; with an --only that names
-                    none before cold-append, no table
+  --peers           etcd, NATS and Kafka beside Balsa, where they are installed; without --only, the
+                    benchmarks from cold-append on
   --gigabytes N     long logs of N GB besides those of 1 GB, for tail, restart, memory, catch-up
                     and lookup
   --kills N         leaders killed for failover (default 10)
@@ -54,7 +53,7 @@ const WHEN_NAMED: readonly BenchmarkName[] = [
   "waiting-jobs",
 ];
 
-/** Tells whether this benchmark belongs to those that `--peers` runs besides its table. */
+/** Tells whether this benchmark belongs to those that `--peers` runs. */
 function hasPeers(name: BenchmarkName): boolean {
   return (
     isContest(name) ||
@@ -70,8 +69,6 @@ export interface BenchOptions {
   readonly names: ReadonlySet<BenchmarkName>;
   /** Whether to measure other systems, too. */
   readonly peers: boolean;
-  /** Whether to measure the table of their appends, which takes minutes. */
-  readonly peerTable: boolean;
   /** Whether to print the README's table. */
   readonly headlines: boolean;
   /** The number of leaders to kill for `failover`. */
@@ -140,7 +137,6 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
     names: new Set(named ?? usual.filter(values.peers ? hasPeers : (name) => !isPortLoad(name))),
     headlines,
     peers: values.peers || headlines,
-    peerTable: values.peers && named?.every(hasPeers) !== true,
     kills: Math.ceil(positive("kills", values.kills)),
     cpus: values.cpus === undefined ? undefined : positive("cpus", values.cpus),
     gigabytes: [...new Set([1, positive("gigabytes", values.gigabytes)])].sort((a, b) => a - b),

@@ -4,7 +4,6 @@ import { failoverFigures, failoverLine, type Kill } from "./failover.ts";
 import { type Figure, figureTable, median, type StoredFigure } from "./figure.ts";
 import { growthLines, type GrowthSeries } from "./growth.ts";
 import type { Machine } from "./machine.ts";
-import { etcdFigures, type PeerFigures, peerLines } from "./peers/figures.ts";
 import type { ScaleFigures } from "./scale/figures.ts";
 import { scaleFigures, scaleLines } from "./scale/scale-lines.ts";
 
@@ -21,13 +20,11 @@ export interface BenchReport {
   /** The benchmarks of long logs. */
   readonly scale: ScaleFigures;
   readonly growth: readonly GrowthSeries[];
-  /** Balsa, then the other systems. */
-  readonly peers: readonly PeerFigures[];
 }
 
 /** All figures, in the order of `BENCHMARKS`. */
 export function allFigures(
-  { cases, kills, scale, peers }: Pick<BenchReport, "cases" | "kills" | "scale" | "peers">,
+  { cases, kills, scale }: Pick<BenchReport, "cases" | "kills" | "scale">,
   others: readonly Figure[],
 ): readonly StoredFigure[] {
   const place = ({ name }: Figure): number => BENCHMARK_NAMES.indexOf(name);
@@ -35,7 +32,6 @@ export function allFigures(
     ...cases.flatMap(caseFigures),
     ...(kills.length === 0 ? [] : failoverFigures(kills)),
     ...scaleFigures(scale),
-    ...etcdFigures(peers),
     ...others,
   ]
     .toSorted((a, b) => place(a) - place(b))
@@ -56,7 +52,7 @@ function cpuLines(cases: readonly Measured[]): readonly string[] {
 }
 
 export function printReport(report: BenchReport): string {
-  const { machine, node, settings, figures, cases, kills, scale, growth, peers } = report;
+  const { machine, node, settings, figures, cases, kills, scale, growth } = report;
   const listed = Object.entries(settings).map(([name, value]) => `${name}=${value}`);
   const details = [
     ...cpuLines(cases),
@@ -72,6 +68,5 @@ export function printReport(report: BenchReport): string {
     ...(figures.length === 0 ? [] : ["", ...figureTable(figures)]),
     ...(details.length === 0 ? [] : ["", ...details]),
     ...growthLines(growth),
-    ...(peers.length === 0 ? [] : ["", ...peerLines(peers)]),
   ].join("\n");
 }

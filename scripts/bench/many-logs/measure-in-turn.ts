@@ -110,7 +110,7 @@ function figureOf(row: Row, balsa: Rounds | undefined, nats: Rounds | undefined)
 
 /**
  * Measures clusters with 100 logs: while they are idle, and with slow syncs while each append goes
- * to the next log in turn. From `others`, only NATS with syncs is measured.
+ * to the next log in turn. From `others`, only NATS is measured.
  */
 export async function measureLogsInTurn(
   others: readonly Subject[],
@@ -129,6 +129,6 @@ export async function measureLogsInTurn(
   const usualRows = rows.filter((row) => !slowRows.includes(row));
   // This comes first, so that a missing compiler is reported before minutes have passed.
   const slow = slowRows.length > 0 ? [balsaWithSlowSyncs(options.directory)] : [];
-  const nats = others.filter(({ name, syncs }) => syncs && name.startsWith("NATS"));
+  const nats = others.filter(({ name }) => name.startsWith("NATS"));
   return [...(await measure([BALSA, ...nats], usualRows)), ...(await measure(slow, slowRows))];
 }

@@ -147,7 +147,7 @@ function figuresOf(row: Row, rounds: readonly Round[]): readonly Figure[] {
   return [{ ...figure, ...(goal !== undefined && { goal }), ...own }, ...beside];
 }
 
-/** Measures many logs; a round takes minutes. From `others`, only NATS with syncs is measured. */
+/** Measures many logs; a round takes minutes. From `others`, only NATS is measured. */
 export async function measureManyLogs(
   others: readonly Subject[],
   options: ManyLogsOptions,
@@ -170,7 +170,7 @@ export async function measureManyLogs(
   while (rounds.length < options.rounds) {
     const balsa = await pairOf(BALSA);
     const peers = new Map<string, Pair>();
-    for (const subject of others.filter(({ name, syncs }) => syncs && name.startsWith("NATS")))
+    for (const subject of others.filter(({ name }) => name.startsWith("NATS")))
       peers.set(subject.name, await pairOf(subject));
     rounds.push({ balsa, peers });
   }

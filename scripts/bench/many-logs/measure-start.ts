@@ -33,14 +33,14 @@ async function measureCluster(nodes: Running): Promise<Measured> {
   return { createMs, restartMs, restartCpuMs: cpuTimesUs(nodes.pids) / 1000 };
 }
 
-/** Measures how soon 100 logs take appends. From `others`, only NATS with syncs is measured. */
+/** Measures how soon 100 logs take appends. From `others`, only NATS is measured. */
 export async function measureLogsStart(
   others: readonly Subject[],
   options: Options,
 ): Promise<readonly Figure[]> {
   if (!options.names.has("logs-start")) return [];
-  const synced = others.filter(({ name, syncs }) => syncs && name.startsWith("NATS"));
-  const [balsa, nats] = await measureInTurn([BALSA, ...synced], options, measureCluster);
+  const peers = others.filter(({ name }) => name.startsWith("NATS"));
+  const [balsa, nats] = await measureInTurn([BALSA, ...peers], options, measureCluster);
   return ROWS.map(({ key, what, goal }) => ({
     name: "logs-start",
     what: `${LOGS} logs: ${what}`,

@@ -1,32 +1,19 @@
 import { type ChildProcess, spawn } from "node:child_process";
-import {
-  closeSync,
-  existsSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { closeSync, existsSync, mkdirSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { freePorts } from "#dist/chaos/free-ports.js";
 import { OwnCluster } from "#dist/chaos/own-cluster.js";
 import { balsaAt } from "../../support/cluster-commands.ts";
 import { repositoryPath } from "../../support/repository-path.ts";
-import { CeilingCluster } from "../ceiling-cluster.ts";
-import { exitOnSignals, runLoad } from "../child.ts";
-import type { Load, Run } from "../load.ts";
-import type { PeerFigures } from "./figures.ts";
+import { exitOnSignals } from "../child.ts";
 import { findSystems, type FoundSystem, type PeerNode, type PeerTarget } from "./systems.ts";
 
 type NodeFlags = (nodeId: string) => readonly string[];
 
-/** Three nodes: of Balsa, of the bare pipeline, or of another system. */
+/** Three nodes of Balsa or of another system. */
 export interface Running {
-  /** Undefined for the bare pipeline, which has no client. */
-  readonly target?: PeerTarget;
+  readonly target: PeerTarget;
   readonly pids: readonly number[];
-  readonly append: (load: Load) => Promise<Run>;
   /** Restarts a killed node, and waits until it has caught up. Only Balsa supports this. */
   readonly restart?: (nodeId: string) => Promise<void>;
   /** Kills all nodes and starts them again. Resolves with the time at which they were started. */
@@ -41,7 +28,6 @@ async function startBalsa(directory: string, nodeFlags: NodeFlags = () => []): P
     get pids() {
       return cluster.pids;
     },
-    append: (load) => runLoad("balsa-load", cluster, load),
     restart: async (nodeId) => {
       await cluster.kill(nodeId);
       cluster.start(nodeId);
@@ -57,19 +43,6 @@ async function startBalsa(directory: string, nodeFlags: NodeFlags = () => []): P
       // A node that is killed writes no CPU profile.
       await cluster.stop();
       await cluster.remove();
-    },
-  };
-}
-
-async function startCeiling(directory: string): Promise<Running> {
-  const cluster = await CeilingCluster.start(directory);
-  return {
-    pids: cluster.pids,
-    append: (load) => runLoad("ceiling-load", cluster, load),
-    restartAll: () => Promise.reject(new Error("the bare pipeline cannot recover its files")),
-    remove: async () => {
-      await cluster.stop();
-      rmSync(directory, { recursive: true, force: true });
     },
   };
 }
@@ -106,23 +79,11 @@ async function startPeer(system: FoundSystem, directory: string): Promise<Runnin
   process.once("exit", killAll);
   const addresses = nodes.map(({ client }) => client);
   const target: PeerTarget = { client: system.program.client, addresses };
-  const pids = (): readonly number[] => running.flatMap(({ child }) => child.pid ?? []);
   return {
     target,
     get pids() {
-      return pids();
+      return running.flatMap(({ child }) => child.pid ?? []);
     },
-    append: (load) =>
-      runLoad("peers/peer-load", { endpoints: JSON.stringify(target), pids: pids() }, load).catch(
-        (cause: unknown) => {
-          const said = readFileSync(join(directory, "n1.out"), "utf8").trimEnd().split("\n");
-          const lines = [
-            `${system.name} takes no appends. Its first node said:`,
-            ...said.slice(-5),
-          ];
-          throw new Error(lines.join("\n"), { cause });
-        },
-      ),
     restartAll: async () => {
       await endAll();
       const startMs = performance.now();
@@ -137,7 +98,8 @@ async function startPeer(system: FoundSystem, directory: string): Promise<Runnin
   };
 }
 
-export interface Subject extends Omit<PeerFigures, "rounds"> {
+export interface Subject {
+  readonly name: string;
   readonly start: (directory: string, nodeFlags?: NodeFlags) => Promise<Running>;
 }
 
@@ -149,27 +111,13 @@ export function installedSystems(): readonly Subject[] {
     throw new Error("their clients are missing: npm ci --prefix scripts/bench/peers/clients");
   for (const line of missing) console.error(line);
   exitOnSignals();
-  return found.map((system) => {
-    const { name, syncs, settings } = system;
-    const start: Subject["start"] = (directory) => startPeer(system, directory);
-    return { name, syncs, settings, start };
-  });
+  return found.map((system) => ({
+    name: system.name,
+    start: (directory) => startPeer(system, directory),
+  }));
 }
 
-export const BALSA: Subject = {
-  name: "Balsa",
-  syncs: true,
-  settings: "defaults",
-  start: startBalsa,
-};
-
-/** The bare pipeline shows how much of a difference is due to Node and its gRPC library. */
-export const CEILING: Subject = {
-  name: "Bare pipeline",
-  syncs: true,
-  settings: "gRPC and syncs as in Balsa, but nothing is decided",
-  start: startCeiling,
-};
+export const BALSA: Subject = { name: "Balsa", start: startBalsa };
 
 /**
  * Starts and measures one subject after the other, because some need much of a core even when idle.

@@ -10,7 +10,7 @@ export interface PeerNode {
   readonly peer: string;
 }
 
-/** What `peer-load` needs: the client's name in `clients.mjs`, and where the nodes listen. */
+/** What a load needs: the name of its client, and where the nodes listen. */
 export interface PeerTarget {
   readonly client: "balsa" | "etcd" | "nats" | "kafka";
   readonly addresses: readonly string[];
@@ -25,15 +25,11 @@ interface Program {
   readonly command: (path: string, config: string) => readonly string[];
 }
 
-/** A program with settings: one row of the table. */
+/** A program with settings by which a majority syncs a record before it is acknowledged. */
 export interface PeerSystem {
   readonly program: Program;
-  /** What the table says after the program's name. */
+  /** What the report says after the program's name. */
   readonly variant: string;
-  /** Whether a majority has synced a record when it is acknowledged. */
-  readonly syncs: boolean;
-  /** Settings that are not the program's defaults and matter here. */
-  readonly settings: string;
   readonly config: (node: PeerNode, nodes: readonly PeerNode[]) => readonly string[];
 }
 
@@ -91,57 +87,28 @@ function etcdConfig(node: PeerNode, nodes: readonly PeerNode[]): readonly string
     `listen-peer-urls: http://${node.peer}`,
     `initial-advertise-peer-urls: http://${node.peer}`,
     `initial-cluster: ${listOf(nodes, ({ id, peer }) => `n${id}=http://${peer}`)}`,
-    "max-txn-ops: 1000",
     `quota-backend-bytes: ${8 * 2 ** 30}`,
     "log-level: error",
   ];
 }
 
-function natsConfig(node: PeerNode, nodes: readonly PeerNode[], sync: string): readonly string[] {
+function natsConfig(node: PeerNode, nodes: readonly PeerNode[]): readonly string[] {
   const routes = listOf(nodes, ({ peer }) => `"nats://${peer}"`);
   return [
     `server_name: n${node.id}`,
     `listen: "${node.client}"`,
     `cluster { name: bench, listen: "${node.peer}", routes: [${routes}] }`,
-    `jetstream { store_dir: ${JSON.stringify(node.directory)} ${sync} }`,
+    `jetstream { store_dir: ${JSON.stringify(node.directory)}, sync_interval: always }`,
   ];
 }
 
 export const PEER_SYSTEMS: readonly PeerSystem[] = [
-  {
-    program: ETCD,
-    variant: "",
-    syncs: true,
-    settings: "max-txn-ops: 1000 for the batches",
-    config: etcdConfig,
-  },
-  {
-    program: NATS,
-    variant: ", sync always",
-    syncs: true,
-    settings: "three replicas in files, sync_interval: always",
-    config: (node, nodes) => natsConfig(node, nodes, ", sync_interval: always"),
-  },
-  {
-    program: NATS,
-    variant: "",
-    syncs: false,
-    settings: "three replicas in files; synced every two minutes",
-    config: (node, nodes) => natsConfig(node, nodes, ""),
-  },
+  { program: ETCD, variant: "", config: etcdConfig },
+  { program: NATS, variant: ", sync always", config: natsConfig },
   {
     program: KAFKA,
     variant: ", flush always",
-    syncs: true,
-    settings: "acks=all, min.insync.replicas=2, log.flush.interval.messages=1",
     config: (node, nodes) => brokerConfig(node, nodes, [FLUSH_ALWAYS]),
-  },
-  {
-    program: KAFKA,
-    variant: "",
-    syncs: false,
-    settings: "acks=all, min.insync.replicas=2; synced when the kernel wants to",
-    config: brokerConfig,
   },
 ];
 
@@ -159,13 +126,14 @@ export function findSystems(env: NodeJS.ProcessEnv): {
 } {
   const found: FoundSystem[] = [];
   const missing: string[] = [];
-  for (const program of new Set(PEER_SYSTEMS.map((system) => system.program)))
+  for (const system of PEER_SYSTEMS) {
+    const { program } = system;
     try {
       const { path, version } = program.find(env);
-      for (const system of PEER_SYSTEMS.filter((one) => one.program === program))
-        found.push({ ...system, path, name: `${program.name} ${version}${system.variant}` });
+      found.push({ ...system, path, name: `${program.name} ${version}${system.variant}` });
     } catch (error) {
       missing.push(`${program.name} is not installed: ${(error as Error).message}.`);
     }
+  }
   return { found, missing };
 }

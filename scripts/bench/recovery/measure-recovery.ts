@@ -22,7 +22,7 @@ const ROWS: readonly Row[] = [
 
 /**
  * Measures how soon a cluster with limited CPU serves its load again after a pause. One round takes
- * minutes. From `others`, only NATS with syncs is measured.
+ * minutes. From `others`, only NATS is measured.
  */
 export async function measureRecovery(
   others: readonly Subject[],
@@ -31,7 +31,7 @@ export async function measureRecovery(
   if (!names.has("recovery")) return [];
   // Set and lift a limit now, so that a machine that allows none fails before the long setup.
   limitCpu([process.pid], 1)();
-  const nats = others.filter(({ name, syncs }) => syncs && name.startsWith("NATS"));
+  const nats = others.filter(({ name }) => name.startsWith("NATS"));
   const [balsa, ...peers] = await measureInTurn(
     [BALSA, ...nats],
     { directory, rounds },

@@ -36,7 +36,7 @@ export async function startContestant(
   const nodes = await subject.start(directory, nodeFlags);
   const { target, pids } = nodes;
   const words = [JSON.stringify(target), JSON.stringify(workload)];
-  const execArgv = target?.client === "balsa" ? [...nodeFlags("client")] : [];
+  const execArgv = target.client === "balsa" ? [...nodeFlags("client")] : [];
   const client = fork(scriptPath("slices/slice-load"), words, { execArgv });
   const exited = once(client, "exit");
   const nextMessage = async (): Promise<unknown> => {

@@ -53,7 +53,7 @@ export const CONTESTS: readonly Contest[] = [
     workload: { kind: "appends", inFlight: 1 },
     peers: ["etcd", "NATS"],
     readings: ["p50Ms", "cpuUs"],
-    goals: {},
+    goals: { p50Ms: 0.8 },
   },
   {
     name: "cold-append",

@@ -16,7 +16,7 @@ export interface Rival {
   readonly slices: readonly Slice[];
 }
 
-/** Measures the named contests. From `others`, only systems that sync take part. */
+/** Measures the named contests. */
 export async function measureContests(
   others: readonly Subject[],
   options: Options,
@@ -35,7 +35,7 @@ async function measureContest(
   const { workload, baseline } = contest;
   const peers = contest.peers.flatMap((peer) =>
     others
-      .filter(({ name, syncs }) => syncs && name.startsWith(peer))
+      .filter(({ name }) => name.startsWith(peer))
       .map((subject) => ({ name: subject.name, peer, subject, workload })),
   );
   const rivals = [...peers, ...(baseline === undefined ? [] : [{ ...baseline, subject: BALSA }])];

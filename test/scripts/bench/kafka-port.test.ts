@@ -25,8 +25,7 @@ describe("the figures of the Kafka port", () => {
       expect(records).toBeLessThan(BATCHES.records * BATCHES.warmUps);
   });
 
-  it("are measured when they are named, without the table of the other systems", () => {
+  it("are measured when they are named", () => {
     expect(parseBenchOptions(["--only", "kafka-read"]).names).toEqual(new Set(["kafka-read"]));
-    expect(parseBenchOptions(["--peers", "--only", "kafka-read"]).peerTable).toBe(false);
   });
 });

@@ -1,11 +1,4 @@
 import { describe, expect, it } from "vitest";
-import { isReached } from "../../../scripts/bench/figure.ts";
-import {
-  etcdFigures,
-  type PeerFigures,
-  peerLines,
-  type PeerRound,
-} from "../../../scripts/bench/peers/figures.ts";
 import { findSystems, PEER_SYSTEMS } from "../../../scripts/bench/peers/systems.ts";
 import { parseBenchOptions } from "../../../scripts/bench/options.ts";
 
@@ -16,21 +9,6 @@ const NODES = [1, 2, 3].map((id) => ({
   peer: `127.0.0.1:800${id}`,
 }));
 
-function round(value: number): PeerRound {
-  return {
-    oneAtATimeMs: value,
-    cpuUs: value,
-    pipelined: value,
-    batches: value,
-    idlePercent: value,
-    peakMib: value,
-  };
-}
-
-function figures(name: string, syncs: boolean, ...values: readonly number[]): PeerFigures {
-  return { name, syncs, settings: "", rounds: values.map(round) };
-}
-
 describe("other systems beside Balsa", () => {
   it("run as three nodes that know each other", () => {
     for (const { config } of PEER_SYSTEMS) {
@@ -40,11 +18,11 @@ describe("other systems beside Balsa", () => {
     }
   });
 
-  it("sync only where the table says so", () => {
+  it("sync every write", () => {
     const syncing = /sync_interval: always|log\.flush\.interval\.messages=1/;
-    for (const { program, syncs, config } of PEER_SYSTEMS)
+    for (const { program, config } of PEER_SYSTEMS)
       if (program.name !== "etcd")
-        expect(syncing.test(config(NODES[0]!, NODES).join("\n"))).toBe(syncs);
+        expect(syncing.test(config(NODES[0]!, NODES).join("\n"))).toBe(true);
   });
 
   it("are each reported once, with what to install, if they are missing", () => {
@@ -60,20 +38,6 @@ describe("other systems beside Balsa", () => {
       "NATS is not installed: get a release",
       "Kafka is not installed: java is not on the PATH: get Java 17 or later",
     ]);
-  });
-
-  it("are compared with Balsa within each round", () => {
-    // The machine is ten times slower in the second round.
-    const both = [figures("Balsa", true, 3, 30, 3), figures("etcd 1.2.3", true, 2, 20, 2)];
-    expect(peerLines(both)[2]).toMatch(/^etcd 1\.2\.3 +yes +2 \(1\.5\)/);
-    expect(etcdFigures(both).map(isReached)).toEqual([false]);
-    expect(etcdFigures([figures("Balsa", true, 3), figures("NATS 1", false, 2)])).toEqual([]);
-  });
-
-  it("have their table of appends unless nothing but paths is named", () => {
-    expect(parseBenchOptions(["--peers"]).peerTable).toBe(true);
-    expect(parseBenchOptions(["--peers", "--only", "delivery,batches"]).peerTable).toBe(true);
-    expect(parseBenchOptions(["--peers", "--only", "delivery"]).peerTable).toBe(false);
   });
 
   it("are measured on all paths and with many logs unless other figures are named", () => {

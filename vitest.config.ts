@@ -1,16 +1,30 @@
 import { appendFileSync } from "node:fs";
 import { stripVTControlCharacters } from "node:util";
 import { defineConfig } from "vitest/config";
-import { BaseSequencer, type Reporter, type TestSpecification } from "vitest/node";
+import {
+  BaseSequencer,
+  type ProjectConfig,
+  type Reporter,
+  type TestSpecification,
+} from "vitest/node";
 import { ENGINE_FLAGS } from "./src/labs/engine-flags.ts";
 import { testsThatUseNode } from "./test/node-versions.ts";
 import { builtSource } from "./test/support/built-source.ts";
 
-/** They install packages from PyPI: `npm run tool -- python`. */
-const PYTHON = ["test/examples/python.test.ts", "test/examples/s3.python.test.ts"];
+const longTestsIn = (folders: string): string => `test/{${folders}}/**/*.long.test.ts`;
 
-/** It needs Go and protoc: `npm run tool -- go`. */
-const GO = ["test/examples/go.test.ts"];
+/** These compute, and start no real node. */
+const SIMULATED = longTestsIn("raft,runtime,sim,storage");
+/** These compute too, but they take a program that is silent for long to be hung. */
+const GRADED = longTestsIn("labs,mutants");
+/** These use Balsa as a whole, so `.ci/run` gives them the oldest version of Node. */
+const SYSTEM = [
+  longTestsIn("chaos,cluster,compatibility,containers,embedding,kafka,maelstrom,testing"),
+  longTestsIn("examples,manual,package,scripts"),
+];
+const LONG = "test/**/*.long.test.ts";
+const PYTHON = "test/**/{python,*.python}.test.ts";
+const GO = "test/**/{go,*.go}.test.ts";
 
 /** What differs on macOS: locks, processes, open files. `npm run tool -- macos` imitates it. */
 const MACOS = [
@@ -29,32 +43,28 @@ const limits = (minutes: number) => ({
   hookTimeout: minutes * MINUTE_MS,
 });
 
-const long = ["test/**/*.long.test.ts"];
+/** Loading the source again for each file would take more time than the short tests. */
+const SHORT: ProjectConfig = { exclude: [LONG, PYTHON, GO], isolate: false, ...limits(5) };
 
-const onBuiltSource = (name: string, include: string[]) => ({
-  extends: true as const,
-  plugins: [builtSource],
-  test: { name, include, ...limits(30) },
-});
-
-const shortTests = (name: string, include: readonly string[]) => ({
-  extends: true as const,
+const project = (name: string, include: readonly string[], options: ProjectConfig = {}) => ({
   plugins: [builtSource],
   test: {
     name,
     include: [...include],
-    exclude: [...long, ...PYTHON, ...GO],
-    // Loading the source again for each file would take more time than the tests.
-    isolate: false,
-    ...limits(5),
+    execArgv: [...ENGINE_FLAGS],
+    setupFiles: ["test/setup.ts"],
+    ...limits(30),
+    ...options,
   },
 });
+
+/** These files take minutes. Vitest orders the others by their size or their last duration. */
+const LONGEST = /\/(run|strikes|lasting|crash-table|rolling-upgrade|installing|data|page)\.long\./;
 
 /** A long file that began last would leave the other cores idle. */
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const isLongest = ({ moduleId }: TestSpecification): boolean =>
-      moduleId.endsWith("sim/run.long.test.ts");
+    const isLongest = ({ moduleId }: TestSpecification): boolean => LONGEST.test(moduleId);
     const sorted = await super.sort(files);
     return [...sorted.filter(isLongest), ...sorted.filter((file) => !isLongest(file))];
   }
@@ -77,7 +87,7 @@ function listFailure(
   name: string,
   errors: readonly { message: string; diff?: string }[] = [],
 ): void {
-  const file = process.env["FAILED_TESTS_FILE"];
+  const file = process.env["FAILURES_FILE"];
   const [error] = errors;
   if (file === undefined || error === undefined) return;
   // The message of a comparison leaves out the values.
@@ -107,21 +117,28 @@ const listDurations: Reporter = {
 };
 
 export default defineConfig({
+  server: { watch: { ignored: ["**/dist/**"] } },
   test: {
-    pool: "forks",
     maxWorkers: 2,
-    execArgv: [...ENGINE_FLAGS],
     sequence: { sequencer: LongestFirst },
     reporters: ["default", listFailures, listDurations, ...(mustRunAll ? [failOnSkip] : [])],
-    setupFiles: ["test/setup.ts"],
+    globalSetup: "test/global-setup.ts",
+    // Vitest cannot see which source files a test loads from `dist/`.
+    forceRerunTriggers: [`${import.meta.dirname}/{src,proto}/**`],
     projects: [
-      shortTests("short", ["test/**/*.test.ts"]),
-      // This repeats short tests, so it exists only if the command line names it.
-      ...(process.argv.includes("versions") ? [shortTests("versions", testsThatUseNode())] : []),
-      onBuiltSource("long", long),
-      onBuiltSource("macos", MACOS),
-      onBuiltSource("python", PYTHON),
-      onBuiltSource("go", GO),
+      project("short", ["test/**/*.test.ts"], SHORT),
+      // The files share processes, so that the simulator is optimized only once in each.
+      project("long:simulated", [SIMULATED], { isolate: false }),
+      project("long:graded", [GRADED]),
+      project("long:system", SYSTEM),
+      project("long:other", [LONG], { exclude: [SIMULATED, GRADED, ...SYSTEM] }),
+      project("python", [PYTHON]),
+      project("go", [GO]),
+      // These repeat tests, so they exist only if the command line names them.
+      ...(process.argv.includes("versions")
+        ? [project("versions", testsThatUseNode(), SHORT)]
+        : []),
+      ...(process.argv.includes("macos") ? [project("macos", MACOS)] : []),
     ],
   },
 });

@@ -3,9 +3,12 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll } from "vitest";
+import { afterAll, inject } from "vitest";
 import { isolate, USER_ENVIRONMENT } from "./support/environment.ts";
 import "./support/property-settings.ts";
+
+const buildErrors = inject("buildErrors");
+if (buildErrors !== undefined) throw new Error(`the build failed:\n${buildErrors}`);
 
 const folder = mkdtempSync(join(tmpdir(), "balsa-user-"));
 // The previous test file in this process left a PATH that names a deleted folder.

@@ -21,8 +21,8 @@ jobs:
           - bin/balsa sim search --faults everything --seeds 500 --first-seed "$(date +%s)"
           - bin/balsa sim search --faults lasting --seeds 500 --first-seed "$(date +%s)"
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
           node-version: 24
       - run: npm ci && npm run build

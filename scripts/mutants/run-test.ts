@@ -18,7 +18,9 @@ export async function runTest(copy: string, file: string): Promise<readonly stri
   const output = join(copy, `${crypto.randomUUID()}.json`);
   const vitest = repositoryPath("node_modules/vitest/vitest.mjs");
   const args = [vitest, "run", file, "--reporter=json", `--outputFile=${output}`];
-  await new Promise((resolve) => execFile(process.execPath, args, { cwd: copy }, resolve));
+  // The tests load the copy's source itself, because a planted bug may not pass the strict build.
+  const options = { cwd: copy, env: { ...process.env, SKIP_BUILD: "1" } };
+  await new Promise((resolve) => execFile(process.execPath, args, options, resolve));
   const { testResults } = JSON.parse(readFileSync(output, "utf8")) as TestReport;
   const tests = testResults.flatMap(({ assertionResults }) => assertionResults);
   if (tests.length === 0) throw new Error(`no test of ${file} ran: ${testResults[0]?.message}`);

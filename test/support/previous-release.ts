@@ -5,7 +5,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import type * as embedding from "../../src/embedding/create-node.ts";
 import type * as library from "../../src/index.ts";
 
-/** The releases, oldest first, and the cluster version of each; `.ci/run` names them, too. */
+/** The releases, oldest first, and the cluster version of each. */
 export const RELEASES = [
   { commit: "da35ebd", clusterVersion: 1 },
   { commit: "58ebfe4e", clusterVersion: 5 },

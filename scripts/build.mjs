@@ -1,0 +1,46 @@
+// Brings dist/ up to date. If no input has changed since the last build, it writes nothing.
+import { spawnSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import fs from "node:fs";
+import { join } from "node:path";
+
+process.chdir(join(import.meta.dirname, ".."));
+const STAMP = "dist/.source-hash";
+const BUNDLERS = ["schemas", "program", "page"].map((name) => `scripts/build-${name}.mjs`);
+const SETTINGS = ["scripts/build.mjs", "tsconfig.json", "package.json", "package-lock.json"];
+/** This matches what tsc makes of a module of src/. Other tools fill the folders that it names. */
+const COMPILED = /^dist\/(?!(?:bin|page|scripts|examples)\/)(.*)\.(?:js|js\.map|d\.ts)$/;
+
+/** @param {string} folder */
+function filesIn(folder) {
+  return fs
+    .readdirSync(folder, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile() && !entry.name.startsWith("."))
+    .map(({ parentPath, name }) => join(parentPath, name))
+    .toSorted();
+}
+
+/** @param {string[]} words */
+function node(...words) {
+  const { status } = spawnSync(process.execPath, words, { stdio: "inherit" });
+  if (status !== 0) process.exit(status ?? 1);
+}
+
+const hash = createHash("sha256");
+for (const path of [...filesIn("src"), ...filesIn("proto"), ...BUNDLERS, ...SETTINGS])
+  hash.update(`\0${path}\0`).update(fs.readFileSync(path));
+const digest = hash.digest("hex");
+if (fs.existsSync(STAMP) && fs.readFileSync(STAMP, "utf8") === digest) process.exit(0);
+
+fs.rmSync(STAMP, { force: true });
+node("node_modules/typescript/bin/tsc", "--incremental", "--tsBuildInfoFile", "dist/.tsbuildinfo");
+// The compiler leaves the outputs of a moved or deleted file behind.
+for (const path of filesIn("dist")) {
+  const module = COMPILED.exec(path)?.[1];
+  if (module !== undefined && !fs.existsSync(`src/${module}.ts`)) fs.rmSync(path, { force: true });
+}
+for (const script of BUNDLERS) node(script);
+// npm leaves the lock file out of a package. With this copy, deploy/Dockerfile installs the same
+// versions from a package as from a checkout.
+fs.copyFileSync("package-lock.json", "dist/package-lock.json");
+fs.writeFileSync(STAMP, digest);
